@@ -94,6 +94,11 @@ locals {
   app_engine_region   = lookup(local.app_engine_regions, local.app_engine_given, local.app_engine_given)
   app_engine_service  = coalesce(var.app_engine.service, var.app_engine.create ? "default" : "release")
 
+  # A queue that dispatches more than is taken has its tasks refused, and waits longer before each of the next.
+  releases_per_instance = 10
+  releases_per_queue    = max(1, floor(var.app_engine.max_instances * local.releases_per_instance / (var.queues.count + var.queues.draining)))
+  dispatches            = min(var.queues.max_concurrent_dispatches, local.uses_app_engine ? local.releases_per_queue : 5000)
+
   queue_region = coalesce(var.queues.region, local.uses_app_engine ? local.app_engine_region : var.region)
 }
 
@@ -104,7 +109,7 @@ module "delay" {
   project_id  = var.project_id
   region      = local.queue_region
   name        = "${var.name_prefix}-delay"
-  queues      = var.queues
+  queues      = merge(var.queues, { max_concurrent_dispatches = local.dispatches })
   enqueuer    = google_service_account.deployable["delay"].member
   environment = local.release_environment
 
@@ -119,6 +124,7 @@ module "delay" {
     service        = local.app_engine_service
     instance_class = var.app_engine.instance_class
     max_instances  = var.app_engine.max_instances
+    max_requests   = local.releases_per_instance
     runtime        = var.runtime
     bucket         = module.sources.bucket
     object         = try(module.sources.objects["appengine"], "missing")

@@ -9,7 +9,8 @@ locals {
   } : {}
 
   # A key outlives every delivery of its message: those of its subscription, and then those of a dead letter that is published again.
-  dedup_ttl_seconds = var.subscription.retention_seconds + var.subscription.dead_letter_retention_seconds + 86400
+  # A task lives for 31 days, and the last copy that it publishes finds the key, too.
+  dedup_ttl_seconds = var.subscription.retention_seconds + max(var.subscription.dead_letter_retention_seconds, var.features.delay ? 2678400 : 0) + 86400
   # A lease outlives the time in which Pub/Sub waits for an answer.
   dedup_environment = {
     DEDUP_TTL_SECONDS = tostring(local.dedup_ttl_seconds)
@@ -50,6 +51,8 @@ locals {
         DELAY_MODE  = var.delay.mode
         TASK_QUEUES = join(",", flatten(module.delay[*].active_queues))
       },
+      # The function makes no tasks there; a later plan reads that these queues hold some.
+      var.queues.draining > 0 ? { DRAINING_QUEUES = join(",", flatten(module.delay[*].draining_queues)) } : {},
       local.uses_app_engine ? { RELEASE_SERVICE = local.app_engine_service } : {},
       local.has_release && !local.uses_app_engine ? { RELEASE_ACCOUNT = google_service_account.deployable["release"].email } : {},
     )
@@ -60,8 +63,18 @@ locals {
     local.state_environment,
     local.delay_environment,
     { DEAD_LETTER_TOPIC = local.common_environment["delay"].DEAD_LETTER_TOPIC },
+    # 1000 is the most that it takes.
+    var.queues.max_attempts == -1 ? {} : { DELAY_MAX_ATTEMPTS = tostring(min(1000, var.queues.max_attempts)) },
     var.settings.release,
   ) : {}
 
   environment = { for name in local.functions : name => merge(local.common_environment[name], local.own_environment[name], var.settings[name]) }
+
+  # With these a command finds what a function works on.
+  commands_environment = {
+    for name, environment in local.environment : name => {
+      for variable in ["GOOGLE_CLOUD_PROJECT", "STORE", "FIRESTORE_DATABASE", "COLLECTION_PREFIX", "CONSUMER", "DEDUP_KEY"] :
+      variable => environment[variable] if lookup(environment, variable, "") != ""
+    }
+  }
 }

@@ -66,9 +66,9 @@ module "sources" {
 locals {
   definitions = jsondecode(file("${path.module}/firestore.indexes.json"))
 
-  # Dedup alone touches one collection, unless its handler sends through the outbox.
+  # Dedup alone touches two collections, unless its handler sends through the outbox.
   needs_all   = var.features.fifo || var.features.delay || lookup(var.settings.dedup, "DEDUP_MODE", "lease") == "inbox"
-  collections = local.needs_all ? distinct(local.definitions.fieldOverrides[*].collectionGroup) : ["ptk-dedup"]
+  collections = local.needs_all ? distinct(local.definitions.fieldOverrides[*].collectionGroup) : ["ptk-dedup", "ptk-duplicates"]
 }
 
 module "firestore" {
@@ -130,7 +130,8 @@ locals {
   uses_final = var.features.dedup || var.features.delay || (var.features.fifo && var.topics.fifo == null)
   made_topics = {
     for key, topic in {
-      final     = { name = "${var.name_prefix}-final", made = local.uses_final && var.topics.final == null, retention_seconds = null }
+      # Behind another topics.final it stays for what still waits for it, as long as delay.target_topics names it.
+      final     = { name = "${var.name_prefix}-final", made = local.uses_final && (var.topics.final == null || contains(local.target_topics, "projects/${var.project_id}/topics/${var.name_prefix}-final")), retention_seconds = null }
       delayed   = { name = "${var.name_prefix}-delayed", made = var.features.delay && var.topics.delayed == null, retention_seconds = null }
       dedup_out = { name = "${var.name_prefix}-dedup-out", made = var.features.dedup && var.sinks.dedup == null, retention_seconds = 86400 }
       fifo_out  = { name = "${var.name_prefix}-fifo-out", made = var.features.fifo && var.sinks.fifo == null, retention_seconds = 86400 }
@@ -180,6 +181,8 @@ module "observability" {
   subscriptions             = { for name, subscription in module.subscription : name => subscription.name }
   dead_letter_subscriptions = { for name, subscription in module.subscription : name => subscription.dead_letter_subscription.name }
   queues                    = flatten(module.delay[*].queue_names)
+  queue_ids                 = local.queue_names
+  commands_environment      = local.commands_environment
   app_engine_service        = local.uses_app_engine ? local.app_engine_service : null
   cache                     = local.uses_cache ? { engine = var.dedup_backend, name = module.cache[0].monitored_name } : null
   labels                    = var.labels

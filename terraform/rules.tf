@@ -36,9 +36,10 @@ locals {
   early             = lookup(var.settings.fifo, "FIFO_EARLY", "park")
   on_poison         = lookup(var.settings.fifo, "FIFO_ON_POISON", "block")
   fifo_lease_ms     = try(tonumber(var.settings.fifo.FIFO_LEASE_MS), 60000)
-  release_attempts  = try(tonumber(var.settings.release.DELAY_MAX_ATTEMPTS), 0)
   missing_archives  = [for component, path in local.needed_archives : "source_archives.${component}: there is no file ${path}" if !fileexists(path)]
   inbox_needs_store = lookup(var.settings.dedup, "DEDUP_MODE", "lease") == "inbox" && local.uses_cache
+
+  on_delayed = [for name in ["final", "fifo"] : "topics.${name}" if local.topics.delayed != null && local.topics[name] == local.topics.delayed]
 
   # What keys may take of a node of Valkey, by its type.
   node_types_by_gb = {
@@ -54,8 +55,7 @@ locals {
   }
   node_gb = max(0, [for gb, types in local.node_types_by_gb : tonumber(gb) if contains(types, var.cache.node_type)]...)
 
-  # A queue tries a task for the 31 days that it lives, or so often with 300 s between at most.
-  task_retry_seconds = var.queues.max_attempts == -1 ? 2678400 : min(2678400, var.queues.max_attempts * 300)
+  memory_mb = tonumber(regex("^[0-9]+", var.functions.memory)) * { M = 1, Mi = 1.05, G = 1000, Gi = 1074 }[regex("[A-Za-z]+$", var.functions.memory)]
 }
 
 resource "terraform_data" "rules" {
@@ -68,6 +68,11 @@ resource "terraform_data" "rules" {
     precondition {
       condition     = length(local.settings_faults) == 0
       error_message = join("\n", concat(["settings holds what the deployables do not take:"], local.settings_faults))
+    }
+
+    precondition {
+      condition     = length(setsubtract(var.drained, local.may_be_drained)) == 0
+      error_message = "drained holds ${join(" and ", setsubtract(var.drained, local.may_be_drained))}; it may hold ${join(", ", local.may_be_drained)}."
     }
 
     precondition {
@@ -106,6 +111,11 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
+      condition     = length(local.on_delayed) == 0
+      error_message = "topics.delayed and ${join(" and ", local.on_delayed)} are one topic, ${coalesce(local.topics.delayed, "none")}: whoever takes its messages would handle each at once, before it is due. Set topics.delayed to another topic, or leave it out to have one made."
+    }
+
+    precondition {
       condition     = !local.uses_app_engine || var.app_engine.create || var.app_engine.location != null
       error_message = "app_engine.create is false: set app_engine.location to where the application is (gcloud app describe --format='value(locationId)'), since the queues must be there."
     }
@@ -118,16 +128,6 @@ resource "terraform_data" "rules" {
     precondition {
       condition     = !local.uses_app_engine || !var.app_engine.create || local.app_engine_service == "default"
       error_message = "app_engine.service is ${local.app_engine_service} in an application that is made here, whose first service must be default. Leave app_engine.service out, or set app_engine.create = false if the application exists."
-    }
-
-    precondition {
-      condition     = !local.uses_app_engine || var.queues.max_attempts == -1 || (local.release_attempts >= 1 && local.release_attempts <= var.queues.max_attempts)
-      error_message = "queues.max_attempts is ${var.queues.max_attempts}, after which a queue drops the task and with it the message: set settings.release.DELAY_MAX_ATTEMPTS from 1 to ${var.queues.max_attempts}, so that it is a dead letter or has another task before, or queues.max_attempts to -1."
-    }
-
-    precondition {
-      condition     = !var.features.delay || !(var.features.dedup || var.features.fifo) || local.task_retry_seconds <= var.subscription.dead_letter_retention_seconds
-      error_message = "subscription.dead_letter_retention_seconds is ${var.subscription.dead_letter_retention_seconds}, and a queue tries a task for ${local.task_retry_seconds} s (queues.max_attempts is ${var.queues.max_attempts}): the dedup key of a message would be gone before the last copy that its task may publish. Set dead_letter_retention_seconds to ${local.task_retry_seconds} or more, or queues.max_attempts to ${floor(var.subscription.dead_letter_retention_seconds / 300)} or less."
     }
 
     precondition {
@@ -153,10 +153,17 @@ check "retry_pace" {
   }
 }
 
+check "function_memory" {
+  assert {
+    condition     = local.memory_mb >= 500
+    error_message = "functions.memory is ${var.functions.memory}: a function with large messages in hand takes up to 500 MB, and an instance that runs out of memory ends with all that it handles. Set it to 512M or more."
+  }
+}
+
 check "handler_less_attempts" {
   assert {
     condition     = !var.features.delay || var.delay.mode == "handler" || var.queues.max_attempts == -1
-    error_message = "queues.max_attempts is ${var.queues.max_attempts} and delay.mode handler-less: a message whose task was tried so often is gone. Set queues.max_attempts to -1, or delay.mode to handler."
+    error_message = "queues.max_attempts is ${var.queues.max_attempts} and delay.mode handler-less, where nobody could keep what failed so often: its tasks are tried for the 31 days that they live. Leave queues.max_attempts out, or set delay.mode to handler."
   }
 }
 

@@ -256,13 +256,14 @@ variable "delay" {
 }
 
 variable "queues" {
-  description = "Queues of delayed messages. Each dispatches 500 tasks a second at most, so `count` by the rate. Of the `draining` ones behind them the release still takes calls: move queues there before they go. A new `generation` gives new names, which a queue needs that was deleted within days. `region` only without App Engine. `max_attempts` -1: no end."
+  description = "Queues of delayed messages. Each dispatches 500 tasks a second at most, so `count` by the rate. Of the `draining` ones behind them the release still takes calls: move queues there before they go. A new `generation` gives new names, which a queue needs that was deleted within days. `region` only without App Engine. `max_concurrent_dispatches` is lowered to what the instances of App Engine take. `max_attempts`: after so many failures the release leaves a dead letter, or another task where the message has an id; -1: never. `DELAY_MAX_ATTEMPTS` in `settings.release` goes before it."
   type = object({
     count                     = optional(number, 1)
     draining                  = optional(number, 0)
     generation                = optional(number, 1)
     region                    = optional(string)
     max_dispatches_per_second = optional(number, 500)
+    # Of tasks that publish by themselves. App Engine gets no more than its instances take.
     max_concurrent_dispatches = optional(number, 1000)
     max_attempts              = optional(number, -1)
   })
@@ -305,13 +306,15 @@ variable "queues" {
 }
 
 variable "app_engine" {
-  description = "Where due messages are released. `create` false: the application exists, in `location`; it can never be moved or deleted. `service`: null for `default` in an application that is made here, since its first must be that, and for `release` in one that exists."
+  description = "Where due messages are released. `create` false: the application exists, in `location`; it can never be moved or deleted. `service`: null for `default` in an application that is made here, since its first must be that, and for `release` in one that exists. `max_instances`: 10 take what one queue dispatches."
   type = object({
-    create         = optional(bool, true)
-    location       = optional(string)
-    service        = optional(string)
+    create   = optional(bool, true)
+    location = optional(string)
+    service  = optional(string)
+    # Of its 384 MB ten releases of the largest messages take 262, the process included.
     instance_class = optional(string, "F1")
-    max_instances  = optional(number, 10)
+    # Ten instances release 100 messages at a time. That is the 500 a second of one queue, at 0.2 s for each.
+    max_instances = optional(number, 10)
   })
   default = {}
 
@@ -375,6 +378,12 @@ variable "firestore" {
   }
 }
 
+variable "drained" {
+  description = "Inputs that may change although messages, tasks or keys needed their old values, as `[\"topics.final\"]`: for one apply, once nothing waits. A plan that is refused names them."
+  type        = set(string)
+  default     = []
+}
+
 # --- deployables ------------------------------------------------------------
 
 variable "source_archives" {
@@ -406,11 +415,15 @@ variable "functions" {
   description = "What each function gets. A request may take no longer than subscription.ack_deadline_seconds, or it comes again while it runs. `concurrency`: messages that an instance handles at a time; beyond what all instances take, a delivery is refused and counts as an attempt."
   type = object({
     timeout_seconds = optional(number, 60)
-    memory          = optional(string, "512M")
-    cpu             = optional(number, 1)
-    concurrency     = optional(number, 20)
-    max_instances   = optional(number, 20)
-    ingress         = optional(string, "ALLOW_INTERNAL_ONLY")
+    # A process takes 140 MB, and up to 500 with as many of the largest messages as it has in hand at a time: 1G leaves room.
+    memory = optional(string, "512M")
+    # Less than one takes one message at a time.
+    cpu = optional(number, 1)
+    # Handlers wait for stores and sinks most of their time. Of large messages most wait in their connections, whatever stands here.
+    concurrency = optional(number, 20)
+    # 400 messages at a time, as a limit of what a backlog may cost and of what a sink is to bear.
+    max_instances = optional(number, 20)
+    ingress       = optional(string, "ALLOW_INTERNAL_ONLY")
   })
   default = {}
 
@@ -480,19 +493,25 @@ variable "notification_channels" {
 }
 
 variable "alerts" {
-  description = "From where on an alert is raised: age of the oldest message that nobody acked, lateness of tasks and of messages (99th percentile), tasks of one queue, failed requests in five minutes, and how full the cache is."
+  description = "From where on an alert is raised: age of the oldest message that nobody acked, lateness of tasks and of messages (99th percentile), tasks of one queue, failed requests in five minutes, how full the cache is, and for how many days a queue that holds tasks has tried none (0: no such alert)."
   type = object({
     oldest_unacked_seconds = optional(number, 600)
     lateness_seconds       = optional(number, 60)
     queue_depth            = optional(number, 1000000)
     failed_requests        = optional(number, 20)
     cache_memory_percent   = optional(number, 80)
+    still_queue_days       = optional(number, 3)
   })
   default = {}
 
   validation {
     condition     = alltrue([for threshold in values(var.alerts) : threshold >= 0])
     error_message = "Each of alerts must be 0 or more."
+  }
+
+  validation {
+    condition     = floor(var.alerts.still_queue_days) == var.alerts.still_queue_days && var.alerts.still_queue_days <= 20
+    error_message = "alerts.still_queue_days must be a whole number of days, and 20 at most: a task lives for 31."
   }
 
   validation {

@@ -32,6 +32,46 @@ run "keys_follow_the_retention" {
   }
 }
 
+run "keys_outlive_the_tasks_that_may_publish_a_copy" {
+  command = plan
+
+  variables {
+    subscription = { retention_seconds = 600, dead_letter_retention_seconds = 600 }
+  }
+
+  # 10 minutes, 31 days and one.
+  assert {
+    condition     = output.environment.dedup.DEDUP_TTL_SECONDS == "2765400" && output.environment.fifo.DEDUP_TTL_SECONDS == "2765400"
+    error_message = "DEDUP_TTL_SECONDS: ${output.environment.dedup.DEDUP_TTL_SECONDS}"
+  }
+}
+
+run "attempts_of_queues_are_counted_by_the_release" {
+  command = plan
+
+  variables {
+    queues = { max_attempts = 20 }
+  }
+
+  assert {
+    condition     = local.release_environment.DELAY_MAX_ATTEMPTS == "20"
+    error_message = "release: ${jsonencode(local.release_environment)}"
+  }
+}
+
+run "the_release_counts_no_more_attempts_than_it_can" {
+  command = plan
+
+  variables {
+    queues = { max_attempts = 1001 }
+  }
+
+  assert {
+    condition     = local.release_environment.DELAY_MAX_ATTEMPTS == "1000"
+    error_message = "release: ${jsonencode(local.release_environment)}"
+  }
+}
+
 run "leases_follow_the_ack_deadline" {
   command = plan
 
@@ -53,13 +93,13 @@ run "settings_of_the_user_are_passed_on" {
       dedup   = { DEDUP_LEASE_MS = "60000", DEDUP_KEY = "payload:$.id" }
       fifo    = { FIFO_ON_POISON = "divert", FIFO_LANE_TOPIC = "lane", FIFO_HOLD_MS = "30000", SUBSCRIPTION = "ptk-fifo", DEDUP_MODE = "inbox" }
       delay   = { DELAY_LEDGER = "all" }
-      release = { DELAY_MAX_ATTEMPTS = "20" }
+      release = { DELAY_MAX_ATTEMPTS = "30" }
     }
     queues = { max_attempts = 20 }
   }
 
   assert {
-    condition     = output.environment.dedup.DEDUP_KEY == "payload:$.id" && output.environment.delay.DELAY_LEDGER == "all" && local.release_environment.DELAY_MAX_ATTEMPTS == "20"
+    condition     = output.environment.dedup.DEDUP_KEY == "payload:$.id" && output.environment.delay.DELAY_LEDGER == "all" && local.release_environment.DELAY_MAX_ATTEMPTS == "30"
     error_message = "environment: ${jsonencode(keys(output.environment.dedup))}"
   }
 
@@ -111,7 +151,6 @@ run "the_release_takes_calls_of_a_queue_that_empties_itself_and_makes_no_tasks_t
       generation                = 7
       max_dispatches_per_second = 500
       max_concurrent_dispatches = 1000
-      max_attempts              = -1
     }
     app_engine = {
       create         = true
@@ -136,7 +175,7 @@ run "the_release_takes_calls_of_a_queue_that_empties_itself_and_makes_no_tasks_t
   }
 }
 
-run "dedup_alone_makes_no_composite_index" {
+run "dedup_alone_makes_nothing_for_other_collections" {
   command = plan
 
   variables {
@@ -144,7 +183,7 @@ run "dedup_alone_makes_no_composite_index" {
   }
 
   assert {
-    condition     = join(",", local.collections) == "ptk-dedup"
+    condition     = join(",", local.collections) == "ptk-dedup,ptk-duplicates"
     error_message = "collections: ${join(", ", local.collections)}"
   }
 }

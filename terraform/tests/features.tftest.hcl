@@ -5,6 +5,9 @@ mock_provider "google" {
 variables {
   project_id      = "my-project-1"
   source_archives = { functions = "./tests/fixtures/empty.zip", appengine = "./tests/fixtures/empty.zip" }
+
+  # Each run is a deployment of its own, on the state of the one before.
+  drained = ["region", "topics.final", "topics.fifo", "dedup_backend", "cache.two_tier", "cache.network", "firestore.location"]
 }
 
 run "the_default_is_dedup_on_firestore" {

@@ -249,73 +249,6 @@ run "first_service_that_is_not_default" {
   expect_failures = [terraform_data.rules]
 }
 
-run "queue_that_drops_messages" {
-  command = plan
-
-  variables {
-    features = { delay = true }
-    queues   = { max_attempts = 20 }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "queue_that_drops_messages_before_the_release_gives_up" {
-  command = plan
-
-  variables {
-    features = { delay = true }
-    queues   = { max_attempts = 20 }
-    settings = { release = { DELAY_MAX_ATTEMPTS = "21" } }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "task_that_outlives_its_dedup_key" {
-  command = plan
-
-  variables {
-    features     = { delay = true }
-    subscription = { dead_letter_retention_seconds = 2678399 }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "task_of_few_attempts_that_outlives_its_dedup_key" {
-  command = plan
-
-  variables {
-    features     = { delay = true }
-    queues       = { max_attempts = 20 }
-    settings     = { release = { DELAY_MAX_ATTEMPTS = "20" } }
-    subscription = { dead_letter_retention_seconds = 5999 }
-  }
-
-  expect_failures = [terraform_data.rules]
-}
-
-run "task_that_ends_with_its_dedup_key" {
-  command = plan
-
-  variables {
-    features     = { delay = true }
-    queues       = { max_attempts = 20 }
-    settings     = { release = { DELAY_MAX_ATTEMPTS = "20" } }
-    subscription = { dead_letter_retention_seconds = 6000 }
-  }
-}
-
-run "task_without_dedup_behind_it" {
-  command = plan
-
-  variables {
-    features     = { dedup = false, delay = true }
-    subscription = { dead_letter_retention_seconds = 600 }
-  }
-}
-
 run "ledger_that_nobody_asks" {
   command = plan
 
@@ -470,4 +403,50 @@ run "queues_beside_app_engine_by_its_other_name" {
     queues     = { region = "us-central1" }
     app_engine = { create = false, location = "us-central" }
   }
+}
+
+run "one_topic_for_both_ends_of_a_delay" {
+  command = plan
+
+  variables {
+    features = { delay = true }
+    topics   = { final = "orders", delayed = "projects/my-project-1/topics/orders" }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "drained_that_is_no_input" {
+  command = plan
+
+  variables {
+    drained = ["labels"]
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "dispatches_that_follow_the_instances" {
+  command = plan
+
+  variables {
+    features   = { delay = true }
+    queues     = { count = 3, draining = 1 }
+    app_engine = { max_instances = 20 }
+  }
+
+  assert {
+    condition     = local.dispatches == 50
+    error_message = "dispatches: ${local.dispatches}"
+  }
+}
+
+run "function_without_room_for_large_messages" {
+  command = plan
+
+  variables {
+    functions = { memory = "256Mi" }
+  }
+
+  expect_failures = [check.function_memory]
 }

@@ -411,3 +411,13 @@ run "the_forms_that_there_are" {
     notification_channels = ["projects/p/notificationChannels/1234567890"]
   }
 }
+
+run "alert_that_comes_after_the_tasks_are_gone" {
+  command = plan
+
+  variables {
+    alerts = { still_queue_days = 31 }
+  }
+
+  expect_failures = [var.alerts]
+}

@@ -50,6 +50,11 @@ const mistakes = [
   },
   { what: 'an unsupported runtime', variables: { runtime: 'nodejs26' }, says: 'runtime must be nodejs24' },
   {
+    what: 'one topic before and behind a delay',
+    variables: { ...delay, topics: { final: 'orders', delayed: `projects/${projectId}/topics/orders` } },
+    says: 'topics.delayed and topics.final are one topic, projects/my-project-1/topics/orders:',
+  },
+  {
     what: 'queues in another region than App Engine',
     variables: { ...delay, queues: { region: 'europe-west3' } },
     says: 'queues.region is europe-west3 and App Engine in europe-west1: a queue whose tasks call App Engine must be in its region. Set queues.region to europe-west1, or leave it out.',

@@ -72,7 +72,7 @@ export const usedProjectCase: Case = {
     topics: { final: 'orders' },
     dedup_backend: 'redis',
     cache: { two_tier: true },
-    queues: { count: 2, draining: 1 },
+    queues: { count: 2, draining: 1, max_attempts: 10 },
     app_engine: { create: false, location: 'europe-west1' },
     firestore: { collection_prefix: 'shop-' },
     notification_channels: [channel],

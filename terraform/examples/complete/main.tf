@@ -20,7 +20,7 @@ module "toolkit" {
   }
   functions = { timeout_seconds = 120, memory = "1G", max_instances = 50 }
 
-  # Two queues dispatch 1,000 reminders a second; one may be moved to a topic of its own.
+  # Two queues dispatch 1,000 reminders a second, which take 20 instances; one may be moved to a topic of its own.
   queues = { count = 2 }
   delay  = { target_topics = [google_pubsub_topic.reminders.name] }
 
@@ -31,7 +31,8 @@ module "toolkit" {
     release = { DELAY_MAX_ATTEMPTS = "50" }
   }
 
-  firestore  = { name = "shop-pubsub", delete_on_destroy = true }
+  # A destroy leaves this database with all that waits in it, unless `delete_on_destroy` is set.
+  firestore  = { name = "shop-pubsub" }
   app_engine = { max_instances = 20 }
 
   notification_channels = google_monitoring_notification_channel.email[*].name

@@ -2,14 +2,15 @@ locals {
   has_app_engine = var.app_engine != null
 
   # A deleted name stays taken for days, so a new generation has other names.
-  names  = [for index in range(var.queues.count + var.queues.draining) : "${var.name}-${var.queues.generation}-${index}"]
-  all    = [for name in local.names : google_cloud_tasks_queue.this[name].id]
-  active = slice(local.all, 0, var.queues.count)
+  names    = [for index in range(var.queues.count + var.queues.draining) : "${var.name}-${var.queues.generation}-${index}"]
+  all      = [for name in local.names : google_cloud_tasks_queue.this[name].id]
+  active   = slice(local.all, 0, var.queues.count)
+  draining = slice(local.all, var.queues.count, length(local.all))
 
   # Of a queue that only empties itself the release takes the calls, and makes the further tasks of a long delay in another one.
   queue_environment = merge(
     { TASK_QUEUES = join(",", local.active) },
-    var.queues.draining > 0 ? { DRAINING_QUEUES = join(",", slice(local.all, var.queues.count, length(local.all))) } : {},
+    var.queues.draining > 0 ? { DRAINING_QUEUES = join(",", local.draining) } : {},
   )
 
   # Both make tasks, the release the further ones of a long delay; the function also takes away what was replaced.
@@ -40,9 +41,10 @@ resource "google_cloud_tasks_queue" "this" {
     max_concurrent_dispatches = var.queues.max_concurrent_dispatches
   }
 
-  # A queue that gives up drops the task, and with it the message. The release gives up before it, and leaves a dead letter or another task.
+  # A queue that gives up drops the task, and with it the message, also after attempts that reached nobody. So it never does: the release gives up, and
+  # leaves a dead letter or another task.
   retry_config {
-    max_attempts       = var.queues.max_attempts
+    max_attempts       = -1
     max_retry_duration = "0s"
     min_backoff        = "1s"
     max_backoff        = "300s"
@@ -124,6 +126,8 @@ resource "google_app_engine_standard_app_version" "release" {
   }
 
   automatic_scaling {
+    max_concurrent_requests = var.app_engine.max_requests
+
     standard_scheduler_settings {
       min_instances = 0
       max_instances = var.app_engine.max_instances

@@ -10,6 +10,11 @@ output "active_queues" {
   ]
 }
 
+output "draining_queues" {
+  description = "Full names of the queues that only empty themselves."
+  value       = local.draining
+}
+
 output "queues" {
   description = "Full names of all queues, also of those that only empty themselves."
   value       = local.all

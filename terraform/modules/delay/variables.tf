@@ -21,18 +21,18 @@ variable "queues" {
     generation                = number
     max_dispatches_per_second = number
     max_concurrent_dispatches = number
-    max_attempts              = number
   })
 }
 
 variable "app_engine" {
-  description = "The service that releases; null where tasks publish by themselves. `create`: whether to make the application, in `location`."
+  description = "The service that releases; null where tasks publish by themselves. `create`: whether to make the application, in `location`. `max_requests`: how many an instance takes at a time."
   type = object({
     create         = bool
     location       = string
     service        = string
     instance_class = string
     max_instances  = number
+    max_requests   = optional(number, 10)
     runtime        = string
     bucket         = string
     object         = string

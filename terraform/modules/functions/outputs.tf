@@ -1,3 +1,8 @@
+output "id" {
+  description = "Full name of the function; known in a plan unless the function is yet to be made."
+  value       = google_cloudfunctions2_function.this.id
+}
+
 output "name" {
   description = "Name of the function, and of its Cloud Run service."
   value       = google_cloudfunctions2_function.this.name

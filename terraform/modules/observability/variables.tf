@@ -22,6 +22,7 @@ variable "thresholds" {
     queue_depth            = number
     failed_requests        = number
     cache_memory_percent   = number
+    still_queue_days       = optional(number, 3)
   })
 }
 
@@ -40,8 +41,20 @@ variable "dead_letter_subscriptions" {
   type        = map(string)
 }
 
+variable "commands_environment" {
+  description = "Variables with which a command finds what a function works on, by feature."
+  type        = map(map(string))
+  default     = {}
+}
+
 variable "queues" {
   description = "Names of the queues of Cloud Tasks."
+  type        = list(string)
+  default     = []
+}
+
+variable "queue_ids" {
+  description = "Full names of the same queues."
   type        = list(string)
   default     = []
 }

@@ -18,6 +18,7 @@ mock_resource "google_pubsub_topic" {
 
 mock_resource "google_cloudfunctions2_function" {
   defaults = {
+    id             = "projects/my-project-1/locations/europe-west1/functions/mock"
     service_config = { uri = "https://mock-abcdefghij-ew.a.run.app" }
   }
 }

@@ -135,7 +135,7 @@ export const lintRules: readonly LintRule[] = [
     name: 'grants add a member and take nothing from others',
     findings: (module) =>
       declaredIn(module)
-        .filter(({ type }) => /_iam_(binding|policy)$/.test(type))
+        .filter(({ kind, type }) => kind === 'resource' && /_iam_(binding|policy)$/.test(type))
         .map(({ type, name, path }) => `${path}: ${type}.${name} replaces what others granted`),
   },
   {

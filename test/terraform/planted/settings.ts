@@ -73,7 +73,13 @@ export const settingFaults: readonly Planted[] = [
   {
     kind: 'retention above the lifetime of keys',
     tree: 'terraform',
-    edits: [{ file: 'environment.tf', from: '+ var.subscription.dead_letter_retention_seconds + 86400', to: '- 4800' }],
+    edits: [
+      {
+        file: 'environment.tf',
+        from: '+ max(var.subscription.dead_letter_retention_seconds, var.features.delay ? 2678400 : 0) + 86400',
+        to: '- 4800',
+      },
+    ],
     tier: 'B',
     says: /ttlSeconds is 600000; it must be at least 604800/,
   },
@@ -90,5 +96,33 @@ export const settingFaults: readonly Planted[] = [
     edits: [{ file: 'modules/firestore/main.tf', from: '= each.value.fields', to: '= slice(each.value.fields, 0, 2)' }],
     tier: 'B',
     says: /no google_firestore_index for ptk-parked: consumer ASCENDING, stream ASCENDING, epoch/,
+  },
+  {
+    kind: 'a limit of attempts that reaches a queue',
+    tree: 'usedProject',
+    edits: [
+      {
+        file: 'modules/delay/variables.tf',
+        from: 'draining                  = number',
+        to: 'draining = number\n    max_attempts = number',
+      },
+      { file: 'modules/delay/main.tf', from: 'max_attempts       = -1', to: 'max_attempts = var.queues.max_attempts' },
+    ],
+    tier: 'B',
+    says: /max_attempts is 10; it must be -1, or a message is lost with its task/,
+  },
+  {
+    kind: 'functions that large messages end',
+    tree: 'terraform',
+    edits: [{ file: 'variables.tf', from: 'optional(string, "512M")', to: 'optional(string, "256M")' }],
+    tier: 'B',
+    says: /google_cloudfunctions2_function\S+: available_memory is 256M; large messages take up to 500 MB/,
+  },
+  {
+    kind: 'more tasks at once than instances take',
+    tree: 'terraform',
+    edits: [{ file: 'deployables.tf', from: 'local.uses_app_engine ? local.releases_per_queue : 5000', to: '5000' }],
+    tier: 'B',
+    says: /its instances take 100 tasks at a time, and the queues dispatch 1000/,
   },
 ];

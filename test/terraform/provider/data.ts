@@ -1,8 +1,9 @@
+import { needApis } from './apis.ts';
 import { ApiError, type Cloud } from './cloud.ts';
 import { made } from './made.ts';
 import { plan } from './plan.ts';
 import type { Block } from './schema.ts';
-import { text, type Values } from './values.ts';
+import { objectsOf, text, type Values } from './values.ts';
 
 type Reader = (config: Values, cloud: Cloud) => Values;
 
@@ -12,12 +13,33 @@ const readers: Readonly<Record<string, Reader>> = {
     const id = text(project_id) || project.id;
     return { id: `projects/${id}`, project_id: id, name: id, number: project.number };
   },
+  google_service_accounts(config, cloud) {
+    needApis('google_service_account', cloud);
+    const accounts = cloud
+      .all('google_service_account')
+      .filter(({ values }) => text(values.account_id).startsWith(text(config.prefix)))
+      .map(({ values: { account_id = '', email = '', member = '' } }): Values => ({ account_id, email, member }));
+    return { id: `projects/${text(config.project)}/prefix/${text(config.prefix)}`, accounts };
+  },
   google_client_config: (_, { project }) => ({ id: `projects/${project.id}`, project: project.id, region: project.region }),
   google_pubsub_topic(config, cloud) {
     const name = text(config.name);
     const id = name.startsWith('projects/') ? name : `projects/${text(config.project) || cloud.project.id}/topics/${name}`;
     if (!cloud.find('google_pubsub_topic', id)) throw new ApiError(`404: ${id} was not found`);
     return { id };
+  },
+  google_pubsub_subscription(config, cloud) {
+    const id = `projects/${text(config.project) || cloud.project.id}/subscriptions/${text(config.name)}`;
+    const found = cloud.find('google_pubsub_subscription', id);
+    if (!found) throw new ApiError(`404: ${id} was not found`);
+    return { id, topic: text(found.topic), message_retention_duration: text(found.message_retention_duration) };
+  },
+  google_cloudfunctions2_function(config, cloud) {
+    const id = `projects/${text(config.project) || cloud.project.id}/locations/${text(config.location)}/functions/${text(config.name)}`;
+    const found = cloud.find('google_cloudfunctions2_function', id);
+    if (!found) throw new ApiError(`404: ${id} was not found`);
+    const [{ environment_variables = null, service_account_email = null, uri = null } = {}] = objectsOf(found.service_config);
+    return { id, service_config: [{ environment_variables, service_account_email, uri }] };
   },
   google_storage_project_service_account(_, { project }) {
     const email = `service-${project.number}@gs-project-accounts.iam.gserviceaccount.com`;
@@ -30,7 +52,9 @@ export function readData(type: string, block: Block, config: Values, cloud: Clou
   const { project } = cloud;
   const located = { project: config.project ?? project.id, region: config.region ?? project.region };
   const { planned } = plan(type, block, null, { ...config, ...located });
-  return { ...made(type, planned, project, readers[type]?.(config, cloud)), ...given(config) };
+  const found = readers[type]?.(config, cloud);
+  // Defaults are for what is made: what is there has its own values.
+  return { ...made(type, planned, project, found), ...found, ...given(config) };
 }
 
 const given = (config: Values): Values => Object.fromEntries(Object.entries(config).filter(([, value]) => value !== null));

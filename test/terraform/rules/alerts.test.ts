@@ -9,7 +9,6 @@ const policy = (condition: Fields, more: Fields = {}) =>
 
 const deployed = [
   resource('google_pubsub_subscription', { name: 'orders' }),
-  resource('google_cloud_tasks_queue', { name: 'q' }),
   resource('google_cloudfunctions2_function', { name: 'fifo' }),
   resource('google_app_engine_standard_app_version', { service: 'release' }),
   resource('google_logging_metric', {
@@ -150,4 +149,54 @@ test.each<{ what: string; given: readonly Applied[]; findings: readonly string[]
   },
 ])('a cache with an alert $what', ({ given, findings }) => {
   expect(found(...given)).toEqual(findings);
+});
+
+const queue = resource('google_cloud_tasks_queue', { name: 'q', id: 'projects/p/locations/r/queues/q' });
+const stopped = (id: string, calls = '"google.cloud.tasks.v2.CloudTasks.PauseQueue" OR "google.cloud.tasks.v2.CloudTasks.PurgeQueue"') => ({
+  condition_matched_log: [
+    {
+      filter: `protoPayload.serviceName = "cloudtasks.googleapis.com" AND protoPayload.methodName = (${calls}) AND protoPayload.resourceName = "${id}"`,
+    },
+  ],
+});
+const still = {
+  condition_prometheus_query_language: [
+    { query: 'sum(increase(cloudtasks_googleapis_com:queue_task_attempt_count{queue_id="q"}[3d])) > 0' },
+  ],
+};
+const failing = threshold(
+  {
+    filter:
+      'resource.type = "cloud_tasks_queue" AND resource.labels.queue_id = "q" AND metric.type = "cloudtasks.googleapis.com/queue/task_attempt_count"',
+  },
+  'ALIGN_DELTA',
+);
+const own = 'projects/p/locations/r/queues/q';
+
+test.each<{ what: string; conditions: readonly Fields[]; findings: readonly string[] }>([
+  { what: 'on all that can happen to it', conditions: [stopped(own), still, failing], findings: [] },
+  { what: 'none on its standstill', conditions: [stopped(own), failing], findings: ['no alert tells that it stands still'] },
+  {
+    what: 'none on a purge',
+    conditions: [stopped(own, '"google.cloud.tasks.v2.CloudTasks.PauseQueue"'), still, failing],
+    findings: ['no alert tells that it is purged'],
+  },
+  {
+    what: 'on the calls of another queue',
+    conditions: [stopped('projects/p/locations/r/queues/other'), still],
+    findings: ['there is no projects/p/locations/r/queues/other', 'no alert tells that it is paused', 'no alert tells that it is purged'],
+  },
+])('a queue with alerts, $what', ({ conditions, findings }) => {
+  const told = found(queue, ...conditions.map((condition) => policy(condition)));
+  expect(told.map((finding) => finding.replace('google_cloud_tasks_queue.a: ', ''))).toEqual(findings);
+});
+
+test.each([
+  {
+    command: 'pubsub-toolkit redrive',
+    findings: ['pubsub-toolkit redrive: --subscription is missing; it names the subscription of the dead letters'],
+  },
+  { command: "export GOOGLE_CLOUD_PROJECT='p'\npubsub-toolkit redrive --subscription dead --list", findings: [] },
+])('an alert that names $command', ({ command, findings }) => {
+  expect(found(policy(threshold(), { documentation: [{ content: `Run: \n${command}` }] }))).toEqual(findings);
 });

@@ -1,4 +1,7 @@
+import { redriveCommandOf } from '../../../src/cli/redrive/input.ts';
+import { textOf as errorText } from '../../../src/shared/core/errors.ts';
 import { lineLog } from '../../../src/shell/log.ts';
+import { readSettings } from '../../../src/shell/settings.ts';
 import { alignersOf, type Comparison, comparisonsIn, metrics, monitored } from './metrics.ts';
 import { blockOf, type Fields, type Rule, textOf, type World } from './world.ts';
 
@@ -103,8 +106,42 @@ const faultsIn = (watched: readonly Watched[], faults: Faults): readonly string[
     return found.map((fault) => `${one.address}: ${fault}`);
   });
 
+/** Calls of a service, which Google writes down; each is on something by its full name. */
+const isOfCalls = (comparisons: readonly Comparison[]): boolean => valuesAt(comparisons, 'protoPayload.serviceName').length > 0;
+
+const callsOnStrangers = (comparisons: readonly Comparison[], world: World): readonly string[] =>
+  valuesAt(comparisons, 'protoPayload.resourceName')
+    .filter((name) => !world.all('google_cloud_tasks_queue').some(({ values }) => values.id === name))
+    .map((name) => `there is no ${name}`);
+
+/** Why a command that an alert names would not run as it stands there. */
+function commandFaults(text: string): readonly string[] {
+  const told = Object.fromEntries([...text.matchAll(/(?<=\s)([A-Z_]+)=(?:'([^']*)')?/g)].map(([, name, value]) => [name, value]));
+  // A secret is read by another command.
+  const environment = { ...told, ...('REDIS_URL' in told && { REDIS_URL: 'rediss://10.0.0.1' }) };
+  return [...text.matchAll(/pubsub-toolkit redrive([^`\n]*)/g)].flatMap(([command, args = '']) => {
+    try {
+      redriveCommandOf(args.split(' ').filter(Boolean));
+      readSettings('redrive', environment);
+      return [];
+    } catch (error) {
+      return [`${command}: ${errorText(error)}`];
+    }
+  });
+}
+
+/** What may happen to every queue, and how an alert on it shows. */
+const queueAlerts = {
+  'is paused': (filters: string, queue: Fields) => filters.includes('.PauseQueue"') && filters.includes(`"${textOf(queue.id)}"`),
+  'is purged': (filters: string, queue: Fields) => filters.includes('.PurgeQueue"') && filters.includes(`"${textOf(queue.id)}"`),
+  'stands still': (filters: string, queue: Fields) =>
+    filters.includes('cloudtasks_googleapis_com:queue_task_attempt_count') && filters.includes(textOf(queue.name)),
+} as const;
+
 /** As PromQL names what a log metric of ours counts. */
 const queried = (name: string): string => `logging_googleapis_com:user_${name.replaceAll(/\W/g, '_')}_`;
+
+const inPromql = (type: string): string => type.replace('/', ':').replaceAll(/[./]/g, '_');
 
 export const alertRules: readonly Rule[] = [
   {
@@ -155,17 +192,55 @@ export const alertRules: readonly Rule[] = [
     },
   },
   {
-    name: 'every query is of a log metric that is deployed',
+    name: 'every query is of a log metric that is deployed, or of one that is built in',
     findings: (world) => {
       const names = world.all('google_logging_metric').map(({ values }) => queried(textOf(values.name)));
       return conditionsOf(world, 'condition_prometheus_query_language')
-        .filter(({ of }) => !names.some((name) => textOf(of.query).includes(name)))
+        .filter(
+          ({ of }) =>
+            !names.some((name) => textOf(of.query).includes(name)) &&
+            !Object.keys(metrics).some((type) => textOf(of.query).includes(`${inPromql(type)}{`)),
+        )
         .map(({ address, of }) => `${address}: there is no such log metric: ${textOf(of.query)}`);
     },
   },
   {
     name: 'every filter of logs finds what the deployables write',
-    findings: (world) => faultsIn(logs(world), (comparisons) => [...strangersIn(comparisons, world), ...logFaults(comparisons)]),
+    findings: (world) =>
+      faultsIn(logs(world), (comparisons) =>
+        isOfCalls(comparisons) ? callsOnStrangers(comparisons, world) : [...strangersIn(comparisons, world), ...logFaults(comparisons)],
+      ),
+  },
+  {
+    name: 'every command that an alert names can be run',
+    findings: (world) =>
+      world
+        .all('google_monitoring_alert_policy')
+        .flatMap(({ address, values }) =>
+          commandFaults(textOf(blockOf(values, 'documentation')?.content)).map((fault) => `${address}: ${fault}`),
+        ),
+  },
+  {
+    name: 'where there are alerts, they tell what happens to a queue, and of tasks that fail where nobody logs it',
+    findings: (world) => {
+      const watched = [
+        ...thresholds(world).map(({ filter }) => filter),
+        ...logs(world).map(({ filter }) => filter),
+        ...conditionsOf(world, 'condition_prometheus_query_language').map(({ of }) => textOf(of.query)),
+      ];
+      if (watched.length === 0) return [];
+      const isLogged = world.all('google_app_engine_standard_app_version').length > 0;
+      const failing = (queue: Fields) =>
+        `queue_id = "${textOf(queue.name)}" AND metric.type = "cloudtasks.googleapis.com/queue/task_attempt_count"`;
+      return world.all('google_cloud_tasks_queue').flatMap(({ address, values }) => [
+        ...Object.entries(queueAlerts)
+          .filter(([, isTold]) => !watched.some((filter) => isTold(filter, values)))
+          .map(([what]) => `${address}: no alert tells that it ${what}`),
+        ...(isLogged || watched.some((filter) => filter.includes(failing(values)))
+          ? []
+          : [`${address}: no alert tells that its tasks fail`]),
+      ]);
+    },
   },
   {
     name: 'every alert tells whom this project has for it',

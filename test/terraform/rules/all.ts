@@ -7,6 +7,8 @@ import { environmentRules } from './environment.ts';
 import { grantRules } from './grants.ts';
 import { identityRules } from './identities.ts';
 import { type Definitions, indexRules } from './indexes.ts';
+import { memoryRules } from './memory.ts';
+import { paceRules } from './pace.ts';
 import { storeRules } from './stores.ts';
 import { subscriptionRules } from './subscriptions.ts';
 import { toldRules } from './told.ts';
@@ -26,5 +28,7 @@ export const rules: readonly Rule[] = [
   ...cacheRules,
   ...apiRules,
   ...alertRules,
+  ...paceRules,
+  ...memoryRules,
   ...indexRules(definitions),
 ];

@@ -15,8 +15,8 @@ const signature = (collection: string, fields: readonly (readonly [path: string,
 
 /** Where each deployable writes records that Firestore itself is to remove. */
 const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
-  dedup: ['ptk-dedup'],
-  fifo: ['ptk-dedup', 'ptk-outbox'],
+  dedup: ['ptk-dedup', 'ptk-duplicates'],
+  fifo: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox'],
   delay: ['ptk-delays', 'ptk-payloads', 'ptk-lateness'],
   appengine: ['ptk-delays', 'ptk-payloads', 'ptk-lateness'],
 };

@@ -11,6 +11,7 @@ export type Metric = {
 export const metrics: Readonly<Record<string, Metric>> = {
   'appengine.googleapis.com/http/server/response_count': { resource: 'gae_app', kind: 'DELTA', value: 'INT64' },
   'cloudtasks.googleapis.com/queue/depth': { resource: 'cloud_tasks_queue', kind: 'GAUGE', value: 'INT64' },
+  'cloudtasks.googleapis.com/queue/task_attempt_count': { resource: 'cloud_tasks_queue', kind: 'DELTA', value: 'INT64' },
   'cloudtasks.googleapis.com/queue/task_attempt_delays': { resource: 'cloud_tasks_queue', kind: 'DELTA', value: 'DISTRIBUTION' },
   'memorystore.googleapis.com/instance/memory/maximum_utilization': {
     resource: 'memorystore.googleapis.com/Instance',

@@ -119,6 +119,12 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     { 'google_project_iam_member.staged': { condition: [] } },
     'roles/storage.objectViewer can be granted on the one resource',
   ],
+  [
+    'a function of less memory than large messages take',
+    service({ available_memory: '476Mi' }),
+    'available_memory is 476Mi; large messages take up to 500 MB',
+  ],
+  ['a function of just as much memory as it takes', service({ available_memory: '500M' })],
   ['a name that nobody reads', environment({ SINKS: 'a' }), 'fifo reads no SINKS'],
   ['an option of another deployable', toldOtherwise('delay', { FIFO_LEASE_MS: '60000' }), 'delay reads no FIFO_LEASE_MS'],
   ['no consumer', environment({ CONSUMER: undefined }), 'CONSUMER is not set; fifo needs it'],

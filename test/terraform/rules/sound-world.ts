@@ -77,6 +77,7 @@ export const soundResources = {
       {
         uri,
         timeout_seconds: 60,
+        available_memory: '512M',
         service_account_email: account('worker'),
         environment_variables: {
           GOOGLE_CLOUD_PROJECT: 'p',
@@ -96,6 +97,7 @@ export const soundResources = {
       {
         uri: 'https://delay.run.app',
         timeout_seconds: 60,
+        available_memory: '512M',
         service_account_email: account('enqueuer'),
         environment_variables: {
           GOOGLE_CLOUD_PROJECT: 'p',
@@ -111,10 +113,16 @@ export const soundResources = {
     project: 'p',
     service_account: account('release'),
     env_variables: { FIRESTORE_DATABASE: 'ptk', TASK_QUEUES: queue, FINAL_TOPIC: `${project}/topics/out` },
+    automatic_scaling: [{ max_concurrent_requests: 10, standard_scheduler_settings: [{ max_instances: 10 }] }],
   },
   'google_service_account.release': { id: `${project}/serviceAccounts/${account('release')}` },
   'google_app_engine_application.main': { location_id: 'europe-west' },
-  'google_cloud_tasks_queue.main': { id: queue, location: 'europe-west1', retry_config: [{ max_attempts: -1, max_retry_duration: '0s' }] },
+  'google_cloud_tasks_queue.main': {
+    id: queue,
+    location: 'europe-west1',
+    rate_limits: [{ max_concurrent_dispatches: 100 }],
+    retry_config: [{ max_attempts: -1, max_retry_duration: '0s' }],
+  },
   'google_cloud_tasks_queue_iam_member.main': { name: 'q', role: 'roles/cloudtasks.enqueuer', member: member('enqueuer') },
   'google_cloud_tasks_queue_iam_member.release': { name: 'q', role: 'roles/cloudtasks.enqueuer', member: member('release') },
   'google_cloud_tasks_queue_iam_member.deleter': { name: 'q', role: 'roles/cloudtasks.taskDeleter', member: member('enqueuer') },
@@ -139,6 +147,7 @@ export const soundResources = {
   'google_cloud_scheduler_job.relay': job('relay'),
   'google_firestore_database.main': { id: `${project}/databases/ptk` },
   'google_firestore_field.dedup': ending('ptk-dedup'),
+  'google_firestore_field.duplicates': ending('ptk-duplicates'),
   'google_firestore_field.outbox': ending('ptk-outbox'),
   'google_firestore_field.delays': ending('ptk-delays'),
   'google_firestore_field.payloads': ending('ptk-payloads'),
@@ -148,6 +157,8 @@ export const soundResources = {
   'google_firestore_index.c': index('ptk-parked', 'consumer', 'dueAt'),
   'google_firestore_index.delays': index('ptk-delays', 'state', 'shard', 'dueAt'),
   'google_firestore_index.d': index('ptk-parked', 'consumer', 'stream', 'epoch', 'seq'),
+  'google_firestore_index.failures': index('ptk-dedup', 'state', 'failure.name', 'failure.code'),
+  'google_firestore_index.runs': index('ptk-dedup', 'state', 'renewedAt'),
   'google_redis_instance.main': { redis_configs: { 'maxmemory-policy': 'noeviction' } },
   'google_storage_bucket_object.code': { name: `code-${'a'.repeat(64)}.zip` },
 } as const satisfies Readonly<Record<string, Fields>>;

@@ -1,0 +1,142 @@
+# A change of inputs must not strand what waits. The plan refuses one that would, and says what to do; `drained` is the word of whoever applies that
+# nothing waits any more. docs/deploy.md has every input, also those whose change strands nothing.
+
+locals {
+  how_to_change = "Take the change back, or see to it that nothing waits and apply once with drained = [\"%s\"]: \"A change while messages wait\" in docs/deploy.md says how."
+
+  anew = {
+    all    = "everything is made anew, and the messages, tasks and keys that are there now are lost"
+    source = "the subscription is made anew, and the messages that wait in it are lost"
+    keys   = "the keys of what was handled are not found any more, and what is delivered again runs again"
+    state  = "keys, streams, outbox and delayed messages stay where nobody looks any more"
+  }
+
+  # What cannot change and keep what belongs to it. Null: not in use.
+  lasting = {
+    "project_id"                  = { lost = local.anew.all, value = var.project_id }
+    "name_prefix"                 = { lost = local.anew.all, value = var.name_prefix }
+    "region"                      = { lost = local.anew.all, value = var.region }
+    "topics.final"                = { lost = local.anew.source, value = var.features.dedup ? local.topics.final : null }
+    "topics.fifo"                 = { lost = local.anew.source, value = local.topics.fifo }
+    "topics.delayed"              = { lost = local.anew.source, value = local.topics.delayed }
+    "dedup_backend"               = { lost = local.anew.keys, value = var.features.dedup ? var.dedup_backend : null }
+    "cache.two_tier"              = { lost = local.anew.keys, value = local.uses_cache ? tostring(var.cache.two_tier) : null }
+    "cache.network"               = { lost = local.anew.keys, value = local.uses_cache ? coalesce(var.cache.network, "made here") : null }
+    "cache.tier"                  = { lost = local.anew.keys, value = local.uses_cache && var.dedup_backend == "redis" ? var.cache.tier : null }
+    "settings.dedup.CONSUMER"     = { lost = local.anew.keys, value = var.features.dedup ? lookup(var.settings.dedup, "CONSUMER", "") : null }
+    "settings.dedup.DEDUP_KEY"    = { lost = local.anew.keys, value = var.features.dedup ? lookup(var.settings.dedup, "DEDUP_KEY", "") : null }
+    "settings.fifo.CONSUMER"      = { lost = local.anew.state, value = var.features.fifo ? lookup(var.settings.fifo, "CONSUMER", "") : null }
+    "settings.fifo.DEDUP_KEY"     = { lost = local.anew.keys, value = var.features.fifo ? lookup(var.settings.fifo, "DEDUP_KEY", "") : null }
+    "firestore.name"              = { lost = local.anew.state, value = local.uses_firestore ? var.firestore.name : null }
+    "firestore.collection_prefix" = { lost = local.anew.state, value = local.uses_firestore ? var.firestore.collection_prefix : null }
+    "firestore.location"          = { lost = local.anew.state, value = local.uses_firestore && var.firestore.create ? coalesce(var.firestore.location, var.region) : null }
+    # Where a destroy leaves the database, whoever manages it may change.
+    "firestore.create" = {
+      lost  = var.firestore.create ? "with delete_on_destroy a destroy would delete the database that was there before" : "it was applied with delete_on_destroy, and the database would be deleted. To keep it apply firestore.delete_on_destroy = false first"
+      value = local.uses_firestore && (!var.firestore.create || var.firestore.delete_on_destroy) ? tostring(var.firestore.create) : null
+    }
+  }
+  may_be_drained = concat(keys(local.lasting), [for input in keys(local.retentions) : "subscription.${input}"], ["features.dedup", "features.fifo", "features.delay", "delay.mode", "delay.target_topics", "queues"])
+}
+
+# Keeps each value as it was first applied, or as `drained` last let it through.
+resource "terraform_data" "lasting" {
+  for_each = { for input, of in local.lasting : input => of if of.value != null }
+
+  input            = each.value.value
+  triggers_replace = contains(var.drained, each.key) ? each.value.value : null
+
+  lifecycle {
+    ignore_changes = [input]
+
+    postcondition {
+      condition     = self.output == each.value.value
+      error_message = "${each.key} was ${jsonencode(self.output)} and is now ${jsonencode(each.value.value)}: ${each.value.lost}. ${format(local.how_to_change, each.key)}"
+    }
+  }
+
+  # Where an apply failed before anything could wait, other values are free.
+  depends_on = [module.subscription]
+}
+
+# Tells which functions are there, also where nothing of them is in the configuration any more: each has an account.
+data "google_service_accounts" "now" {
+  project = module.services.accounts_project
+  prefix  = "${var.name_prefix}-"
+}
+
+resource "terraform_data" "turned_off" {
+  for_each = toset([for name in ["dedup", "fifo", "delay"] : name if !var.features[name]])
+
+  lifecycle {
+    precondition {
+      condition     = contains(var.drained, "features.${each.key}") || !contains(data.google_service_accounts.now.accounts[*].account_id, "${var.name_prefix}-${each.key}")
+      error_message = "features.${each.key} was true and is now false: the function goes with its subscription, its dead letters${each.key == "delay" ? ", its queues" : ""} and all that waits there. ${format(local.how_to_change, "features.${each.key}")}"
+    }
+  }
+}
+
+# What a subscription holds is lost once it is older than a shorter retention.
+locals {
+  retentions = {
+    retention_seconds             = { for name in local.functions : name => module.subscription[name].id }
+    dead_letter_retention_seconds = { for name in local.functions : name => module.subscription[name].dead_letter_subscription.id }
+  }
+  retained = merge([for input, ids in local.retentions : { for name, id in ids : "${name}.${input}" => { input = input, id = id } }]...)
+}
+
+data "google_pubsub_subscription" "now" {
+  for_each = local.retained
+
+  project = var.project_id
+  name    = basename(each.value.id)
+}
+
+resource "terraform_data" "retained" {
+  for_each = local.retained
+
+  lifecycle {
+    precondition {
+      condition     = contains(var.drained, "subscription.${each.value.input}") || try(tonumber(trimsuffix(data.google_pubsub_subscription.now[each.key].message_retention_duration, "s")), 0) <= var.subscription[each.value.input]
+      error_message = "subscription.${each.value.input} is now ${var.subscription[each.value.input]}, and ${data.google_pubsub_subscription.now[each.key].name} keeps messages for ${data.google_pubsub_subscription.now[each.key].message_retention_duration}: those that are older would be lost. ${format(local.how_to_change, "subscription.${each.value.input}")}"
+    }
+  }
+}
+
+# The function as it runs while the plan is made: tasks that wait were made with these settings. The first apply reads what it has just made.
+data "google_cloudfunctions2_function" "delay" {
+  count = var.features.delay ? 1 : 0
+
+  project  = var.project_id
+  location = var.region
+  name     = basename(module.function["delay"].id)
+}
+
+locals {
+  running     = try(data.google_cloudfunctions2_function.delay[0].service_config[0].environment_variables, {})
+  queue_names = [for name in flatten(module.delay[*].queue_names) : "projects/${var.project_id}/locations/${local.queue_region}/queues/${name}"]
+
+  lost_topics = setsubtract(compact(split(",", "${lookup(local.running, "FINAL_TOPIC", "")},${lookup(local.running, "TARGET_TOPICS", "")}")), local.delay_topics)
+  lost_queues = setsubtract(compact(split(",", "${lookup(local.running, "TASK_QUEUES", "")},${lookup(local.running, "DRAINING_QUEUES", "")}")), local.queue_names)
+}
+
+resource "terraform_data" "delayed" {
+  count = var.features.delay ? 1 : 0
+
+  lifecycle {
+    precondition {
+      condition     = contains(var.drained, "delay.mode") || local.uses_app_engine || lookup(local.running, "DELAY_MODE", "") != "handler"
+      error_message = "delay.mode was handler and is now ${var.delay.mode}: the release on App Engine goes, which the tasks that wait call, and their messages are never published. ${format(local.how_to_change, "delay.mode")}"
+    }
+
+    precondition {
+      condition     = contains(var.drained, "delay.target_topics") || length(local.lost_topics) == 0
+      error_message = "Delayed messages may wait for ${join(" and ", local.lost_topics)}, where nobody could publish them any more: keep it in delay.target_topics, also if it was topics.final. ${format(local.how_to_change, "delay.target_topics")}"
+    }
+
+    precondition {
+      condition     = contains(var.drained, "queues") || length(local.lost_queues) == 0
+      error_message = "${join(" and ", local.lost_queues)} would go, with the messages that wait there: until it is empty a queue goes from queues.count to queues.draining, and generation and region stay as they are. ${format(local.how_to_change, "queues")}"
+    }
+  }
+}

@@ -1,0 +1,35 @@
+import type { Planted } from '../trees.ts';
+
+const observability = 'modules/observability/main.tf';
+
+/** What happens, and nobody is told of. */
+export const alertFaults: readonly Planted[] = [
+  {
+    kind: 'an alert that names a command which does not run',
+    tree: 'terraform',
+    edits: [{ file: observability, from: ' --as accept-new",', to: '",' }],
+    tier: 'B',
+    says: /pubsub-toolkit redrive --subscription \S+: --as is missing/,
+  },
+  {
+    kind: 'tasks that publish by themselves and fail unseen',
+    tree: 'handlerLess',
+    edits: [{ file: observability, from: 'if var.app_engine_service == null', to: 'if var.app_engine_service != null' }],
+    tier: 'B',
+    says: /google_cloud_tasks_queue\S+: no alert tells that its tasks fail/,
+  },
+  {
+    kind: 'a queue that is paused unseen',
+    tree: 'handlerLess',
+    edits: [{ file: observability, from: '"PauseQueue", ', to: '' }],
+    tier: 'B',
+    says: /google_cloud_tasks_queue\S+: no alert tells that it is paused/,
+  },
+  {
+    kind: 'a queue that is purged unseen',
+    tree: 'terraform',
+    edits: [{ file: observability, from: '"PurgeQueue", ', to: '' }],
+    tier: 'B',
+    says: /google_cloud_tasks_queue\S+: no alert tells that it is purged/,
+  },
+];
