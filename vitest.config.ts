@@ -7,17 +7,31 @@ import { defineConfig } from 'vitest/config';
  * emulator are put to Google's emulators there too.
  */
 const withLongForm = {
-  terraform: ['bad-input', 'deployment', 'existing', 'planted'],
-  contract: ['dedup-races', 'delay-race', 'firestore-client'],
+  terraform: ['bad-input', 'changes', 'deployment', 'existing', 'planted'],
+  contract: ['dedup-races', 'delay-race', 'firestore-client', 'redis-late', 'shell-stores', 'silent-connections'],
   emulator: ['*'],
-  e2e: ['crash-dedup', 'crash-delay', 'crash-emulator', 'crash-fifo', 'demo', 'start'],
+  package: ['package'],
+  e2e: [
+    'command',
+    'console',
+    'console-command',
+    'console-streams',
+    'crash-*',
+    'dedup-settings',
+    'demo',
+    'doctor',
+    'simulate',
+    'start',
+    'use-emulator',
+  ],
 } as const;
 
 /**
- * What `npm test` leaves out whole. There `crash` kills functions of fifo, and `dedup-settings` one of dedup; the demo's messages go through what
+ * What `npm test` leaves out whole. There `crash` kills functions of fifo, `dedup-settings` one of dedup and `emulator-flags` the emulator,
+ * `delay-shutdown` ends a release, `console` and `console-emulator` click and are refused, and the demo's messages go through what
  * `terraform/deployment` deploys.
  */
-const onlyLong = ['crash-dedup', 'crash-fifo', 'demo'].map((file) => `test/e2e/${file}.test.ts`);
+const onlyLong = ['console-streams', 'crash-*', 'demo'].map((file) => `test/e2e/${file}.test.ts`);
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
@@ -37,6 +51,7 @@ const project = (name: string, extra: Record<string, unknown> = {}) => ({
     isolate: false,
     testTimeout: 20_000,
     hookTimeout: 60_000,
+    expect: { poll: { timeout: 10_000 } },
     ...extra,
   },
 });
@@ -45,7 +60,8 @@ const redis = 'test/support/redis-server.ts';
 const google = 'test/support/google-emulators.ts';
 
 const build = 'test/support/build.ts';
-const processes = { testTimeout: 90_000, expect: { poll: { timeout: 10_000 } } };
+const chromium = 'test/support/chromium.ts';
+const pack = 'test/package/pack.ts';
 
 /**
  * With `EMULATORS=official` the tests that can be put to Google's emulators, which are slow where transactions contend. The other files
@@ -55,7 +71,7 @@ const officialProjects = () => [
   project('contract', { globalSetup: [redis, google], testTimeout: 90_000 }),
   project('emulator', { globalSetup: [google] }),
   project('e2e', {
-    ...processes,
+    testTimeout: 90_000,
     globalSetup: [build, google],
     include: ['bad-input', 'crash', 'delay', 'examples', 'functions', 'sigterm'].map((file) => `test/e2e/${file}.test.ts`),
   }),
@@ -68,7 +84,8 @@ const projects = () => [
   project('terraform', { testTimeout: 90_000, globalSetup: [build] }),
   project('contract', { globalSetup: [redis] }),
   project('emulator', { globalSetup: [google] }),
-  project('e2e', { ...processes, exclude: onlyLong, globalSetup: [build] }),
+  project('package', { testTimeout: 90_000, globalSetup: [build, pack] }),
+  project('e2e', { testTimeout: 90_000, exclude: onlyLong, globalSetup: [build, chromium] }),
 ];
 
 const longProjects = () => {
@@ -81,7 +98,8 @@ const longProjects = () => {
     long('terraform', { globalSetup: [build] }),
     long('contract', { globalSetup: [redis] }),
     long('emulator', { globalSetup: [google] }),
-    long('e2e', { ...processes, globalSetup: [build] }),
+    long('package', { globalSetup: [build, pack] }),
+    long('e2e', { testTimeout: 90_000, globalSetup: [build, chromium] }),
   ];
 };
 

@@ -3,16 +3,18 @@ import { textOf } from '../src/shared/core/errors.ts';
 import { system } from '../src/shared/core/time.ts';
 import { createRelease } from '../src/shared/delay/release.ts';
 import { createLateness } from '../src/shared/delay/status.ts';
-import { oidcVerifier } from '../src/shared/google/oidc.ts';
 import { otelMeter } from '../src/shared/otel.ts';
+import { boundBodies } from '../src/shell/bodies.ts';
 import { connectBase, connectedToPublish } from '../src/shell/clients.ts';
 import { openDedupStore } from '../src/shell/dedup-store.ts';
 import { connectDelay } from '../src/shell/delay-parts.ts';
+import { oidcVerifier } from '../src/shell/oidc.ts';
 import { askFirestore, createReadiness } from '../src/shell/readiness.ts';
 import { createApp } from './app.ts';
 
 try {
   const base = connectBase('appengine', process.env);
+  boundBodies();
   const { RELEASE_URL, RELEASE_ACCOUNT, DRAINING_QUEUES } = base.settings;
   const [parts, { store }] = await Promise.all([connectDelay(base.settings, process.env), openDedupStore(base.settings, base.log)]);
   const meter = otelMeter();

@@ -19,8 +19,8 @@ const scheduleEveryMs = 2_000;
 /** Resolves to the exit code: 0 when nothing was lost, doubled, out of order or early. */
 export async function runDemo(args: string[]): Promise<number> {
   const { keep, ...options } = { ...readArgs(args), official: readOfficial(process.env.EMULATORS) };
-  // A signal alone would end this process without its exit hook, and leave the others behind.
-  process.once('SIGINT', () => process.exit(130)).once('SIGTERM', () => process.exit(143));
+  // A signal alone would end this process without its exit hook, and leave the others behind; npm hands on a second one.
+  process.on('SIGINT', () => process.exit(130)).on('SIGTERM', () => process.exit(143));
   const startedAtMs = performance.now();
   const suppressed = { count: 0 };
   const stack = await startStack({
@@ -32,13 +32,30 @@ export async function runDemo(args: string[]): Promise<number> {
   try {
     const result = await pushThrough(stack, options, startedAtMs, suppressed);
     console.log(JSON.stringify({ demo: result }));
-    if (keep) for (const [name, value] of Object.entries(stack.env)) console.log(`export ${name}=${value}`);
-    if (keep) await new Promise(() => {});
+    if (keep) await keepRunning(stack, options.official);
     return result.lost + result.doubled + result.outOfOrder + result.early === 0 ? 0 : 1;
   } finally {
     await stack.stop();
   }
 }
+
+/** Until a signal ends it all. */
+async function keepRunning(stack: Stack, official: boolean): Promise<never> {
+  for (const [name, value] of Object.entries(stack.env)) console.log(`export ${name}=${value}`);
+  if (official) console.log('These are for another shell: there `npx pubsub-toolkit console` shows what the webhooks left.');
+  else {
+    await stack.emulators.setFaults([]);
+    console.log(`What became of each webhook: http://${stack.env.PUBSUB_EMULATOR_HOST}/console/ until Ctrl-C`);
+  }
+  runSchedule(stack);
+  return new Promise<never>(() => {});
+}
+
+/** What a scheduler calls in production. */
+const runSchedule = ({ urls }: Stack) =>
+  everyMs(scheduleEveryMs, async () => {
+    for (const command of ['relay', 'sweep']) await fetch(`${urls.fifo}${command}`, { method: 'POST' });
+  });
 
 type DemoOptions = Pick<StackOptions, 'seed' | 'without' | 'official'> & { readonly chaos: number; readonly rounds: number };
 
@@ -56,9 +73,7 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
 
   const publishing = publishAll(deliveries, unruly ?? pubsubPublisher(pubsub), db, topics);
   publishing.catch(() => {});
-  const stopSchedule = everyMs(scheduleEveryMs, async () => {
-    for (const command of ['relay', 'sweep']) await fetch(`${stack.urls.fifo}${command}`, { method: 'POST' });
-  });
+  const stopSchedule = runSchedule(stack);
   const killAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.3) : Number.POSITIVE_INFINITY;
   let killed = 0;
   for (;;) {

@@ -16,6 +16,8 @@ export type Emulators = {
 export type EmulatorsOptions = {
   readonly seed: number;
   readonly appEngineUrl: string;
+  /** Variables by which the console finds what the deployables keep. */
+  readonly settings: Readonly<Record<string, string>>;
   /** Google's own for Pub/Sub and Firestore; of Cloud Tasks there is none. */
   readonly official: boolean;
 };
@@ -41,7 +43,7 @@ export async function startEmulators({ official, ...options }: EmulatorsOptions)
   };
 }
 
-async function startEmbedded({ seed, appEngineUrl }: Omit<EmulatorsOptions, 'official'>) {
+async function startEmbedded({ seed, appEngineUrl, settings }: Omit<EmulatorsOptions, 'official'>) {
   let addresses: Readonly<Record<string, string>> = {};
   const running = await run({
     name: 'emulator',
@@ -50,7 +52,7 @@ async function startEmbedded({ seed, appEngineUrl }: Omit<EmulatorsOptions, 'off
       ...['emulator', '--json', '--pubsub-port=0', '--firestore-port=0', '--tasks-port=0'],
       ...[`--seed=${seed}`, `--app-engine-url=${appEngineUrl}`],
     ],
-    env: {},
+    env: settings,
     untilReady: async (firstLine) => {
       addresses = JSON.parse(await firstLine);
     },

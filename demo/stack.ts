@@ -52,14 +52,13 @@ async function runUntilUp(plan: ProcessPlan): Promise<Running> {
 /** The emulators, three functions and the App Engine app, each a process of its own, from what `npm run build` made. */
 export async function startStack({ seed, without, official, onLog }: StackOptions): Promise<Stack> {
   const [appEnginePort, dedupPort, delayPort, fifoPort] = await Promise.all([freePort(), freePort(), freePort(), freePort()]);
-  const emulators = await startEmulators({ seed, official, appEngineUrl: `http://127.0.0.1:${appEnginePort}` });
+  const settings = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'demo', FINAL_TOPIC: topics.final, TASK_QUEUES: queue };
+  const emulators = await startEmulators({ seed, official, settings, appEngineUrl: `http://127.0.0.1:${appEnginePort}` });
   const env = { GOOGLE_CLOUD_PROJECT: projectId, ...emulators.env };
   let lastLineAtMs = 0;
   const shared = {
     ...env,
-    CONSUMER: 'demo',
-    FINAL_TOPIC: topics.final,
-    TASK_QUEUES: queue,
+    ...settings,
     SINK: 'module:../../demo/sink.js',
     DEDUP_MODE: without === 'dedup' ? 'off' : 'inbox',
     DEDUP_LEASE_MS: leaseMs,

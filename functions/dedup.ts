@@ -13,8 +13,9 @@ import { createOutbox } from '../src/shared/outbox/outbox.ts';
 import { checkedSubscription } from '../src/shared/transports/subscription.ts';
 import { type Base, connectBase, connectFirestore, pushingSubscription } from '../src/shell/clients.ts';
 import { openDedupStore } from '../src/shell/dedup-store.ts';
+import { duplicatesInFirestore, storedDuplicates } from '../src/shell/duplicates.ts';
 import { type Ask, askFirestore } from '../src/shell/readiness.ts';
-import { type Environment, invalid, withoutSecret } from '../src/shell/settings.ts';
+import { doubtAbout, type Environment, invalid, withoutSecret } from '../src/shell/settings.ts';
 import { createSink, sinkReconcile } from '../src/shell/sink.ts';
 import { type HttpFunction, handlerFunction } from './http.ts';
 
@@ -36,6 +37,8 @@ async function dedupSettings(base: Base) {
   const { settings, environment, log } = base;
   const options = readOptions(dedupOptions, {}, { DEDUP_MAX_RUN_MS: String(longestRequestMs), ...environment });
   const reading = readingOfSettings(settings);
+  const doubt = doubtAbout(settings);
+  if (doubt) log.warn({ consumer: settings.CONSUMER }, doubt);
   const subscription = pushingSubscription(base);
   if (subscription && settings.DEDUP_MODE !== 'off') await checkedSubscription(subscription, { options, log });
   return { parts: { consumer: settings.CONSUMER, system, log, meter: otelMeter(), ...reading }, options };
@@ -50,7 +53,13 @@ export async function inboxSink(base: Base, folder: string, db: Firestore) {
   const prefix = settings.COLLECTION_PREFIX;
   const outbox = createOutbox({ streams: firestoreStreamStore(db, system.clock, prefix), system });
   const inbox = firestoreInbox(db, system.clock, `${prefix}ptk-dedup`);
-  return { parts, options, inbox, outbox, sink: await createSink<InboxContext<Transaction>>(settings.SINK, publisher, folder) };
+  return {
+    parts: { ...parts, meter: storedDuplicates({ ...parts, keep: duplicatesInFirestore(() => db, prefix) }) },
+    options,
+    inbox,
+    outbox,
+    sink: await createSink<InboxContext<Transaction>>(settings.SINK, publisher, folder),
+  };
 }
 
 /** A handler, and what asks its stores. */
@@ -68,9 +77,10 @@ export async function dedupedSink(base: Base, folder: string, tombstones?: Dedup
   const sink = await createSink<Context>(settings.SINK, publisher, folder, settings.SINK_IDEMPOTENCY_KEY);
   if (settings.DEDUP_MODE === 'off') return Object.assign(alone(sink), { asks: [] });
   const reconcile = await sinkReconcile(settings.SINK, folder);
-  const { store } = await openDedupStore(settings, log);
+  const { store, keepDuplicates } = await openDedupStore(settings, log);
   const handle = createDedup({
     ...parts,
+    meter: storedDuplicates({ ...parts, keep: keepDuplicates }),
     options,
     store,
     shadow: settings.DEDUP_MODE === 'shadow',

@@ -1,9 +1,8 @@
-import type { PubSub } from '@google-cloud/pubsub';
 import { textOf } from '../src/shared/core/errors.ts';
-import type { Log } from '../src/shared/core/ports.ts';
 import { system } from '../src/shared/core/time.ts';
 import { createDelay } from '../src/shared/delay/on-message.ts';
-import { connectBase } from '../src/shell/clients.ts';
+import { firestoreRecordStore } from '../src/shared/firestore/records.ts';
+import { type Base, connectBase, pushingSubscription } from '../src/shell/clients.ts';
 import { connectDelay } from '../src/shell/delay-parts.ts';
 import { askFirestore } from '../src/shell/readiness.ts';
 import type { Environment } from '../src/shell/settings.ts';
@@ -12,14 +11,19 @@ import { type HttpFunction, handlerFunction } from './http.ts';
 /** Turns messages with a due time into tasks. */
 export async function startDelay(environment: Environment): Promise<HttpFunction> {
   const base = connectBase('delay', environment);
-  const { DELAY_LEDGER, DELAY_MODE } = base.settings;
+  const { COLLECTION_PREFIX, DELAY_LEDGER, DELAY_MODE } = base.settings;
   const parts = await connectDelay(base.settings, environment);
+  const topicOf = topicsOf(base, parts.finalTopic);
+  // Asked for what it tells in the log. Where the settings name no subscription, a message will.
+  void topicOf(pushingSubscription(base)?.name ?? '');
   const handle = createDelay({
     ...base,
     ...parts,
     ledgerAll: DELAY_LEDGER === 'all',
     handlerless: DELAY_MODE === 'handler-less',
-    topicOf: topicsOf(base.pubsub, base.log),
+    // Without Firestore in its way, a message that waits here may come twice.
+    ...(DELAY_MODE !== 'handler-less' && { store: firestoreRecordStore(parts.db, system.clock, `${COLLECTION_PREFIX}ptk-dedup`) }),
+    topicOf,
     system,
   });
   return handlerFunction(base, handle, [askFirestore(parts.db, base.settings)]);
@@ -27,12 +31,17 @@ export async function startDelay(environment: Environment): Promise<HttpFunction
 
 const permissionDenied = 7;
 
+/** No error: with a filter such a topic works. */
+const isFinalToo =
+  'FINAL_TOPIC is the topic of SUBSCRIPTION, which pushes here: without a filter its consumers get a delayed message at once, and drop it when it is due';
+
 /** The topic of a subscription, asked once for each; one that may not be read has none. */
-function topicsOf(pubsub: PubSub, log: Log): (subscription: string) => Promise<string | undefined> {
+function topicsOf({ pubsub, log }: Base, finalTopic: string): (subscription: string) => Promise<string | undefined> {
   const known = new Map<string, Promise<string | undefined>>();
   const read = async (subscription: string) => {
     try {
       const [{ topic }] = await pubsub.subscription(subscription).getMetadata();
+      if (topic === finalTopic) log.warn({ subscription, topic }, isFinalToo);
       return topic ?? undefined;
     } catch (error) {
       const reason = textOf(error);

@@ -70,5 +70,5 @@ export async function startFifo(environment: Environment, folder: string): Promi
 async function inTransactions(base: Base, folder: string, rules: FifoParts, db: Firestore): Promise<FifoHandler> {
   const { parts, options, inbox, outbox, sink } = await inboxSink(base, folder, db);
   const transactions = firestoreFifoTransactions(db, system.clock, base.settings.COLLECTION_PREFIX);
-  return createInboxFifo({ ...parts, ...rules, dedup: options, inbox, outbox, transactions })(sink);
+  return createInboxFifo({ ...rules, ...parts, dedup: options, inbox, outbox, transactions })(sink);
 }

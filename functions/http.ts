@@ -4,7 +4,7 @@ import { system } from '../src/shared/core/time.ts';
 import { createPush, type PushAnswer, type PushRequest } from '../src/shared/transports/push.ts';
 import { type Base, pushingSubscription } from '../src/shell/clients.ts';
 import { type Ask, createReadiness } from '../src/shell/readiness.ts';
-import { sentHeaders } from './body-bytes.ts';
+import { packedBody, sentHeaders } from './body-bytes.ts';
 
 export type HttpFunction = (request: Request, response: Response) => Promise<void>;
 
@@ -35,7 +35,8 @@ export function pushFunction(
       return;
     }
     if (method === 'POST') {
-      const { status, text } = await push({ headers: sentHeaders(request), ...(rawBody ? { rawBody } : { body: request.body }) });
+      const body = rawBody ? packedBody(request, rawBody) : request.body;
+      const { status, text } = await push({ headers: sentHeaders(request), body, rawBody });
       response.status(status).send(text);
       return;
     }

@@ -2,6 +2,7 @@ import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { http } from '@google-cloud/functions-framework';
 import { textOf } from '../src/shared/core/errors.ts';
+import { boundBodies } from '../src/shell/bodies.ts';
 import type { Environment } from '../src/shell/settings.ts';
 import { keepBodyBytes } from './body-bytes.ts';
 import { startDedup } from './dedup.ts';
@@ -21,6 +22,7 @@ try {
   const start = targets[target];
   if (!start) throw new Error(`FUNCTION_TARGET is "${target}"; it must be one of ${Object.keys(targets).join(', ')}`);
   keepBodyBytes();
+  boundBodies();
   http(target, await start(process.env, dirname(fileURLToPath(import.meta.url))));
 } catch (error) {
   console.error(`${target || 'the function'} does not start: ${textOf(error)}`);

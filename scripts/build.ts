@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
   cpSync,
@@ -11,10 +10,11 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Zippable, zipSync } from 'fflate';
 import { rolldown } from 'rolldown';
+import { buildPackage, isPackage } from './build-package.ts';
 
 /** Builds the package into `dist/`, or the folder that is given, and each deployable into `deploy/NAME/` and `deploy/NAME.zip` in there. */
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -23,8 +23,9 @@ const target = resolve(process.argv[2] ?? join(root, 'dist'));
 const dist = mkdtempSync(join(dirname(target), '.dist-'));
 chmodSync(dist, 0o755);
 process.once('exit', () => rmSync(dist, { recursive: true, force: true }));
-const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-const pinned: Record<string, string> = { ...manifest.devDependencies, ...manifest.dependencies };
+/** The version that the tests ran with. */
+const installedVersion = (name: string): string =>
+  JSON.parse(readFileSync(join(root, 'node_modules', name, 'package.json'), 'utf8')).version;
 
 const deployables = [
   {
@@ -69,18 +70,27 @@ const deployables = [
 /** A zip holds local times and modes; fixed ones make the same source the same bytes. */
 const zipTime = '2020-01-01T00:00:00';
 
-buildPackage();
+await buildPackage(root, dist);
 for (const deployable of deployables) await buildDeployable(deployable);
-const before = `${dist}-before`;
-if (existsSync(target)) renameSync(target, before);
-renameSync(dist, target);
-rmSync(before, { recursive: true, force: true });
+// The first `npx pubsub-toolkit` in a checkout builds too: what runs from the same build keeps its folder.
+if (!isSame(dist, target)) {
+  const before = `${dist}-before`;
+  if (existsSync(target)) renameSync(target, before);
+  renameSync(dist, target);
+  rmSync(before, { recursive: true, force: true });
+}
 
-function buildPackage(): void {
-  const tsc = join(root, 'node_modules/typescript/bin/tsc');
-  execFileSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json'), '--outDir', dist], { stdio: 'inherit' });
-  const command = join(dist, 'src/cli/main.js');
-  chmodSync(command, 0o755);
+function isSame(folder: string, other: string): boolean {
+  if (!existsSync(other)) return false;
+  const filesIn = (place: string) =>
+    readdirSync(place, { recursive: true, withFileTypes: true }).flatMap((entry) =>
+      entry.isFile() ? [relative(place, join(entry.parentPath, entry.name))] : [],
+    );
+  const files = filesIn(folder);
+  return (
+    files.length === filesIn(other).length &&
+    files.every((file) => existsSync(join(other, file)) && readFileSync(join(folder, file)).equals(readFileSync(join(other, file))))
+  );
 }
 
 async function buildDeployable({ name, entry, bundle, uses, files, scripts }: (typeof deployables)[number]): Promise<void> {
@@ -89,14 +99,16 @@ async function buildDeployable({ name, entry, bundle, uses, files, scripts }: (t
   const built = await rolldown({
     input: join(root, entry),
     platform: 'node',
-    external: (id) => !id.startsWith('.') && !id.startsWith('/'),
+    external: isPackage,
   });
   const { output } = await built.write({ file: join(folder, bundle), format: 'esm', sourcemap: false });
   await built.close();
-  const imported = output.flatMap((chunk) => (chunk.type === 'chunk' ? chunk.imports : [])).filter((id) => !id.startsWith('node:'));
+  const imported = output
+    .flatMap((chunk) => (chunk.type === 'chunk' ? [...chunk.imports, ...chunk.dynamicImports] : []))
+    .filter((id) => !id.startsWith('node:'));
   const undeclared = imported.filter((id) => !uses.includes(id));
   if (undeclared.length > 0) throw new Error(`${name} imports ${undeclared.join(', ')}, which its package.json does not declare`);
-  const dependencies = Object.fromEntries(imported.sort().map((id) => [id, pinned[id]]));
+  const dependencies = Object.fromEntries(imported.sort().map((id) => [id, installedVersion(id)]));
   const ownManifest = {
     name: `pubsub-toolkit-${name}`,
     private: true,

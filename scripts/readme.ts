@@ -1,91 +1,134 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { faultKinds } from '../src/emulator/faults.ts';
 import { metrics } from '../src/shared/core/metrics.ts';
 import type { OptionTable } from '../src/shared/core/options.ts';
 import { type Program, settings } from '../src/shell/settings.ts';
+import { renderApi } from './api.ts';
 import { optionTables, variablesReadBy } from './settings-read.ts';
 import { writeTerraform } from './terraform-readme.ts';
 
 const root = fileURLToPath(new URL('../', import.meta.url));
 
-/** As the README calls them. The other commands are reached by some of the same variables, which `--help` names. */
-const readerNames = { dedup: 'dedup', fifo: 'fifo', delay: 'delay', appengine: 'release', relay: 'relay' } satisfies Partial<
-  Record<Program, string>
->;
+/** For users: what of these is made of files and tables is written by `npm run readme`. */
+export const pages: readonly string[] = [
+  'README.md',
+  ...readdirSync(`${root}docs`, { withFileTypes: true }).flatMap((entry) => (entry.isFile() ? [`docs/${entry.name}`] : [])),
+];
 
-/** Who reads a variable, by its name. */
-export type Readers = ReadonlyMap<string, string>;
+/** As `docs/settings.md` calls them. The other commands are reached by some of the same variables, which `--help` names. */
+const readerNames = {
+  dedup: 'dedup',
+  fifo: 'fifo',
+  delay: 'delay',
+  appengine: 'release',
+  relay: 'relay',
+  connect: 'connect',
+} satisfies Partial<Record<Program, string>>;
+type Reader = keyof typeof readerNames;
+
+/** The variables that each program reads. */
+export type Readers = Readonly<Record<Reader, ReadonlySet<string>>>;
 
 export async function findReaders(): Promise<Readers> {
-  const names = Object.entries(readerNames);
-  const read = await Promise.all(names.map(([program]) => variablesReadBy(program as Program)));
-  return new Map(
-    variables.flatMap((variable) => {
-      const readers = names.flatMap(([, name], index) => (read[index]?.has(variable) ? [name] : []));
-      if (readers.length === 0) return [];
-      return [[variable, readers.length === names.length ? 'all' : readers.join(', ')] as const];
-    }),
-  );
+  const programs = Object.keys(readerNames) as Reader[];
+  const read = await Promise.all(programs.map(async (program) => [program, await variablesReadBy(program)] as const));
+  return Object.fromEntries(read) as Record<Reader, ReadonlySet<string>>;
 }
 
 export const options = Object.entries(optionTables).flatMap(([table, of]) =>
   Object.entries(of).map(([name, option]) => ({ table, name, ...option })),
 );
 type Option = (typeof options)[number];
-const variables: readonly string[] = [...Object.keys(settings), ...new Set(options.flatMap(({ env, everyEnv = env }) => [everyEnv, env]))];
-
-const sentence = ({ about, default: value, min, max }: OptionTable[string]): string => `${about} Default ${value}, from ${min} to ${max}.`;
-/** One variable sets the same option of every feature; in a feature's own row it stands in place of the sentence. */
-const everyRow = ({ everyEnv, ...option }: Option, readers: Readers): string =>
-  `| \`${everyEnv}\` | ${readers.get(everyEnv ?? '')} | \`${option.name}\`: ${sentence(option)} |`;
-export const variableRow = (option: Option, readers: Readers): string =>
-  `| \`${option.env}\` | ${readers.get(option.env)} | \`${option.name}\`: ${option.everyEnv ? `as \`${option.everyEnv}\`, and goes before it.` : sentence(option)} |`;
 
 /** What takes the options that no deployable reads. */
 const takers: Readonly<Record<string, string>> = {
-  dedupOptions: 'createDedup`, `createInbox`, `createIdempotent',
-  versionedOptions: 'createVersioned',
-  pullOptions: 'startPull',
-  outboxOptions: 'createSequencer',
+  dedupOptions: '`createDedup`, `createInbox`, `createIdempotent`',
+  versionedOptions: '`createVersioned`',
+  pullOptions: '`startPull`',
+  outboxOptions: '`createSequencer`',
 };
-export const libraryRow = (option: Option): string => `| \`${takers[option.table]}\` | \`${option.name}\`: ${sentence(option)} |`;
 
-const readerCell = `(?: (?:all|(?:${Object.values(readerNames).join('|')}|, )+) \\|)?`;
-const rowOfVariable = new RegExp(String.raw`^\| \`([A-Z][A-Z0-9_]+)\` \|${readerCell}(?= )`, 'gm');
-const rowsOfOptions = new RegExp(String.raw`(?:\| \`[A-Z0-9_]+\` \|${readerCell} \`\w+\`: .*\|\n)*<!-- options -->`);
+const row = (...cells: readonly string[]): string => `| ${cells.join(' | ')} |`;
+const code = (value: string | number): string => `\`${value}\``;
+const range = ({ min, max }: OptionTable[string]): string => `${min} to ${max}`;
 
-/** README.md with the examples as they stand in their files, the options as they stand in their tables, who reads each variable, and the faults. */
-export function renderReadme(text: string, readers: Readers): string {
+function settingRow(name: keyof typeof settings, program: Reader): string {
+  const setting: { about: string; default?: string; requiredBy?: readonly Program[]; oneOf?: readonly string[] } = settings[name];
+  const preset = setting.requiredBy?.includes(program) ? 'required' : setting.default ? code(setting.default) : '';
+  return row(code(name), preset, (setting.oneOf ?? []).map(code).join(', '), setting.about);
+}
+
+/** One variable sets the same option of every feature; the feature's own goes before it. */
+const everyRow = ({ everyEnv = '', ...option }: Option): string =>
+  row(code(everyEnv), code(option.default), range(option), `${option.about} ${code(option.name)}`);
+const optionRow = ({ everyEnv, ...option }: Option): string =>
+  everyEnv
+    ? row(code(option.env), '', range(option), `As ${code(everyEnv)}, and goes before it. ${code(option.name)}`)
+    : row(code(option.env), code(option.default), range(option), `${option.about} ${code(option.name)}`);
+const libraryRow = (option: Option): string =>
+  row(takers[option.table] ?? '', code(option.name), code(option.default), range(option), option.about);
+
+/** The rows of the variables for which `isListed` holds, texts before numbers. */
+function variableRows(program: Reader, isListed: (variable: string) => boolean): readonly string[] {
+  const texts = Object.keys(settings) as (keyof typeof settings)[];
+  const rows = [
+    ...texts.filter(isListed).map((name) => settingRow(name, program)),
+    ...options.filter(({ everyEnv }) => everyEnv !== undefined && isListed(everyEnv)).map(everyRow),
+    ...options.filter(({ env }) => isListed(env)).map(optionRow),
+  ];
+  return [...new Set(rows)];
+}
+
+type Manifest = {
+  readonly peerDependencies: Readonly<Record<string, string>>;
+  readonly peerDependenciesMeta: Readonly<Record<string, unknown>>;
+};
+
+function clientRows(): readonly string[] {
+  const { peerDependencies, peerDependenciesMeta }: Manifest = JSON.parse(readFileSync(`${root}package.json`, 'utf8'));
+  return Object.entries(peerDependencies).map(([name, range]) =>
+    row(code(name), range.replaceAll(' || ', ', '), name in peerDependenciesMeta ? 'where you use it' : 'always'),
+  );
+}
+
+/** The rows of each table that a page has between `<!-- NAME -->` and `<!-- end -->`. */
+export function tablesOf(readers: Readers): Readonly<Record<string, readonly string[]>> {
+  const { connect, ...programs } = readers;
+  const all = Object.values(programs);
+  const isReadByAll = (variable: string) => all.every((read) => read.has(variable));
+  const ofProgram = (program: Reader, above?: Reader) => {
+    const isAbove = (variable: string) => isReadByAll(variable) || (above !== undefined && readers[above].has(variable));
+    return [`settings: ${readerNames[program]}`, variableRows(program, (name) => readers[program].has(name) && !isAbove(name))] as const;
+  };
+  return {
+    'settings: all': variableRows('dedup', isReadByAll),
+    ...Object.fromEntries([ofProgram('dedup'), ofProgram('fifo', 'dedup'), ofProgram('delay'), ofProgram('appengine'), ofProgram('relay')]),
+    'settings: connect': variableRows('connect', (name) => connect.has(name)),
+    'settings: library': options.filter(({ env }) => !all.some((read) => read.has(env))).map(libraryRow),
+    clients: clientRows(),
+    metrics: Object.entries(metrics).map(([name, { about }]) => row(code(name), about)),
+    faults: Object.entries(faultKinds).map(([kind, meaning]) => row(code(kind), meaning)),
+  };
+}
+
+/** A page with its examples as they stand in their files, and its tables as the code has them. */
+export function renderPage(text: string, tables: ReturnType<typeof tablesOf>): string {
   return text
-    .replace(/<!-- example: (\S+) -->\n(?:\n```ts\n[\s\S]*?```\n)?/g, (_, file) => {
-      const code = readFileSync(root + file, 'utf8').trimEnd();
-      return `<!-- example: ${file} -->\n\n\`\`\`ts\n${code}\n\`\`\`\n`;
+    .replace(/<!-- example: (\S+\.(m?[jt]s)) -->\n(?:\n```\w+\n[\s\S]*?```\n)?/g, (_, file, extension) => {
+      const shown = readFileSync(root + file, 'utf8').trimEnd();
+      return `<!-- example: ${file} -->\n\n\`\`\`${extension.slice(-2)}\n${shown}\n\`\`\`\n`;
     })
-    .replace(rowsOfOptions, () => {
-      const read = options.filter(({ env }) => readers.has(env));
-      const rows = [
-        ...read.filter(({ everyEnv }) => everyEnv).map((option) => everyRow(option, readers)),
-        ...read.map((option) => variableRow(option, readers)),
-      ];
-      return `${[...new Set(rows)].join('\n')}\n<!-- options -->`;
-    })
-    .replace(/(?:\| `[\w`, ]+` \| `\w+`: .*\|\n)*<!-- library options -->/, () => {
-      const rows = options.filter(({ env }) => !readers.has(env)).map(libraryRow);
-      return `${rows.join('\n')}\n<!-- library options -->`;
-    })
-    .replace(rowOfVariable, (row, name) => (readers.has(name) ? `| \`${name}\` | ${readers.get(name)} |` : row))
-    .replace(/(?:\| `ptk\.[a-z_.]+` \| .*\|\n)*<!-- metrics -->/, () => {
-      const rows = Object.entries(metrics).map(([name, { about }]) => `| \`${name}\` | ${about} |`);
-      return `${rows.join('\n')}\n<!-- metrics -->`;
-    })
-    .replace(/(?:\| `[a-z-]+` \| .*\|\n)*<!-- faults -->/, () => {
-      const rows = Object.entries(faultKinds).map(([kind, meaning]) => `| \`${kind}\` | ${meaning} |`);
-      return `${rows.join('\n')}\n<!-- faults -->`;
+    .replace(/(<!-- ([\w: ]+) -->\n\|.*\n\|.*\n)(?:\|.*\n)*(?=<!-- end -->)/g, (_, head, name) => {
+      const rows = tables[name];
+      if (!rows) throw new Error(`no table is called "${name}"; there are ${Object.keys(tables).join(', ')}`);
+      return head + rows.map((line) => `${line}\n`).join('');
     });
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  writeFileSync(`${root}README.md`, renderReadme(readFileSync(`${root}README.md`, 'utf8'), await findReaders()));
+  writeFileSync(`${root}docs/api.md`, renderApi());
+  const tables = tablesOf(await findReaders());
+  for (const page of pages) writeFileSync(root + page, renderPage(readFileSync(root + page, 'utf8'), tables));
   await writeTerraform();
 }

@@ -27,6 +27,7 @@ const entries: Readonly<Record<Program, string>> = {
   relay: 'src/cli/relay.ts',
   fifoCommand: 'src/cli/fifo.ts',
   delayCommand: 'src/cli/delay.ts',
+  connect: 'src/connect/open.ts',
 };
 
 /** What `connectDelay` makes of a variable for whoever needs it. */
@@ -40,11 +41,11 @@ export async function variablesReadBy(program: Program): Promise<ReadonlySet<str
   return variablesIn(await codeOf(entries[program]));
 }
 
-/** Without `settings.ts`, which checks every setting for every program. */
+/** Without `settings.ts`, which checks every setting for every program, and without the console, which an emulator loads when somebody looks at it. */
 async function codeOf(entry: string): Promise<string> {
-  const isLeftOut = (id: string) => !/^[./]/.test(id) || /\/settings\.ts$/.test(id);
+  const isLeftOut = (id: string) => !/^[./]/.test(id) || /\/(settings|emulator-mount)\.ts$/.test(id);
   const built = await rolldown({ input: fileURLToPath(new URL(`../${entry}`, import.meta.url)), platform: 'node', external: isLeftOut });
-  const { output } = await built.generate({ format: 'esm' });
+  const { output } = await built.generate({ format: 'esm', codeSplitting: false });
   await built.close();
   return output[0].code;
 }

@@ -39,7 +39,7 @@ export async function startStack(inspectPorts: Partial<Readonly<Record<Process, 
   const env = { ...environmentOf(emulator), FINAL_TOPIC: 'final', TASK_QUEUES: queues.join(',') };
   const envOf = (name: Process) => ({ ...env, NODE_OPTIONS: debuggable(name).join(' ') });
   const [plain, ledger, appEngine] = await Promise.all([
-    startFunction('delay', envOf('plain')),
+    startFunction('delay', { ...envOf('plain'), DELAY_LEDGER: 'ids' }),
     startFunction('delay', { ...envOf('ledger'), DELAY_LEDGER: 'all' }),
     startAppEngine({ ...envOf('appEngine'), PORT: port }),
   ]);

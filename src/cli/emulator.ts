@@ -7,22 +7,10 @@ import { savedJson } from '../emulator/saved-json.ts';
 import { type EmulatorOptions, startEmulator } from '../emulator/server.ts';
 import { manualTime } from '../emulator/time.ts';
 import { bare } from '../shared/core/options.ts';
+import { UsageError } from './failure.ts';
 import { returnMemoryWhenIdle } from './idle-memory.ts';
-
-const flags = {
-  'pubsub-port': { type: 'string', default: '8085' },
-  'firestore-port': { type: 'string', default: '8080' },
-  'tasks-port': { type: 'string', default: '8123' },
-  'app-engine-url': { type: 'string' },
-  'data-dir': { type: 'string' },
-  'firestore-indexes': { type: 'string' },
-  ordering: { type: 'string', default: 'batch' },
-  time: { type: 'string', default: 'real' },
-  faults: { type: 'string' },
-  seed: { type: 'string' },
-  'allow-host': { type: 'string', multiple: true },
-  json: { type: 'boolean', default: false },
-} as const;
+import { quoted } from './quoted.ts';
+import { emulatorEnvFlags, emulatorFlags } from './words.ts';
 
 /** Beside the data: how to reach the emulator that uses it. */
 const addressFile = 'env.json';
@@ -30,7 +18,7 @@ const addressFile = 'env.json';
 /** Runs the emulator until SIGTERM, SIGINT or `POST /shutdown`; prints how to reach it once it is ready. */
 export async function runEmulator(args: string[]): Promise<void> {
   if (args[0] === 'env') return printEnvironment(args.slice(1));
-  const { values } = parseArgs({ args, options: flags });
+  const { values } = parseArgs({ args, options: emulatorFlags });
   const seed = values.seed === undefined ? Math.floor(Math.random() * 2 ** 32) : whole('--seed', values.seed, 2 ** 32 - 1);
   const dataDir = values['data-dir'];
   const appEngineUrl = values['app-engine-url'];
@@ -63,6 +51,7 @@ export async function runEmulator(args: string[]): Promise<void> {
     console.log(JSON.stringify({ ...addresses, ...(appEngine && { appEngine: appEngine.url }) }));
   } else {
     printExports(emulator.env);
+    console.log(`# web console: http://${emulator.pubsub.address}/console/`);
     console.log(`# faults: seed ${seed}; http://${emulator.tasks.address}/faults`);
     if (emulator.appEngine) console.log(`# the App Engine app, as outsiders reach it: ${emulator.appEngine.url}`);
   }
@@ -73,11 +62,7 @@ export async function runEmulator(args: string[]): Promise<void> {
 
 /** The variables of the emulator on the given ports, or of the one that uses the data folder; as `gcloud beta emulators … env-init`. */
 function printEnvironment(args: string[]): void {
-  const { 'data-dir': dataDir, 'pubsub-port': pubsub, 'firestore-port': firestore, 'tasks-port': tasks } = flags;
-  const { values } = parseArgs({
-    args,
-    options: { 'data-dir': dataDir, 'pubsub-port': pubsub, 'firestore-port': firestore, 'tasks-port': tasks },
-  });
+  const { values } = parseArgs({ args, options: emulatorEnvFlags });
   const folder = values['data-dir'];
   if (folder === undefined) {
     printExports({
@@ -89,12 +74,16 @@ function printEnvironment(args: string[]): void {
     return;
   }
   const file = join(folder, addressFile);
-  if (!existsSync(file)) throw new Error(`no emulator has used the data folder ${folder}`);
+  if (!existsSync(file)) throw new UsageError(`no emulator has used the data folder ${folder}`);
   printExports(readJson('--data-dir', file) as Record<string, string>);
 }
 
+/** The project is the emulator's to give where the shell has none: it takes any. */
+const defaultProject = 'local';
+
 function printExports(env: Readonly<Record<string, string>>): void {
-  for (const [name, value] of Object.entries(env)) console.log(`export ${name}=${value}`);
+  const project = bare(process.env.GOOGLE_CLOUD_PROJECT ?? '') || defaultProject;
+  for (const [name, value] of Object.entries({ ...env, GOOGLE_CLOUD_PROJECT: project })) console.log(`export ${name}=${quoted(value)}`);
 }
 
 function readRules(file: string): readonly FaultRule[] {
@@ -105,18 +94,18 @@ function readJson(flag: string, file: string): unknown {
   try {
     return savedJson(readFileSync(file));
   } catch (error) {
-    throw new Error(`${flag}: ${file} cannot be read as JSON: ${error instanceof Error ? error.message : String(error)}`);
+    throw new UsageError(`${flag}: ${file} cannot be read as JSON: ${error instanceof Error ? error.message : String(error)}`);
   }
 }
 
 function whole(flag: string, text: string, most: number): number {
   const number = Number(bare(text));
-  if (!/^\d+$/.test(bare(text)) || number > most) throw new Error(`${flag} is "${text}"; it must be a whole number from 0 to ${most}`);
+  if (!/^\d+$/.test(bare(text)) || number > most) throw new UsageError(`${flag} is "${text}"; it must be a whole number from 0 to ${most}`);
   return number;
 }
 
 function oneOf<const Choice extends string>(flag: string, text: string, choices: readonly Choice[]): Choice {
   const found = choices.find((choice) => choice === bare(text).toLowerCase());
-  if (found === undefined) throw new Error(`${flag} is "${text}"; it must be ${choices.join(' or ')}`);
+  if (found === undefined) throw new UsageError(`${flag} is "${text}"; it must be ${choices.join(' or ')}`);
   return found;
 }

@@ -7,20 +7,12 @@ import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
 import { keepalive } from '../shared/google/grpc.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
+import { bringer } from '../shell/bring.ts';
 import { connectFirestore } from '../shell/clients.ts';
 import { lineLog } from '../shell/log.ts';
 import { type Environment, invalid, readSettings, topicName } from '../shell/settings.ts';
-
-const flags = {
-  consumer: { type: 'string' },
-  number: { type: 'string' },
-  from: { type: 'string' },
-  to: { type: 'string' },
-  epoch: { type: 'string' },
-  'dead-letter-topic': { type: 'string' },
-  force: { type: 'boolean', default: false },
-  json: { type: 'boolean', default: false },
-} as const;
+import { UsageError } from './failure.ts';
+import { fifoFlags as flags } from './words.ts';
 
 type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values'];
 
@@ -30,7 +22,7 @@ export async function runFifo(args: string[], environment: Environment = process
   const [verb = '', stream = '', ...more] = positionals;
   const act = checkedVerb(verb, stream, more, values);
   const topic = values['dead-letter-topic'] ?? bare(environment.DEAD_LETTER_TOPIC ?? '');
-  if (topic !== '' && !topicName.test(topic)) throw new Error(`--dead-letter-topic is "${topic}", which is no name of a topic`);
+  if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is no name of a topic`);
   const settings = readSettings('fifoCommand', { ...environment, ...(values.consumer !== undefined && { CONSUMER: values.consumer }) });
   const db = await connectFirestore(settings);
   const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive });
@@ -38,7 +30,9 @@ export async function runFifo(args: string[], environment: Environment = process
     const log = lineLog((line) => process.stderr.write(line), 'warn');
     const deadLetters = topic === '' ? noLetters : deadLetterTopic(pubsubPublisher(pubsub), topic);
     const store = firestoreFifoStore(db, system.clock, settings.COLLECTION_PREFIX);
-    const answer = await act(createFifoCommands({ consumer: settings.CONSUMER, store, system, log, deadLetters }));
+    const publisher = pubsubPublisher(pubsub);
+    const bring = bringer({ pubsub, publisher });
+    const answer = await act(createFifoCommands({ consumer: settings.CONSUMER, store, system, log, deadLetters, bring }));
     if ('kind' in answer && answer.kind === 'refused') {
       print(values.json ? JSON.stringify({ fifo: { refused: answer.reason } }) : `refused: ${answer.reason}`);
       return 1;
@@ -46,8 +40,10 @@ export async function runFifo(args: string[], environment: Environment = process
     const streams = Array.isArray(answer)
       ? answer
       : ['kind' in answer ? (answer as Extract<CommandOutcome, { kind: 'done' }>).status : answer];
-    if (values.json) print(JSON.stringify({ fifo: { streams } }));
+    const inLane = 'kind' in answer && 'inLane' in answer ? answer.inLane : undefined;
+    if (values.json) print(JSON.stringify({ fifo: { streams, ...(inLane && { inLane }) } }));
     else for (const line of linesOf(streams as readonly StreamStatus[])) print(line);
+    if (inLane && !values.json) print(`numbers ${inLane.from} to ${inLane.to} went to ${inLane.topic}, and are not handled here`);
     return 0;
   } finally {
     await Promise.all([db.terminate(), pubsub.close()]);
@@ -57,22 +53,23 @@ export async function runFifo(args: string[], environment: Environment = process
 type Answer = StreamStatus | CommandOutcome | readonly StreamStatus[];
 
 function checkedVerb(verb: string, stream: string, more: readonly string[], values: Values): (commands: FifoCommands) => Promise<Answer> {
-  if (more.length > 0) throw new Error(`"${more[0]}" is one word too many; a command takes one stream`);
+  if (more.length > 0) throw new UsageError(`"${more[0]}" is one word too many; a command takes one stream`);
   if (verb === 'blocked') return (commands) => commands.blocked();
   const verbs = ['status', 'skip', 'resume', 'reset', 'replay'];
-  if (!verbs.includes(verb)) throw new Error(`"${verb}" is no command; it must be one of blocked, ${verbs.join(', ')}`);
-  if (stream === '') throw new Error(`${verb} needs a stream`);
+  if (!verbs.includes(verb)) throw new UsageError(`"${verb}" is no command; it must be one of blocked, ${verbs.join(', ')}`);
+  if (stream === '') throw new UsageError(`${verb} needs a stream`);
   const how = { force: values.force };
   const number = (flag: 'number' | 'from' | 'to' | 'epoch', least: number): number | undefined => {
     const text = values[flag];
     if (text === undefined) return undefined;
     const value = /^(0|[1-9]\d{0,15})$/.test(text) ? Number(text) : Number.NaN;
-    if (!Number.isSafeInteger(value) || value < least) throw new Error(`--${flag} is "${text}"; it must be a whole number from ${least}`);
+    if (!Number.isSafeInteger(value) || value < least)
+      throw new UsageError(`--${flag} is "${text}"; it must be a whole number from ${least}`);
     return value;
   };
   const needed = (flag: 'number' | 'from'): number => {
     const value = number(flag, 1);
-    if (value === undefined) throw new Error(`${verb} needs --${flag}`);
+    if (value === undefined) throw new UsageError(`${verb} needs --${flag}`);
     return value;
   };
   if (verb === 'status') return (commands) => commands.status(stream);
@@ -96,13 +93,14 @@ const noLetters = {
 
 function linesOf(streams: readonly StreamStatus[]): string[] {
   if (streams.length === 0) return ['no stream stands still'];
-  return streams.map(({ stream, state, last, epoch, attempts, heldMs, blocked, parked, lowestParked, skipped, round }) =>
+  return streams.map(({ stream, state, last, epoch, attempts, heldMs, triedMs, blocked, parked, lowestParked, skipped, round }) =>
     [
       `${stream}: ${state}`,
       `last ${last} of epoch ${epoch}`,
       blocked && `stopped at ${blocked.seq} (${blocked.reason}) since ${new Date(blocked.sinceMs).toISOString()}`,
       blocked?.lane !== undefined && `goes to ${blocked.lane}`,
       heldMs > 0 && `held for ${heldMs} ms more`,
+      triedMs >= 60_000 && `number ${last + 1} is tried for ${Math.round(triedMs / 60_000)} min`,
       attempts > 0 && `${attempts} attempts`,
       parked > 0 && `${parked} parked, the lowest ${lowestParked?.seq} of epoch ${lowestParked?.epoch}`,
       skipped > 0 && `${skipped} skipped`,

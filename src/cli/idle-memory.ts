@@ -5,7 +5,10 @@ import { runInNewContext } from 'node:vm';
 const lookEveryMs = 5_000;
 const busyShare = 0.02;
 
-/** V8 keeps what a busy time took for as long as nothing is allocated after it; this gives it back once the process is idle. */
+/**
+ * V8 keeps what a busy time took for as long as nothing is allocated after it; this gives it back once the process is idle.
+ * Only the command does so: a library must not touch the flags of its host's process.
+ */
 export function returnMemoryWhenIdle(): void {
   setFlagsFromString('--expose-gc');
   const collect: (options: object) => void = runInNewContext('gc');

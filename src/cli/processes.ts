@@ -84,14 +84,26 @@ export async function runProgram(plan: ProgramPlan): Promise<Running> {
   return { name: plan.name, kill, restart: start };
 }
 
-/** A port that was free a moment ago: the functions framework takes no port 0. */
+/** Where the next free port is looked for: processes that look at the same time begin at places of their own. */
+let nextPort = process.pid * 61;
+
+/**
+ * A free port for a server that takes no port 0, as the functions framework. It lies below those that the system gives to whoever asks for any
+ * port, and to outgoing connections: nobody else gets it by chance before the server listens, or after it has ended.
+ */
 export async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const address = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return typeof address === 'object' && address ? address.port : 0;
+  for (;;) {
+    const port = 10_000 + (nextPort++ % 22_000);
+    if (await isFree(port)) return port;
+  }
 }
+
+const isFree = (port: number) =>
+  new Promise<boolean>((resolve, reject) => {
+    const server = createServer();
+    server.once('error', (error: NodeJS.ErrnoException) => (error.code === 'EADDRINUSE' ? resolve(false) : reject(error)));
+    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+  });
 
 /** Asks until anything answers, whatever it answers. */
 export async function untilAnswers(url: string, timeoutMs = 60_000): Promise<void> {

@@ -9,8 +9,7 @@ import { createRelay, type RelayPass, startRelay } from '../shared/outbox/relay.
 import { connectFirestore, connectPublisher } from '../shell/clients.ts';
 import { lineLog } from '../shell/log.ts';
 import { type Environment, readSettings } from '../shell/settings.ts';
-
-const flags = { once: { type: 'boolean', default: false }, json: { type: 'boolean', default: false } } as const;
+import { relayFlags as flags } from './words.ts';
 
 /** The client opens a listen a moment after it was asked to. Where it is closed before that, it throws an error that no caller can catch. */
 const listenOpensMs = 50;

@@ -22,6 +22,16 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
     return ok({ seed: faults.seed, rules: (rules as unknown[]).length });
   },
   'GET /backlog': ({ emulator: { pubsub } }) => ok({ messages: pubsub.backlog() }),
+  'PUT /app-engine': async ({ emulator: { tasks }, body }) => {
+    const url = processUrl(await body());
+    tasks.serveAppEngine(url);
+    return ok({ url });
+  },
+  'DELETE /app-engine': async ({ emulator: { tasks }, body }) => {
+    const url = processUrl(await body());
+    tasks.leaveAppEngine(url);
+    return ok({ url });
+  },
   'GET /oauth2/v3/certs': async ({ emulator: { identity } }) => ok(await identity.jwks()),
   'GET /time': ({ emulator: { time } }) => ok({ now: new Date(time.nowMs()).toISOString() }),
   'POST /time': async ({ emulator: { time }, body }) => {
@@ -34,11 +44,20 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   },
 };
 
+/** @throws Error for what is no URL of a process on this machine */
+function processUrl(body: unknown): string {
+  const { url } = (body ?? {}) as { readonly url?: unknown };
+  const { protocol, hostname } = (typeof url === 'string' && URL.parse(url)) || {};
+  if (protocol !== 'http:' || !['127.0.0.1', 'localhost', '[::1]'].includes(hostname ?? ''))
+    throw new Error(`url is ${JSON.stringify(url)}; it must be that of a process on this machine, such as http://127.0.0.1:8080`);
+  return String(url);
+}
+
 const ok = (body: unknown): Answer => ({ status: 200, body });
 const refused = (reason: string): Answer => ({ status: 400, body: reason });
 const isManual = (time: Time): time is ManualTime => 'advance' in time;
 
-export function control(emulator: () => Emulator | undefined): RequestListener {
+export function controlOf(emulator: () => Emulator | undefined): RequestListener {
   return (request, response) => {
     const send = ({ status, body, after }: Answer) => {
       const text = typeof body === 'string';

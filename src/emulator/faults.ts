@@ -18,6 +18,7 @@ export const faultKinds = {
 
 export type FaultKind = keyof typeof faultKinds;
 
+/** Which fault happens where, how likely, and how often. */
 export type FaultRule = {
   readonly kind: FaultKind;
   /** Only this call, as `Publisher.Publish` or `Firestore.Commit`; every one when absent. */
@@ -37,6 +38,7 @@ export type FaultSite = { readonly rpc?: string; readonly resource: string };
 /** A fault that happens now. */
 export type Fault = { readonly kind: FaultKind; readonly delayMs: number };
 
+/** The faults of a running emulator. */
 export type Faults = {
   readonly seed: number;
   /** The first rule of that kind which fits the site and whose die falls; its use is counted. */
@@ -45,6 +47,8 @@ export type Faults = {
   add(rule: FaultRule): () => void;
   /** Replaces every rule; the counts stay. */
   replace(rules: readonly FaultRule[]): void;
+  /** Those that may still fire, in the order in which they are asked; `times` is how often. */
+  rules(): readonly FaultRule[];
   /** The rules and counts of the beginning: what follows meets the same faults as the first time. */
   reset(): void;
   /** How often each kind has fired so far. */
@@ -91,6 +95,7 @@ function mistakeIn(rule: unknown): string | undefined {
 
 type Armed = { readonly rule: FaultRule; readonly id: number; left: number; readonly rolls: Map<string, number> };
 
+/** Faults by rules, each of which is rolled where it may happen; the same seed rolls the same. */
 export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
   let ids = 0;
   let rules: Armed[] = [];
@@ -138,6 +143,7 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
       };
     },
     replace,
+    rules: () => rules.filter(({ left }) => left > 0).map(({ rule, left }) => (rule.times === undefined ? rule : { ...rule, times: left })),
     reset() {
       replace(plan.rules);
       counts = none();
@@ -149,13 +155,13 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
 const none = () => Object.fromEntries(Object.keys(faultKinds).map((kind) => [kind, 0])) as Record<FaultKind, number>;
 
 /** FNV-1a. */
-function hashOf(text: string): number {
+export function hashOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
   return hash >>> 0;
 }
 
-/** Mulberry32: 32 bits of state are enough for dice, and the same seed gives the same run everywhere. */
+/** Numbers from 0 to 1, the same ones for the same seed. Mulberry32: 32 bits of state are enough for dice, and the same seed gives the same run everywhere. */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

@@ -1,6 +1,7 @@
 import type { RequestListener } from 'node:http';
 import { checkHost } from './callers.ts';
-import { control } from './control.ts';
+import { consoleOf, isConsole } from './console.ts';
+import { controlOf } from './control.ts';
 import { createFaults, type FaultPlan, type Faults } from './faults.ts';
 import { createFirestoreEmulator, type FirestoreEmulator, type FirestoreOptions } from './firestore/service.ts';
 import type { CallParts } from './grpc.ts';
@@ -87,7 +88,9 @@ export async function startEmulator<T extends Time = Time>(options: EmulatorOpti
   });
   const services = orClose(createServices, journal);
   const emulator: { current?: Emulator<T> } = {};
-  const controlled = control(() => emulator.current);
+  const running = () => emulator.current;
+  const [console, control] = [consoleOf(running, allowedHosts ?? []), controlOf(running)];
+  const controlled: RequestListener = (request, response) => (isConsole(request) ? console : control)(request, response);
   const controlledOrRest: RequestListener = (request, response) => (isRest(request) ? services.pubsub.rest : controlled)(request, response);
   const listening: ListeningServer[] = [];
   const served = async <Service extends { register: TasksEmulator['register'] }>(

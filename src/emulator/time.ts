@@ -45,7 +45,7 @@ async function turns(): Promise<void> {
   for (let turn = 0; turn < 2; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** One timer of Node's for all: thousands of leases come and go each second, and hardly one of them runs out. */
+/** The machine's time. One timer of Node's for all: thousands of leases come and go each second, and hardly one of them runs out. */
 export function realTime(): Time {
   const timers = timerHeap<() => void>();
   const { underWay, track } = trackedWork();
@@ -99,6 +99,7 @@ export function realTime(): Time {
 /** How long, in real ms, an advance waits for tracked work that does not end; such work may itself wait for time. */
 const patienceMs = 250;
 
+/** Time that stands still until a test moves it: `await time.advance(60_000)`. */
 export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
   let nowMs = startAtMs;
   const timers = timerHeap<() => void>();

@@ -56,6 +56,8 @@ function parsed(pattern: unknown, timezone: string): Cron {
   try {
     // The package would read a text with a colon as a date.
     if (String(pattern).includes(':')) throw new TypeError('a pattern has no colon');
+    // With this rule `30 2,14 * * *` loses no run to the hour that is left out, and gains none from the one that repeats; `croner` by default does so
+    // only for one time a day.
     return new Cron(String(pattern), { timezone, fixedTimeRule: 'no-wildcard' });
   } catch (error) {
     // Its own texts count days and months from 0.

@@ -27,11 +27,8 @@ export function otelMeter(meter?: OtelMeter): Meter {
   };
   return {
     record(name, attributes, value) {
-      let give = instruments.get(name);
-      if (!give) {
-        give = instrument(name);
-        instruments.set(name, give);
-      }
+      const give = instruments.get(name) ?? instrument(name);
+      instruments.set(name, give);
       give(attributes, value);
     },
   };

@@ -9,7 +9,7 @@ import { keepalive } from '../shared/google/grpc.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 import { type LogLevel, lineLog } from './log.ts';
-import { type Deployable, doubtAbout, type Environment, invalid, readSettings, type Settings } from './settings.ts';
+import { type Deployable, type Environment, invalid, readSettings, type Settings } from './settings.ts';
 
 /** What every deployable has: its settings, a log, and a way to publish. */
 export type Base = {
@@ -32,8 +32,6 @@ export const pushingSubscription = ({ settings, pubsub }: Base): Subscription | 
 export function connectBase(deployable: Deployable, environment: Environment): Base {
   const settings = readSettings(deployable, environment);
   const log = lineLog((line) => process.stdout.write(line), settings.LOG_LEVEL as LogLevel, settings.GOOGLE_CLOUD_PROJECT);
-  const doubt = doubtAbout(settings);
-  if (doubt) log.warn({ consumer: settings.CONSUMER }, doubt);
   const { pubsub, publisher } = connectPublisher(settings);
   const deadLetters = settings.DEAD_LETTER_TOPIC ? deadLetterTopic(publisher, settings.DEAD_LETTER_TOPIC) : rejectedDeadLetters(log);
   const strays = settings.DEAD_LETTER_TOPIC ? deadLetters : undefined;

@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import * as tls from 'node:tls';
-import { createClient, createCluster } from 'redis';
 import { textOf } from '../shared/core/errors.ts';
 import type { Log, RecordStore } from '../shared/core/ports.ts';
 import { system } from '../shared/core/time.ts';
@@ -12,10 +11,17 @@ import { firestoreRecordStore } from '../shared/firestore/records.ts';
 import { type RedisClient, redisClientOptions } from '../shared/redis/client.ts';
 import { checkRedis, redisDoneCache, redisRecordStore } from '../shared/redis/records.ts';
 import { connectFirestore, reached } from './clients.ts';
+import { duplicatesInFirestore, duplicatesInRedis, type KeepDuplicates } from './duplicates.ts';
+import { notingLongRuns } from './long-runs.ts';
 import { invalid, type Settings } from './settings.ts';
 
 /** A store and what closes its clients. */
-export type OpenStore = { readonly store: RecordStore<DedupRecord>; close(): Promise<void> };
+export type OpenStore = {
+  readonly store: RecordStore<DedupRecord>;
+  /** Keeps the duplicates where the records are. */
+  readonly keepDuplicates: KeepDuplicates;
+  close(): Promise<void>;
+};
 
 /**
  * Opens and checks the store where the deployables of these settings keep dedup keys: a claim holds, and no key is evicted before its time.
@@ -31,14 +37,17 @@ async function open(settings: Settings, log: Log): Promise<OpenStore> {
   const prefix = settings.COLLECTION_PREFIX;
   if (settings.STORE === 'redis') {
     const client = await openRedis(settings, log);
-    return { store: redisRecordStore<DedupRecord>(client, `${prefix}ptk:dedup:`), close: async () => client.destroy() };
+    const store = redisRecordStore<DedupRecord>(client, `${prefix}ptk:dedup:`);
+    return { store, keepDuplicates: duplicatesInRedis(client, prefix).keep, close: async () => client.destroy() };
   }
   const db = await connectFirestore(settings);
-  const truth = firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`);
-  if (settings.STORE === 'firestore') return { store: truth, close: () => db.terminate() };
+  const truth = notingLongRuns(firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`), system.clock);
+  const keepDuplicates = duplicatesInFirestore(() => db, prefix);
+  if (settings.STORE === 'firestore') return { store: truth, keepDuplicates, close: () => db.terminate() };
   const client = await openRedis(settings, log);
   return {
     store: twoTierRecordStore<DedupRecord>({ fast: redisDoneCache(client, `${prefix}ptk:done:`), truth, system, log }),
+    keepDuplicates,
     async close() {
       client.destroy();
       await db.terminate();
@@ -63,6 +72,7 @@ export async function connectRedis({ REDIS_URL, REDIS_CA_FILE, REDIS_CLUSTER }: 
   const onError = (error: unknown) => log.warn({ reason: textOf(error) }, 'connection to Redis');
   const { protocol, hostname, username, password } = new URL(REDIS_URL);
   const checkServerIdentity = identityCheck(hostname);
+  const { createClient, createCluster } = await loadRedis();
   const ca = REDIS_CA_FILE && { ca: readCaFile(REDIS_CA_FILE) };
   const secured = protocol === 'rediss:' || ca ? { socket: { tls: true as const, checkServerIdentity, ...ca } } : {};
   if (REDIS_CLUSTER === 'on') {
@@ -84,6 +94,13 @@ export async function connectRedis({ REDIS_URL, REDIS_CA_FILE, REDIS_CLUSTER }: 
   );
   return client;
 }
+
+/** Installed by whoever keeps keys in Redis. @throws INVALID_SETTINGS where it is not */
+const loadRedis = () =>
+  import('redis').catch((error: { readonly code?: string }) => {
+    if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
+    throw invalid('keys in Redis need the package redis, which is not installed: npm install redis');
+  });
 
 /**
  * Node takes an address from the alternative names alone; Memorystore's certificates have it in their subject (`docs/facts.md` E). The nodes

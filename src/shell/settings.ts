@@ -3,8 +3,8 @@ import { bare } from '../shared/core/options.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine';
-/** What reads these settings: a deployable, or a command for its operator. */
-export type Program = Deployable | 'redrive' | 'relay' | 'fifoCommand' | 'delayCommand';
+/** What reads these settings: a deployable, a command for its operator, or `connect` of the library. */
+export type Program = Deployable | 'redrive' | 'relay' | 'fifoCommand' | 'delayCommand' | 'connect';
 
 type Setting = {
   readonly about: string;
@@ -15,6 +15,8 @@ type Setting = {
   readonly oneOf?: readonly string[];
   /** Values with a comma between them, and white space beside it or none. */
   readonly isList?: true;
+  /** Begins with a choice, alone or before a colon: that is in any letter case too. */
+  readonly hasKind?: true;
   /** Also the white space and quotes at its ends belong to it. */
   readonly isVerbatim?: true;
   readonly pattern?: RegExp;
@@ -29,12 +31,12 @@ const queue = String.raw`projects\/[^/,]+\/locations\/[^/,]+\/queues\/[A-Za-z0-9
 export const settings = {
   GOOGLE_CLOUD_PROJECT: {
     about: 'Project of every resource.',
-    requiredBy: ['dedup', 'delay', 'fifo', 'appengine', 'redrive', 'relay', 'fifoCommand', 'delayCommand'],
+    requiredBy: ['dedup', 'delay', 'fifo', 'appengine', 'redrive', 'relay', 'fifoCommand', 'delayCommand', 'connect'],
   },
   FIRESTORE_DATABASE: { about: 'Firestore database.', default: '(default)' },
   COLLECTION_PREFIX: { about: "Put in front of every collection's name.", default: '', pattern: /^[\w-]{0,64}$/ },
   CONSUMER: {
-    about: 'Under whose name keys and cursors are kept; never shared between consumers.',
+    about: 'Name under which keys and positions are kept; never shared between consumers.',
     requiredBy: ['dedup', 'fifo', 'fifoCommand'],
     // Keys and cursors that are there would be lost under a tidier name.
     isVerbatim: true,
@@ -43,7 +45,7 @@ export const settings = {
     about: 'Topic for what can never be handled; without it such a message is logged as an error and ends.',
     pattern: topicName,
   },
-  SINK: { about: 'Where a message goes: `topic:NAME`, `https://…` or `module:./path.js`.', requiredBy: ['dedup', 'fifo'] },
+  SINK: { about: 'Where a message goes: `topic:NAME`, `https://…` or `module:./path.js`.', requiredBy: ['dedup', 'fifo'], hasKind: true },
   SINK_IDEMPOTENCY_KEY: {
     about:
       'How an `https://` sink is sent its key: as it is (`plain`), or as the quoted text that the draft of the header wants (`quoted`).',
@@ -51,7 +53,7 @@ export const settings = {
     oneOf: ['plain', 'quoted'],
   },
   SUBSCRIPTION: {
-    about: 'The subscription that pushes here; where it is set, its times are checked against the lease and the lifetime of keys.',
+    about: 'The subscription that pushes here. `dedup` and `fifo` check its times against the lease and the lifetime of keys.',
   },
   STORE: {
     about: 'Where dedup keys live; `two-tier`: Redis in front, Firestore decides.',
@@ -60,18 +62,20 @@ export const settings = {
   },
   DEDUP_MODE: {
     about:
-      '`lease`: claim, run, end. `inbox`: the handler writes in the transaction that records the message (module sinks). `shadow`: counts what it would not run, and runs it. `off`: fifo alone.',
+      '`lease`: claim, run, end. `inbox`: the handler writes in the transaction that records the message (module sinks). `shadow`: counts what it would not run, and runs it. `off`: fifo alone, and `DEDUP_KEY` means nothing.',
     default: 'lease',
     oneOf: ['lease', 'inbox', 'shadow', 'off'],
   },
   DEDUP_KEY: {
     about:
       'What makes two messages the same: `message-id`, `cloudevent`, `attribute:NAME,…`, `payload` or `payload:JSONPATH;…`; else `ptk-key`, CloudEvents ids or the message id.',
+    hasKind: true,
   },
   DEDUP_FINGERPRINT: {
     about:
       'What two messages under one key must agree in, or the second is a dead letter: their `data`, the whole `message` with its attributes, `payload:JSONPATH;…`, or `none`.',
     default: 'data',
+    hasKind: true,
     pattern: /^(data|message|none|payload:.+)$/s,
   },
   DEDUP_MISSING_KEY: {
@@ -113,6 +117,7 @@ export const settings = {
   FIFO_START_AT: {
     about: 'The number that the consumer starts with in a stream that it has not seen, or `first-seen`.',
     default: '1',
+    hasKind: true,
     pattern: /^([1-9]\d{0,14}|first-seen)$/,
   },
   FIFO_ON_GAP: {
@@ -121,7 +126,8 @@ export const settings = {
     oneOf: ['report', 'skip'],
   },
   REDIS_URL: {
-    about: 'Of the Redis (6 or later) or Valkey that keeps dedup keys, with `STORE=redis` or `two-tier`; may hold user and password.',
+    about: 'URL of the Redis (6 or later) or Valkey that keeps dedup keys, with `STORE=redis` or `two-tier`; may hold user and password.',
+    hasKind: true,
     pattern: /^rediss?:\/\/./,
   },
   REDIS_CLUSTER: { about: 'Whether `REDIS_URL` is a node of a cluster.', default: 'off', oneOf: ['on', 'off'] },
@@ -133,13 +139,15 @@ export const settings = {
     pattern: new RegExp(`^${queue}(,${queue})*$`),
   },
   DRAINING_QUEUES: {
-    about: 'Full names of queues that get no new tasks, comma-separated: the release takes the calls of those that they still hold.',
+    about:
+      'Full names of queues that are being emptied, comma-separated: they get no new tasks, and the release goes on to take the calls of their old ones.',
     isList: true,
     pattern: new RegExp(`^${queue}(,${queue})*$`),
   },
   DELAY_LEDGER: {
-    about: 'Messages with a `ptk-delay-id` are known by it in the ledger (`ids`), or every delayed one has an entry there (`all`).',
-    default: 'ids',
+    about:
+      'Every delayed message has an entry in the ledger (`all`), or those with a `ptk-delay-id` alone (`ids`): the others cannot be corrected then, and are gone with their tasks.',
+    default: 'all',
     oneOf: ['ids', 'all'],
   },
   DELAY_MODE: {
@@ -150,6 +158,7 @@ export const settings = {
   RELEASE_URL: {
     about:
       'Where the release runs, if not on App Engine: tasks call it with an OIDC token of `RELEASE_ACCOUNT`, and it takes no other calls.',
+    hasKind: true,
     pattern: /^(https:\/\/[A-Za-z0-9.-]+|http:\/\/(localhost|127\.0\.0\.1|\[::1\]))(:\d{1,5})?$/,
   },
   RELEASE_ACCOUNT: {
@@ -157,7 +166,8 @@ export const settings = {
     pattern: /^[^\s@]+@[^\s@]+$/,
   },
   RELEASE_SERVICE: {
-    about: 'App Engine service that releases; the default service when absent, but `delay repair` and `delay reschedule` must be told.',
+    about:
+      'App Engine service that releases; the default service when absent. `delay repair` and `delay reschedule` need it, or `RELEASE_URL`.',
     pattern: /^[a-z][a-z0-9-]{0,62}$/,
   },
   TARGET_TOPICS: {
@@ -203,7 +213,7 @@ export function readSettings(program: Program, environment: Environment): Settin
   ] as const)
     if (value && values[name] === value && values.RELEASE_ACCOUNT === '')
       throw invalid(`RELEASE_ACCOUNT is not set; ${name}=${value} needs it`);
-  if (values.DELAY_MODE === 'handler-less' && values.DELAY_LEDGER === 'all')
+  if (values.DELAY_MODE === 'handler-less' && environment.DELAY_LEDGER && values.DELAY_LEDGER === 'all')
     throw invalid('DELAY_LEDGER=all needs DELAY_MODE=handler: a task that publishes by itself asks no ledger');
   if (values.STORE !== 'firestore' && values.REDIS_URL === '') throw invalid(`REDIS_URL is not set; STORE=${values.STORE} needs it`);
   if (values.STORE !== 'firestore' && values.DEDUP_MODE === 'inbox')
@@ -225,10 +235,11 @@ export function doubtAbout({ CONSUMER }: Pick<Settings, 'CONSUMER'>): string | u
 }
 
 /** The value of a variable, without what a shell, an editor or YAML made of it. */
-function saidBy({ isVerbatim, isList, oneOf }: Setting, given: string): string {
+function saidBy({ isVerbatim, isList, hasKind, oneOf }: Setting, given: string): string {
   if (isVerbatim) return given;
   const value = bare(given);
   if (isList) return value.split(',').map(bare).join(',');
+  if (hasKind) return value.replace(/^[a-z-]+(:\s*|$)/i, (kind) => kind.trim().toLowerCase());
   if (!oneOf) return value;
   const choice = value.toLowerCase();
   return (oneOf.includes('on') && switches.get(choice)) || choice;

@@ -111,5 +111,7 @@ async function loadModule(path: string, folder: string): Promise<{ readonly defa
   const file = resolve(folder, path);
   if (!(await readFile(file).catch(() => undefined)))
     throw invalid(`SINK names the module ${path}, which is not in the deployable's folder`);
-  return import(pathToFileURL(file).href);
+  const module = await import(pathToFileURL(file).href);
+  // TypeScript compiles the exports of a module to members of CommonJS's one export.
+  return Object(module.default).__esModule ? module.default : module;
 }

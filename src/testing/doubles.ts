@@ -20,6 +20,7 @@ export function testMessage(given: Partial<Omit<Message, 'data'>> & { data?: str
   };
 }
 
+/** A log that writes nothing. */
 export const silentLog: Log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
 /** Dead letters that a test can look at. */

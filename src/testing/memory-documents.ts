@@ -1,4 +1,4 @@
-import type { VersionedDocuments } from '../shared/dedup/versioned.ts';
+import type { VersionedDocuments } from '../documents/versioned.ts';
 
 /** Documents of this process alone, gone with it: for tests. */
 export function memoryVersionedDocuments<D extends object>(): VersionedDocuments<D> {

@@ -1,9 +1,12 @@
 import type { Message } from '../shared/core/message.ts';
-import type { Clock, RecordStore, Revised, Stored } from '../shared/core/ports.ts';
+import type { Clock, RecordStore, Revised, Stored, Version } from '../shared/core/ports.ts';
 import { type Cursor, cursorKeyOf } from '../shared/fifo/cursor.ts';
 import type { FifoStore, Parked, Place } from '../shared/fifo/store.ts';
 
 type Entry<R> = { record: R; version: string; writtenAtMs: number };
+
+/** The keys of a store in memory, by its `get`, which a test's store made of it (`{ ...store, put }`) still has. */
+const keysOf = new WeakMap<object, ReadonlyMap<string, unknown>>();
 
 /**
  * Records of this process alone, gone with it: for tests and for effects that live no longer than the process. Keeps expired
@@ -16,8 +19,10 @@ export function memoryRecordStore<R extends Revised>(clock: Pick<Clock, 'nowMs'>
     const entry = entries.get(key);
     return entry && { ...entry, record: { ...entry.record }, nowMs: clock.nowMs() };
   };
+  const get = async (key: string) => stored(key);
+  keysOf.set(get, entries);
   return {
-    get: async (key) => stored(key),
+    get,
     put: async (key, record, expected) => {
       if ((entries.get(key)?.version ?? 'absent') !== expected) return { conflict: stored(key) };
       const version = String(++versions);
@@ -26,6 +31,15 @@ export function memoryRecordStore<R extends Revised>(clock: Pick<Clock, 'nowMs'>
     },
   };
 }
+
+const versions = new WeakMap<Parked, Version>();
+let versionsGiven = 0;
+/** Each write of a parked message makes a new object of it. */
+const versionOf = (parked: Parked): Version => {
+  const version = versions.get(parked) ?? String(++versionsGiven);
+  versions.set(parked, version);
+  return version;
+};
 
 /** Cursors and parked messages of this process alone, gone with it: for tests. */
 export function memoryFifoStore(
@@ -43,15 +57,18 @@ export function memoryFifoStore(
     put: cursors.put,
     async park(parked) {
       const there = park.get(keyOf(parked));
-      if (!there) park.set(keyOf(parked), parked);
+      // A new object, and so another version: this copy needs it too.
+      park.set(keyOf(parked), { ...(there ?? parked) });
       return there?.message;
     },
-    async unpark(place) {
-      park.delete(keyOf(place));
+    async unpark(place, seen) {
+      const there = park.get(keyOf(place));
+      if (there && (seen === undefined || seen === versionOf(there))) park.delete(keyOf(place));
     },
     async look(cursorKey, place) {
       const cursor = await cursors.get(cursorKey);
-      return { cursor, parked: park.get(keyOf(place))?.message };
+      const there = park.get(keyOf(place));
+      return { cursor, parked: there?.message, parkedVersion: there && versionOf(there) };
     },
     async ahead(place, limit) {
       const messages: Message[] = [];
@@ -88,10 +105,11 @@ export function memoryFifoStore(
     waiting: async (consumer, stream) =>
       [...park.values()].filter((parked) => parked.consumer === consumer && parked.stream === stream).length,
     async blockedStreams(consumer) {
-      const names = new Set([...park.values()].filter((parked) => parked.consumer === consumer).map(({ stream }) => stream));
+      const ofParked = [...park.values()].map((parked) => cursorKeyOf(parked.consumer, parked.stream));
       const found: { stream: string; cursor: Stored<Cursor> }[] = [];
-      for (const stream of names) {
-        const cursor = await cursors.get(cursorKeyOf(consumer, stream));
+      for (const key of new Set([...(keysOf.get(cursors.get)?.keys() ?? []), ...ofParked])) {
+        const [owner, stream = ''] = key.split('~').map(decodeURIComponent);
+        const cursor = owner === consumer ? await cursors.get(key) : undefined;
         if (cursor?.record.blocked) found.push({ stream, cursor });
       }
       return found;

@@ -1,3 +1,4 @@
+import type { ConnectOptions, Toolkit } from '../connect/connect.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../emulator/server.ts';
 import type { Time } from '../emulator/time.ts';
 
@@ -12,24 +13,51 @@ export type TestHooks = {
 const closingMs = 1_000;
 const lookAgainMs = 10;
 
+/** Which project a test has whose environment names none. */
+const anyProject = 'local';
+
+export type EmulatorInUse<T extends Time = Time> = Emulator<T> & {
+  /** What `connect` gives, in the emulator's time: made where a test first asks for it, closed after the test. */
+  readonly ptk: Toolkit;
+};
+
 /**
- * One emulator for the tests of a file: started on free ports with its variables in `process.env`, emptied after each test, closed and
- * the variables restored after all. A test that leaves a subscriber, a listener or a task behind fails.
+ * One emulator for the tests of a file: started on free ports with its variables and a project in `process.env`, emptied after each test, closed and
+ * the variables restored after all. A test that leaves a subscriber, a listener or a task of its own behind fails.
  *
  * @returns the running emulator, from the first test or hook of the file on
+ * @example
+ * const emulator = useEmulator({ beforeAll, afterEach, afterAll });
+ * test('an order is charged once', async () => {
+ *   const { ptk } = emulator();
+ * });
  */
-export function useEmulator<T extends Time = Time>(hooks: TestHooks, options: EmulatorOptions & { time?: T } = {}): () => Emulator<T> {
-  let running: Emulator<T> | undefined;
+export function useEmulator<T extends Time = Time>(
+  hooks: TestHooks,
+  { connect: connecting = {}, ...options }: EmulatorOptions & { time?: T; readonly connect?: Omit<ConnectOptions, 'emulator'> } = {},
+): () => EmulatorInUse<T> {
+  let running: EmulatorInUse<T> | undefined;
+  let ptk: Toolkit | undefined;
   let restore = () => {};
   const emulator = () => {
     if (!running) throw new Error('the emulator runs from the first test of the file on; build clients in a test or a hook');
     return running;
   };
   hooks.beforeAll(async () => {
-    running = await startEmulator(options);
-    restore = setEnvironment(running.env);
+    // Loaded here, so that `ptk` is there at once.
+    const [started, { connected }] = await Promise.all([startEmulator(options), import('../connect/open.ts')]);
+    restore = setEnvironment({ GOOGLE_CLOUD_PROJECT: process.env.GOOGLE_CLOUD_PROJECT || anyProject, ...started.env });
+    running = Object.defineProperty(started, 'ptk', {
+      get() {
+        const projectId = connecting.projectId ?? process.env.GOOGLE_CLOUD_PROJECT ?? anyProject;
+        ptk ??= connected({ options: connecting, projectId, emulator: started, environment: process.env });
+        return ptk;
+      },
+    }) as EmulatorInUse<T>;
   });
   hooks.afterEach(async () => {
+    await ptk?.close();
+    ptk = undefined;
     const left = await leftBehind(emulator());
     await emulator().reset();
     if (left.length > 0) throw new Error(`the test left behind: ${left.join(', ')}`);
@@ -42,6 +70,9 @@ export function useEmulator<T extends Time = Time>(hooks: TestHooks, options: Em
   return emulator;
 }
 
+/** A message that `connect` has delayed: a test may leave it, as it may leave a document. */
+const isOfConnect = /\/queues\/ptk\/tasks\//;
+
 /** What still holds on to the emulator once clients that were closed have had time to say so. */
 async function leftBehind(emulator: Emulator): Promise<string[]> {
   const untilMs = performance.now() + closingMs;
@@ -49,7 +80,7 @@ async function leftBehind(emulator: Emulator): Promise<string[]> {
     const left = [
       ...emulator.pubsub.openStreams().map((subscription) => `a subscriber of ${subscription}`),
       ...emulator.firestore.openListens().map((target) => `a listener to ${target}`),
-      ...emulator.tasks.pending().map(({ name }) => `the task ${name}`),
+      ...emulator.tasks.pending().flatMap(({ name }) => (isOfConnect.test(name) ? [] : [`the task ${name}`])),
     ];
     if (left.length === 0 || performance.now() >= untilMs) return left;
     await new Promise((resolve) => setTimeout(resolve, lookAgainMs));

@@ -1,7 +1,7 @@
 import { FieldValue, Timestamp } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
+import { createOnce } from '../../src/documents/create-once.ts';
 import { ack, type Verdict } from '../../src/shared/core/delivery.ts';
-import { createOnce } from '../../src/shared/firestore/create-once.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { manualSystem, settled } from '../support/manual-system.ts';
 import { secondFirestore } from '../support/second-firestore.ts';

@@ -3,11 +3,13 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import type { Publisher } from '../../src/shared/core/ports.ts';
 import { system } from '../../src/shared/core/time.ts';
+import type { DelayParts } from '../../src/shared/delay/on-message.ts';
 import type { ReleaseParts } from '../../src/shared/delay/release.ts';
 import { cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { callsOf, cameAt, oneMessage, outcomeOf, watchedDispatches } from '../support/dispatches.ts';
 import { type DelayStack, day, delayStacks, hour, minute } from '../support/emulator-delay-layer.ts';
+import { unentered } from '../support/memory-delay-layer.ts';
 
 const stacks = await delayStacks();
 const { time, emulator, tasks, publisher, open } = stacks;
@@ -15,9 +17,10 @@ const { armed, scheduled } = oneMessage(stacks);
 const { faults } = emulator;
 afterEach(() => faults.reset());
 
-const ledgers: [string, Record<string, string>][] = [
-  ['without the ledger', {}],
-  ['with the ledger', { 'ptk-delay-id': 'order-7' }],
+const ledgers: [string, Record<string, string>, Partial<DelayParts>][] = [
+  ['without an entry in the ledger', {}, unentered],
+  ['without an id', {}, {}],
+  ['under an id', { 'ptk-delay-id': 'order-7' }, {}],
 ];
 const isDown = new ToolkitError('SERVICE_UNAVAILABLE', 'Pub/Sub is down');
 const headersOf = ({ queueId }: DelayStack, task: string) => ({ 'X-AppEngine-QueueName': queueId, 'X-AppEngine-TaskName': task });
@@ -31,12 +34,12 @@ const failing = (...errors: Error[]): Publisher => ({
   },
 });
 
-describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id) => {
+describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, delay) => {
   /** Its pauses take real time: each of 25 by a clock that a test moves would take a step of that clock. */
   const scheduler = cloudTasksScheduler({ client: tasks, release: {}, system });
 
   test('the message comes once, when it is due', async () => {
-    const stack = await open({ delay: { scheduler } });
+    const stack = await open({ delay: { ...delay, scheduler } });
     faults.add({ kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', resource: stack.queue, times: 1 });
     const dueAtMs = await scheduled(stack, id);
     expect(faults.counts()['answer-lost']).toBe(1);
@@ -45,7 +48,7 @@ describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id) =
   });
 
   test('of 25 messages at once each comes once, when it is due', async () => {
-    const stack = await open({ delay: { scheduler } });
+    const stack = await open({ delay: { ...delay, scheduler } });
     faults.add({ kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', resource: stack.queue, times: 25 });
     const dueAtMs = time.nowMs() + hour;
     const keys = Array.from({ length: 25 }, (_message, index) => `k${index + 10}`);
@@ -63,10 +66,10 @@ describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id) =
   });
 });
 
-describe.each(ledgers)('a release that fails, %s:', (_, id) => {
+describe.each(ledgers)('a release that fails, %s:', (_, id, delay) => {
   test('is told to come again by 503 and 500, and publishes once with the fourth attempt', async () => {
     const { parser, statuses, retries } = watchedDispatches();
-    const stack = await open({ parser, release: { publisher: failing(isDown, isDown, new Error('boom')) } });
+    const stack = await open({ delay, parser, release: { publisher: failing(isDown, isDown, new Error('boom')) } });
     const dueAtMs = await scheduled(stack, id);
     await stack.pass(40 * day);
     expect([statuses, retries]).toEqual([
@@ -75,6 +78,14 @@ describe.each(ledgers)('a release that fails, %s:', (_, id) => {
     ]);
     // By the queue's own pauses.
     expect(await outcomeOf(stack)).toEqual(cameAt(dueAtMs + 100 + 200 + 400));
+  });
+
+  test('is told to come again by 500 alone where its topic is missing, as 503 would slow the tasks of other topics', async () => {
+    const { parser, statuses } = watchedDispatches();
+    const stack = await open({ parser, delay: { targets: ['missing'] } });
+    await scheduled(stack, { ...id, 'ptk-target': 'missing' });
+    await stack.pass(hour + minute);
+    expect([statuses.length > 5, new Set(statuses)]).toEqual([true, new Set([500])]);
   });
 
   test('is one task, however its headers are written', async () => {
@@ -98,7 +109,7 @@ describe('the last of three attempts', () => {
   const openFailing = async (failures: number, given: Partial<ReleaseParts> = {}) => {
     const { parser, statuses } = watchedDispatches();
     const release = { ...given, publisher: failing(...Array.from({ length: failures }, () => isDown)), options: { maxAttempts: 3 } };
-    return { statuses, stack: await open({ parser, release, queue: { retryConfig: { maxAttempts: 3 } } }) };
+    return { statuses, stack: await open({ delay: unentered, parser, release, queue: { retryConfig: { maxAttempts: 3 } } }) };
   };
 
   test('publishes the message where it succeeds', async () => {
@@ -137,7 +148,7 @@ describe('the last of three attempts', () => {
 
 describe('a call of the release', () => {
   test('without the header of a queue is 403, publishes nothing and is counted; so is that of another queue', async () => {
-    const stack = await open();
+    const stack = await open({ delay: unentered });
     await scheduled(stack, {});
     const [task] = stack.pending();
     const body = task?.body.toString() ?? '';

@@ -6,7 +6,7 @@ const { time, open } = await delayStacks();
 const instantsOf = async ({ came }: DelayStack) => (await came()).map(({ atMs }) => atMs);
 const lettersOf = async ({ letters }: DelayStack) =>
   (await letters()).map(({ attributes }) => [attributes['ptk-dead-reason'], attributes['ptk-dead-detail']]);
-const badDelay = (text: string) => `ptk-delay-ms is "${text}"; it must be a whole number of ms from 0`;
+const badDelay = (text: string) => `ptk-delay-ms is "${text}"; it must be a whole number of ms from 0, or a duration such as PT15M`;
 const badInstant = (text: string) => `ptk-deliver-at is "${text}"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z`;
 const draft = { data: Buffer.from('x'), key: 'k' };
 
@@ -31,7 +31,12 @@ describe.each<[string, Record<string, string>]>([
 
   test.each([
     ...['60.5', '-5', '1h', 'NaN', '', ' 60', '1e3'].map((text) => ['ptk-delay-ms', text, badDelay(text)] as const),
-    ...['2020-10-08', '2020-10-08T15:01:23', '1602169283', 'NaN'].map((text) => ['ptk-deliver-at', text, badInstant(text)] as const),
+    ...['2020-10-08', '1602169283', 'NaN'].map((text) => ['ptk-deliver-at', text, badInstant(text)] as const),
+    [
+      'ptk-deliver-at',
+      '2020-10-08T15:01:23',
+      'ptk-deliver-at is "2020-10-08T15:01:23", which names no time zone; an instant ends in Z or in an offset such as +01:00',
+    ] as const,
   ])('with %s %j it is one dead letter with its reason, and is not published', async (name, text, detail) => {
     const stack = await open();
     await stack.publish({ [name]: text, ...id });

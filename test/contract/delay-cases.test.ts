@@ -1,19 +1,22 @@
 import { describe, expect, test } from 'vitest';
 import { system } from '../../src/shared/core/time.ts';
+import type { DelayParts } from '../../src/shared/delay/on-message.ts';
 import { cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
 import { envelopeOf } from '../../src/shared/transports/push.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
 import { oneMessage } from '../support/dispatches.ts';
 import { type DelayStack, day, delayStacks, hour, minute, second } from '../support/emulator-delay-layer.ts';
+import { unentered } from '../support/memory-delay-layer.ts';
 
 const stacks = await delayStacks();
 const { time, emulator, tasks, open } = stacks;
 const { armed } = oneMessage(stacks);
 
 const ledgered = { 'ptk-delay-id': 'order/7' };
-const ledgers: [string, Record<string, string>][] = [
-  ['without the ledger', {}],
-  ['with the ledger', ledgered],
+const ledgers: [string, Record<string, string>, Partial<DelayParts>][] = [
+  ['without an entry in the ledger', {}, unentered],
+  ['without an id', {}, {}],
+  ['under an id', ledgered, {}],
 ];
 /** Bytes of every value, so that none is lost or read as text. */
 const bytesOf = (length: number) =>
@@ -25,14 +28,14 @@ const lettersOf = async ({ letters }: DelayStack) =>
   (await letters()).map(({ attributes }) => [attributes['ptk-dead-reason'], attributes['ptk-dead-detail']]);
 const instantsOf = async ({ came }: DelayStack, fromMs: number) => (await came()).map(({ atMs }) => atMs - fromMs);
 
-describe.each(ledgers)('far away, %s:', (_, id) => {
+describe.each(ledgers)('far away, %s:', (_, id, delay) => {
   test.each([
     ['30 d − 1 s', 30 * day - second],
     ['30 d', 30 * day],
     ['30 d + 1 s', 30 * day + second],
     ['90 d', 90 * day],
   ])('a message with a delay of %s comes then, once', async (_title, delayMs) => {
-    const stack = await open();
+    const stack = await open({ delay });
     const sentAtMs = time.nowMs();
     await stack.publish({ ...id, 'ptk-delay-ms': String(delayMs) });
     await stack.pass(delayMs - 1);
@@ -91,9 +94,9 @@ describe('without what it needs,', () => {
   });
 });
 
-describe.each(ledgers)('the same message, %s,', (_, id) => {
+describe.each(ledgers)('the same message, %s,', (_, id, delay) => {
   test('is one task and three acks where it is delivered three times, one after the other and at once', async () => {
-    const stack = await open();
+    const stack = await open({ delay });
     const attributes = { ...id, 'ptk-key': 'k', 'ptk-delay-ms': String(hour) };
     const body = JSON.stringify(
       envelopeOf(testMessage({ messageId: '77', attributes, publishTimeMs: time.nowMs(), subscription: stack.subscription })),
@@ -112,7 +115,7 @@ describe.each(ledgers)('the same message, %s,', (_, id) => {
     ['by the same delay, as it came', String(minute), true],
     ['by another delay, under the same key alone', String(2 * minute), false],
   ])('comes a second time where a consumer delays it again 5 minutes after it came, %s', async (_title, again, keepsAttributes) => {
-    const stack = await open();
+    const stack = await open({ delay });
     const sentAtMs = time.nowMs();
     await stack.publish({ ...id, 'ptk-key': 'k', 'ptk-delay-ms': String(minute) });
     await stack.pass(6 * minute);
@@ -137,7 +140,7 @@ describe.each(ledgers)('the same message, %s,', (_, id) => {
     ['of 600 characters', 'k'.repeat(600)],
     ['of 600 characters and 1,024 bytes', `${'ü'.repeat(424)}${'k'.repeat(176)}`],
   ])('comes once under a key and an id %s', async (_title, key) => {
-    const stack = await open();
+    const stack = await open({ delay });
     const sentAtMs = time.nowMs();
     await stack.publish({ 'ptk-key': key, 'ptk-delay-ms': String(hour), ...('ptk-delay-id' in id && { 'ptk-delay-id': key }) });
     await armed(stack, 1);

@@ -1,7 +1,9 @@
+import type { RequestHandler } from 'express';
 import { describe, expect, test } from 'vitest';
 import { createRepair, type Repaired } from '../../src/shared/delay/repair.ts';
 import { cameAt, oneMessage, outcomeOf } from '../support/dispatches.ts';
 import { type DelayStack, day, delayStacks, hour, minute } from '../support/emulator-delay-layer.ts';
+import { unentered } from '../support/memory-delay-layer.ts';
 
 const stacks = await delayStacks();
 const { time, open, tasks } = stacks;
@@ -15,9 +17,16 @@ const repaired = ({ queue }: DelayStack, state: Repaired['queues'][number]['stat
 });
 const sumOf = (counts: readonly Repaired[], what: keyof typeof nothing) => counts.reduce((sum, each) => sum + each[what], 0);
 
+/** Stands in front of a release, and answers in its place while there is a status. */
+function gatedDispatches() {
+  const answer: { status?: number | undefined } = {};
+  const parser: RequestHandler = (_, response, next) => void (answer.status === undefined ? next() : response.sendStatus(answer.status));
+  return { answer, parser };
+}
+
 describe('without the ledger', () => {
   test('a message of a queue that is paused comes once, when it is resumed; a repair tells that the queue is paused', async () => {
-    const stack = await open();
+    const stack = await open({ delay: unentered });
     await scheduled(stack, {});
     await tasks.pauseQueue({ name: stack.queue });
     await stack.pass(2 * hour);
@@ -29,8 +38,49 @@ describe('without the ledger', () => {
     expect(await outcomeOf(stack)).toEqual(cameAt(resumedAtMs));
   });
 
+  test.each([
+    [18, 18],
+    [25, 25],
+    [60, 50],
+  ])(
+    'a message due in %i days outlasts a queue that stands still for 12 days from day %i on, and an attempt that failed',
+    async (dueDay, fromDay) => {
+      const { parser, answer } = gatedDispatches();
+      const stack = await open({ delay: unentered, parser });
+      await stack.publish({ 'ptk-key': 'k', 'ptk-delay-ms': String(dueDay * day) });
+      await stack.until(() => expect(stack.pending()).toHaveLength(1));
+      await stack.pass(fromDay * day - minute);
+      await tasks.pauseQueue({ name: stack.queue });
+      await stack.pass(12 * day);
+      answer.status = 503;
+      await tasks.resumeQueue({ name: stack.queue });
+      await stack.quiet();
+      answer.status = undefined;
+      await stack.pass(60 * day);
+      expect((await stack.came()).map(({ attributes }) => attributes['ptk-key'])).toEqual(['k']);
+    },
+  );
+
+  test('a message comes after an hour in which no attempt reached the release, though that is to give up after ten', async () => {
+    const { parser, answer } = gatedDispatches();
+    const stack = await open({
+      delay: unentered,
+      parser,
+      release: { options: { maxAttempts: 10 } },
+      queue: { retryConfig: { maxAttempts: -1 } },
+    });
+    await scheduled(stack, {});
+    answer.status = 503;
+    await stack.pass(2 * hour);
+    expect([stack.pending().length, await stack.came()]).toEqual([1, []]);
+    answer.status = undefined;
+    await stack.pass(2 * hour);
+    const { came, letters } = await outcomeOf(stack);
+    expect([came.length, letters]).toEqual([1, []]);
+  });
+
   test('a message of a queue that is purged is gone with its task, and no repair knows it', async () => {
-    const stack = await open();
+    const stack = await open({ delay: unentered });
     await scheduled(stack, {});
     await tasks.purgeQueue({ name: stack.queue });
     await stack.pass(minute);

@@ -1,8 +1,10 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import type { Publisher } from '../../src/shared/core/ports.ts';
+import type { DelayParts } from '../../src/shared/delay/on-message.ts';
 import { callsOf, cameAt, oneMessage, outcomeOf, watchedDispatches } from '../support/dispatches.ts';
 import { day, delayStacks, hour, minute } from '../support/emulator-delay-layer.ts';
+import { unentered } from '../support/memory-delay-layer.ts';
 
 const stacks = await delayStacks();
 const { emulator, publisher, open } = stacks;
@@ -15,16 +17,17 @@ const loseCommits = (times: number) => faults.add({ kind: 'answer-lost', rpc: 'F
 /** More than a task carries. */
 const large = 'x'.repeat(100_000);
 
-describe.each<[string, Record<string, string>]>([
-  ['without the ledger', {}],
-  ['with the ledger', { 'ptk-delay-id': 'order-7' }],
-])('%s', (_, id) => {
+describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
+  ['without an entry in the ledger', {}, unentered],
+  ['without an id', {}, {}],
+  ['under an id', { 'ptk-delay-id': 'order-7' }, {}],
+])('%s', (_, id, delay) => {
   describe('a message comes once, when it is due, though', () => {
     test.each([
       ['it is delivered twice at once', 'duplicate', 1],
       ['it is delivered three times, as the first two answers were lost', 'lost-push-answer', 2],
     ] as const)('%s', async (_title, kind, times) => {
-      const stack = await open();
+      const stack = await open({ delay });
       faults.add({ kind, resource: stack.source, times });
       const dueAtMs = await scheduled(stack, id);
       expect(faults.counts()[kind]).toBe(times);
@@ -34,7 +37,7 @@ describe.each<[string, Record<string, string>]>([
 
     test('its task is dispatched twice at once', async () => {
       const { parser, statuses } = watchedDispatches();
-      const stack = await open({ parser });
+      const stack = await open({ delay, parser });
       faults.add({ kind: 'double-dispatch', resource: stack.queue, times: 1 });
       const dueAtMs = await scheduled(stack, id);
       await stack.pass(40 * day);
@@ -45,14 +48,14 @@ describe.each<[string, Record<string, string>]>([
 
     test.each([1, 2])('its task is dispatched again, as %d answers were lost', async (lost) => {
       const { parser, statuses } = watchedDispatches(lost);
-      const stack = await open({ parser });
+      const stack = await open({ delay, parser });
       const dueAtMs = await scheduled(stack, id);
       await stack.pass(40 * day);
       expect([await outcomeOf(stack), statuses]).toEqual([cameAt(dueAtMs), Array.from({ length: lost + 1 }, () => 200)]);
     });
 
     test('its task is dispatched again 31 days after it was done', async () => {
-      const stack = await open();
+      const stack = await open({ delay });
       const dueAtMs = await scheduled(stack, id);
       const [task] = stack.pending();
       await stack.pass(hour + 31 * day);
@@ -74,7 +77,7 @@ describe.each<[string, Record<string, string>]>([
           return ids;
         },
       };
-      const stack = await open({ release: { publisher: losing } });
+      const stack = await open({ delay, release: { publisher: losing } });
       const dueAtMs = await scheduled(stack, id);
       if (first > 0) loseCommits(first);
       await stack.pass(40 * day);
@@ -82,7 +85,7 @@ describe.each<[string, Record<string, string>]>([
     });
 
     test('the answer to each write of its way in was lost', async () => {
-      const stack = await open();
+      const stack = await open({ delay });
       const writes = 'ptk-delay-id' in id ? 2 : 1;
       loseCommits(writes);
       const dueAtMs = await scheduled(stack, id, large);
@@ -100,7 +103,7 @@ describe.each<[string, Record<string, string>]>([
         },
       };
       const { parser, statuses } = watchedDispatches();
-      const stack = await open({ parser, release: { publisher: flaky } });
+      const stack = await open({ delay, parser, release: { publisher: flaky } });
       await scheduled(stack, id);
       await stack.pass(hour + 10 * minute);
       expect(await outcomeOf(stack)).toMatchObject({ came: [], letters: [], tasks: 1 });
@@ -113,7 +116,7 @@ describe.each<[string, Record<string, string>]>([
   });
 
   test('a message whose publish was applied and not answered comes twice, under one key and as the same message, and no more', async () => {
-    const stack = await open();
+    const stack = await open({ delay });
     const dueAtMs = await scheduled(stack, id);
     faults.add({ kind: 'answer-lost', rpc: 'Publisher.Publish', resource: stack.finalTopic, times: 1 });
     await stack.pass(40 * day);

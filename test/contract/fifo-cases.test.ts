@@ -144,7 +144,7 @@ describe('a number that is committed and not published', () => {
     await time.advance(handoffMs);
     expect(await relay({ publisher: refusing })()).toMatchObject({ published: 0, dead: 1 });
     await until(() => expect(seqs()).toEqual([1, 2, 3, 4, 6]));
-    expect(await cursor()).toMatchObject({ last: 6, skipped: [] });
+    await until(async () => expect(await cursor()).toMatchObject({ last: 6, skipped: [] }));
     expect((await entries()).find(({ seq }) => seq === 5)).toMatchObject({ state: 'dead' });
   });
 });

@@ -26,7 +26,9 @@ const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
   'the streams that stand still': (store) => store.blockedStreams('c'),
 };
 
-const isOurs = ({ collectionGroup }: { readonly collectionGroup: string }) => /^ptk-(parked|cursors)$/.test(collectionGroup);
+/** `blocked.since` is for the console. */
+const isOurs = ({ collectionGroup, fieldPath }: { readonly collectionGroup: string; readonly fieldPath?: string }) =>
+  /^ptk-(parked|cursors)$/.test(collectionGroup) && fieldPath !== 'blocked.since';
 /** Each index of the layer by its fields, with the file as it would be without it. */
 const without: readonly (readonly [string, IndexDefinitions])[] = [
   ...indexes.filter(isOurs).map((left) => {
@@ -78,7 +80,7 @@ describe('terraform/firestore.indexes.json', () => {
 
   test.each([
     ['ptk-parked', ['consumer', 'stream', 'epoch', 'seq', 'dueAt', 'parkedAt', 'shard', 'reason', 'message']],
-    ['ptk-cursors', ['last', 'rev', 'runId', 'attempts', 'blocked', 'blocked.since', 'skipped', 'recent']],
+    ['ptk-cursors', ['last', 'rev', 'runId', 'attempts', 'blocked', 'skipped', 'recent']],
     ['ptk-dedup', ['key', 'state', 'rev', 'firstSeenAt', 'expireAt', 'result']],
   ])('indexes no field of %s by itself that no query asks for: one that only grows would cap its writes', async (collection, fields) => {
     const db = await databaseWith(shipped);

@@ -1,9 +1,10 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { hash } from '../../src/shared/core/message.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { type Cursor, cursorKeyOf, freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { type FifoStore, type Place, parkedFor } from '../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
+import { fifoStoreContract } from '../../src/testing/contracts/fifo-store.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
 import { memoryFifoStore } from '../../src/testing/memory.ts';
 import { collected } from '../support/collected.ts';
@@ -28,125 +29,7 @@ describe.each<[string, () => FifoStore]>([
   ['memory', () => memoryFifoStore(system.clock)],
   ['Firestore', () => firestoreFifoStore(databases.open().client(), system.clock)],
   ['Firestore, by a second copy of its client', () => firestoreFifoStore(second.db, system.clock, `second-${++opened}-`)],
-])('FifoStore in %s', (_, open) => {
-  test('a parked message comes back as it was, beside the cursor', async () => {
-    const store = open();
-    expect(await store.look(key, at(8))).toEqual({ cursor: undefined, parked: undefined });
-    await store.put(key, cursor(1, { blocked }), 'absent', 'forever');
-    await store.park(parked(at(8)));
-    const seen = await store.look(key, at(8));
-    expect(seen.cursor?.record).toEqual(cursor(1, { blocked }));
-    expect({ ...seen.parked, data: [...(seen.parked?.data ?? [])] }).toEqual({ ...message, data: [0, 255, 128] });
-  });
-
-  test('with attributes of whatever name', async () => {
-    const store = open();
-    const attributes = Object.fromEntries(['__x__', '~__x__', '__x', '____', '__proto__', 'a.b', '`'].map((name) => [name, `of ${name}`]));
-    await store.park({ ...parked(at(8)), message: { ...message, attributes } });
-    const [{ parked: seen }, [ahead]] = [await store.look(key, at(8)), await store.ahead(at(8), 1)];
-    for (const found of [seen, ahead]) expect(Object.entries(found?.attributes ?? {}).sort()).toEqual(Object.entries(attributes).sort());
-  });
-
-  test('is parked once: a second copy changes nothing', async () => {
-    const store = open();
-    await store.park(parked(at(8), 1_000));
-    await store.park(parked(at(8), 2_000));
-    expect(await store.lowest('c', 's')).toMatchObject({ ...at(8), parkedAtMs: 1_000 });
-  });
-
-  test('the cursor moves and the park changes in one commit, or neither', async () => {
-    const store = open();
-    const first = await store.put(key, cursor(1), 'absent', 'forever');
-    await store.park(parked(at(8)));
-    const stale = await store.beside({ unpark: [at(8)] }).put(key, cursor(2), 'absent', 'forever');
-    expect(stale).toMatchObject({ conflict: { record: { rev: 1 } } });
-    expect((await store.look(key, at(8))).parked).toBeDefined();
-    expect(await store.beside({ unpark: [], park: parked(at(9)) }).put(key, cursor(2), 'absent', 'forever')).toHaveProperty('conflict');
-    expect((await store.look(key, at(9))).parked).toBeUndefined();
-    if (!('version' in first)) throw new Error('the key was taken');
-    expect(await store.beside({ unpark: [at(8)] }).put(key, cursor(2, { last: 8 }), first.version, 'forever')).toHaveProperty('version');
-    expect(await store.look(key, at(8))).toMatchObject({ cursor: { record: { last: 8, rev: 2 } }, parked: undefined });
-  });
-
-  test('reads ahead without a gap, of one epoch, and no more than asked', async () => {
-    const store = open();
-    const bodies = async (from: number, limit = 9) => (await store.ahead(at(from), limit)).map(({ messageId }) => messageId);
-    for (const seq of [8, 9, 10, 12]) await store.park({ ...parked(at(seq)), message: { ...message, messageId: `m${seq}` } });
-    await store.park(parked(at(11, { epoch: 99 })));
-    await store.park(parked(at(11, { stream: 't' })));
-    expect(await bodies(8)).toEqual(['m8', 'm9', 'm10']);
-    expect(await bodies(9, 1)).toEqual(['m9']);
-    expect([await bodies(7), await bodies(11), await bodies(12)]).toEqual([[], [], ['m12']]);
-    expect([await store.waiting('c', 's'), await store.waiting('c', 't'), await store.waiting('d', 's')]).toEqual([5, 1, 0]);
-  });
-
-  test('many messages are taken out beside one write', async () => {
-    const store = open();
-    for (const seq of [8, 9, 10]) await store.park(parked(at(seq)));
-    expect(await store.beside({ unpark: [at(8), at(9), at(11)] }).put(key, cursor(1), 'absent', 'forever')).toHaveProperty('version');
-    expect(await store.lowest('c', 's')).toMatchObject(at(10));
-  });
-
-  test('tells the streams of a consumer that stand still', async () => {
-    const store = open();
-    const put = (consumer: string, stream: string, changes: Partial<Cursor>) =>
-      store.put(cursorKeyOf(consumer, stream), cursor(1, changes), 'absent', 'forever');
-    await Promise.all([put('c', 'a/b.c', { blocked }), put('c', 's', {}), put('d', 's', { blocked })]);
-    await Promise.all([
-      store.park(parked(at(8, { stream: 'a/b.c' }))),
-      store.park(parked(at(8))),
-      store.park(parked(at(8, { consumer: 'd' }))),
-    ]);
-    const found = await store.blockedStreams('c');
-    expect(found.map(({ stream, cursor: { record } }) => [stream, record.blocked])).toEqual([['a/b.c', blocked]]);
-  });
-
-  test('what is not there is taken out and postponed without harm', async () => {
-    const store = open();
-    await store.unpark(at(8));
-    await store.postpone(at(8), 5_000);
-    expect(await store.lowest('c', 's')).toBeUndefined();
-  });
-
-  test('tells the streams whose lowest message is due, of one consumer, and not those that were looked at', async () => {
-    const store = open();
-    await store.park(parked(at(9), 2_000));
-    await store.park(parked(at(8, { stream: 't' }), 1_000));
-    await store.park(parked(at(8, { consumer: 'd' }), 1_000));
-    const due = async (nowMs: number, after?: string) =>
-      (await collected(store.due('c', nowMs, after))).map(({ stream, seq, dueAtMs }) => [stream, seq, dueAtMs]);
-    expect(await due(60_999)).toEqual([]);
-    expect(await due(61_000)).toEqual([['t', 8, 61_000]]);
-    expect(await due(62_000)).toEqual([
-      ['s', 9, 62_000],
-      ['t', 8, 61_000],
-    ]);
-    expect(await due(62_000, 's')).toEqual([['t', 8, 61_000]]);
-    await store.postpone(at(8, { stream: 't' }), 70_000);
-    expect(await due(69_999)).toEqual([['s', 9, 62_000]]);
-  });
-
-  test('tells a stream once, however many of its messages are due, and so all the others', async () => {
-    const store = open();
-    for (const stream of ['a', 'b', 'c']) for (let seq = 50; seq > 1; seq--) await store.park(parked(at(seq, { stream }), 1_000));
-    const due = await collected(store.due('c', 61_000));
-    expect(due.map(({ stream, seq }) => [stream, seq])).toEqual([
-      ['a', 2],
-      ['b', 2],
-      ['c', 2],
-    ]);
-    await store.postpone(at(2, { stream: 'b' }), 70_000);
-    expect((await collected(store.due('c', 61_000))).map(({ stream }) => stream)).toEqual(['a', 'c']);
-  });
-
-  test('the lowest number counts, the older epoch first', async () => {
-    const store = open();
-    for (const place of [at(10), at(9), at(11, { epoch: 99 })]) await store.park(parked(place));
-    expect(await store.lowest('c', 's')).toMatchObject(at(11, { epoch: 99 }));
-    await store.unpark(at(11, { epoch: 99 }));
-    expect(await store.lowest('c', 's')).toMatchObject(at(9));
-  });
-});
+])('FifoStore in %s', (_, open) => fifoStoreContract({ test }, open));
 
 describe('ptk-parked in Firestore', () => {
   test('is as the wire contract says', async () => {
@@ -165,6 +48,39 @@ describe('ptk-parked in Firestore', () => {
     });
     expect(document?.get('parkedAt').toMillis()).toBe(1_000);
     expect(document?.get('dueAt').toMillis()).toBe(61_000);
+  });
+
+  test('is gone round from another stream on each time: a sweep that is cut off, and remembers nothing, leaves none out for long', async () => {
+    const store = firestoreFifoStore(databases.open().client(), system.clock);
+    const streams = ['order-1', 'order-2', 'order-3', 'order-4'];
+    for (const stream of streams) await store.park(parked(at(8, { stream })));
+    const firsts = new Set<string | undefined>();
+    for (let sweep = 0; sweep < 30; sweep++) {
+      const due = (await collected(store.due('c', 61_000 + sweep))).map(({ stream }) => stream);
+      expect(due.toSorted()).toEqual(streams);
+      firsts.add(due[0]);
+    }
+    expect([...firsts].sort()).toEqual(streams);
+  });
+
+  test('is read by as many documents as there are streams, and numbers that follow, however much is parked', async () => {
+    const db = databases.open().client();
+    const store = firestoreFifoStore(db, system.clock);
+    const streams = Array.from({ length: 10 }, (_, index) => `s${index}`);
+    const numbers = Array.from({ length: 30 }, (_, index) => 8 + 2 * index);
+    for (const stream of streams) await Promise.all(numbers.map((seq) => store.park(parked(at(seq, { stream })))));
+    const get = vi.spyOn(Object.getPrototypeOf(db.collection('any').limit(1)), 'get');
+    const read = async (work: Promise<unknown>) => {
+      await work;
+      const found = await Promise.all(get.mock.results.splice(0).map(({ value }) => value));
+      return found.reduce((count, { size }) => count + size, 0);
+    };
+    try {
+      expect(await read(collected(store.due('c', 61_000)))).toBeLessThanOrEqual(2 + 2 * streams.length);
+      expect(await read(store.ahead(at(8, { stream: 's0' }), 2))).toBe(1);
+    } finally {
+      get.mockRestore();
+    }
   });
 
   test('a block is stored with its instant', async () => {

@@ -1,11 +1,11 @@
 import { Firestore } from '@google-cloud/firestore';
 import { PassThroughClient } from 'google-auth-library';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { createOnce } from '../../src/documents/create-once.ts';
+import { firestoreVersionedDocuments } from '../../src/documents/firestore.ts';
 import { ack } from '../../src/shared/core/delivery.ts';
 import { system } from '../../src/shared/core/time.ts';
-import { createOnce } from '../../src/shared/firestore/create-once.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
-import { firestoreVersionedDocuments } from '../../src/shared/firestore/versioned.ts';
 import { startFirestoreByHttp } from '../support/firestore-by-http.ts';
 
 let server: Awaited<ReturnType<typeof startFirestoreByHttp>>;

@@ -42,6 +42,12 @@ const withSettings = (projectId: string) => firestoreClient(databases.emulator.f
 const withFlagAlone = (projectId: string) =>
   firestoreClient(databases.emulator.firestore.address, projectId, { gaxServerStreamingRetries: true });
 
+async function usedBefore(projectId: string): Promise<Firestore> {
+  const db = withFlagAlone(projectId);
+  await db.collection('orders').get();
+  return db;
+}
+
 async function ofDeployables(projectId: string): Promise<Firestore> {
   const before = process.env.FIRESTORE_EMULATOR_HOST;
   process.env.FIRESTORE_EMULATOR_HOST = databases.emulator.firestore.address;
@@ -86,6 +92,7 @@ const reads: Record<string, (db: Firestore, reader?: Reader) => Promise<unknown>
 test.each([
   ['made with firestoreSettings', withSettings],
   ['that has the flag alone', withFlagAlone],
+  ['that has the flag alone and was used before it was given to a store', usedBefore],
 ])(
   `while queries break half way, each of ${transactions} transactions of a client %s commits the right total, or gives its message back`,
   {
@@ -103,11 +110,13 @@ test.each([
       handle(testMessage({ messageId, attributes: { 'ptk-key': messageId } }), { signal: new AbortController().signal });
     const invoices = async () => (await db.collection('invoices').get()).docs.map((invoice) => invoice.data());
 
+    const broken = () => databases.emulator.faults.counts()['close-stream'];
+    const before = broken();
     const mend = breakStreams(0.03, 'Firestore.RunQuery');
     const verdicts = await Promise.all(ids.map(deliver));
     mend();
     const acked = verdicts.filter(({ kind }) => kind === 'ack').length;
-    expect([acked > 0, acked < ids.length]).toEqual([true, true]);
+    expect([acked > 0, broken() > before]).toEqual([true, true]);
     expect(await invoices()).toEqual(Array(acked).fill(right));
 
     const again = ids.filter((_, index) => verdicts[index]?.kind !== 'ack');

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { ack, nack } from '../../src/shared/core/delivery.ts';
+import { ack, deadLetter, nack } from '../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import type { Message } from '../../src/shared/core/message.ts';
 import { system } from '../../src/shared/core/time.ts';
@@ -9,7 +9,7 @@ import { testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { deliverAll, type InboxHandler, inboxFifo, summing, writing } from '../support/emulator-inbox-fifo.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
-import { lateStore } from '../support/late-store.ts';
+import { losing } from '../support/losing-client.ts';
 import { gate } from '../support/manual-system.ts';
 import { context, numbered } from '../support/memory-fifo-processes.ts';
 
@@ -53,8 +53,52 @@ describe.concurrent('inboxFifo', () => {
     const verdicts = await deliverAll(handle, [2, 3, 1]);
     expect(verdicts).toEqual([ack('processed'), nack('failed'), ack('processed')]);
     expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 2, attempts: 1, runId: '' }, 2]);
+    const failed = await db.collection('ptk-dedup').where('state', '==', 'failed').get();
+    const failure = { name: 'Error', code: '', place: expect.stringContaining('inbox-fifo.test.ts:') };
+    expect(failed.docs.map((document) => document.data())).toMatchObject([{ attempts: 1, seqRef: { sequence: 3 }, failure }]);
     expect(await deliverAll(handle, [3])).toEqual(processed(1));
     expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 3, attempts: 0 }, 3]);
+  });
+
+  test.each([10, 14])(
+    'a number whose read is broken off by status %i has not failed: its last attempt makes no dead letter',
+    async (code) => {
+      const { db, client, process, cursor, deadLetters } = inboxFifo(databases);
+      const over = client();
+      const transactions = firestoreFifoTransactions(losing(over, 2, code), system.clock);
+      const handle = process(summing(over), { transactions, onPoison: 'deadLetter', options: { maxAttempts: 1 } });
+      expect(await deliverAll(handle, [1])).toEqual(processed(1));
+      expect([deadLetters.kept, (await db.doc('sums/s').get()).get('had'), await cursor()]).toMatchObject([[], '1 ', { last: 1 }]);
+    },
+  );
+
+  test('a number that fails by what one before it is yet to write has not failed: it runs again after that', async () => {
+    const { db, process, cursor, deadLetters } = inboxFifo(databases);
+    const opened = db.doc('accounts/a');
+    const handle = process(
+      async ({ attributes }, { transaction }) => {
+        const account = await transaction.get(opened);
+        if (attributes['ptk-seq'] === '1') transaction.set(opened, { balance: 1 });
+        else if (account.exists) transaction.update(opened, { balance: 2 });
+        else throw new Error('no such account');
+      },
+      { onPoison: 'deadLetter', options: { maxAttempts: 1 } },
+    );
+    expect(await deliverAll(handle, [2, 1])).toEqual(processed(2));
+    expect([deadLetters.kept, (await opened.get()).data(), await cursor()]).toMatchObject([[], { balance: 2 }, { last: 2 }]);
+  });
+
+  test.each<[string, InboxHandler]>([
+    ['failed for the last time', () => Promise.reject(new Error('poison'))],
+    ['gave its message up', async () => deadLetter('refused', 'no account')],
+  ])('what a run wrote that %s is not there, though its stream goes on', async (_, ends) => {
+    const { db, process, cursor, effects, deadLetters } = inboxFifo(databases);
+    const handle: InboxHandler = async (message, own) => {
+      await writing(db)(message, own);
+      if (message.attributes['ptk-seq'] === '2') return ends(message, own);
+    };
+    await deliverAll(process(handle, { options: { maxAttempts: 1 }, onPoison: 'deadLetter' }), [2, 3, 1]);
+    expect([(await cursor())?.last, (await effects()).map(({ seq }) => seq), deadLetters.kept.length]).toEqual([3, [1, 3], 1]);
   });
 
   test('a number whose write is refused at the commit fails alone', async () => {
@@ -182,7 +226,7 @@ describe.concurrent('inboxFifo', () => {
     const lasts: number[] = [];
     const seen = over.doc('ptk-cursors/c~s').onSnapshot((snapshot) => lasts.push(snapshot.get('last') ?? 0));
     const verdicts = await deliverAll(process(slow, { store: { ...store, put }, options: { leaseMs: 120 } }, over), [5, 4, 3, 2, 1]);
-    await vi.waitFor(() => expect(lasts.at(-1)).toBe(5));
+    await vi.waitFor(() => expect(lasts.at(-1)).toBe(5), 10_000);
     seen();
     expect(verdicts).toEqual(processed(5));
     expect([lasts.toSorted((a, b) => a - b), renewals > 4, (await cursor())?.runId]).toEqual([lasts, true, '']);
@@ -191,11 +235,15 @@ describe.concurrent('inboxFifo', () => {
   test('a renewal that was given up and lands before the commit is no failure of the number: it runs again, and is done', async () => {
     const { client, process, cursor, effects } = inboxFifo(databases);
     const over = client();
-    // Connected: the first call takes longer than the store's time here.
-    await over.doc('a/b').get();
     const store = firestoreFifoStore(over, system.clock);
     const [late, landed] = [gate(), gate()];
-    const options = { leaseMs: 1_500, storeTimeoutMs: 400 };
+    const options = { leaseMs: 6_000, storeTimeoutMs: 1_500 };
+    let puts = 0;
+    const put: typeof store.put = async (...args) => {
+      if (++puts !== 2) return store.put(...args);
+      await late.opened;
+      return store.put(...args).finally(landed.open);
+    };
     let runs = 0;
     const handle = process(
       async (message, own) => {
@@ -208,7 +256,7 @@ describe.concurrent('inboxFifo', () => {
         await writing(over)(message, own);
       },
       {
-        store: lateStore(store, ({ nth }) => (nth === 2 ? late.opened.finally(() => void system.clock.after(50, landed.open)) : undefined)),
+        store: { ...store, put },
         options,
       },
       over,

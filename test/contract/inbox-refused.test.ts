@@ -24,14 +24,14 @@ describe('an inbox handler that writes what Firestore can never hold', () => {
   test.each<[string, (db: Firestore, transaction: Transaction) => unknown]>([
     ['a document over 1 MiB', (db, transaction) => transaction.set(db.doc('orders/17'), { picture: 'x'.repeat(1_048_577) })],
     ['a reserved id', (db, transaction) => transaction.set(db.doc('orders/__17__'), { total: 1 })],
-  ])('%s: the message is a dead letter at once, and nothing is stored', async (_, write) => {
+  ])('%s: the message is a dead letter at once, and nothing of the handler is stored', async (_, write) => {
     const db = databases.open().client();
     const deliver = inboxOf(db, (transaction) => {
       transaction.set(db.doc('accounts/a'), { balance: 1 });
       write(db, transaction);
     });
     expect(await deliver()).toMatchObject({ kind: 'deadLetter', reason: 'refused' });
-    expect((await db.listCollections()).length).toBe(0);
+    expect((await db.listCollections()).map(({ id }) => id)).toEqual(['ptk-dedup']);
   });
 });
 

@@ -4,11 +4,12 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { ack, type Handler, nack } from '../../src/shared/core/delivery.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
 import { system } from '../../src/shared/core/time.ts';
-import { createInbox, type InboxContext } from '../../src/shared/dedup/inbox.ts';
+import { createInbox, type InboxContext, type InboxParts } from '../../src/shared/dedup/inbox.ts';
 import { firestoreSettings } from '../../src/shared/firestore/client.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { losing } from '../support/losing-client.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const databases = await firestoreDatabases();
@@ -23,32 +24,10 @@ function setUp() {
     db,
     warnings,
     account: db.doc('accounts/a'),
-    inbox: (client: Firestore = db) =>
-      createInbox<Transaction>({ consumer: 'c', store: firestoreInbox(client, system.clock, 'ptk-dedup'), system, log }),
+    inbox: (client: Firestore = db, options: InboxParts<Transaction>['options'] = {}) =>
+      createInbox<Transaction>({ consumer: 'c', store: firestoreInbox(client, system.clock, 'ptk-dedup'), system, log, options }),
     documents: async () => (await db.collection('accounts').get()).docs.map((snapshot) => [snapshot.id, snapshot.data()]),
-    markers: async () => (await db.collection('ptk-dedup').get()).size,
   };
-}
-
-/** A client in whose transactions another one wins before the handler's read. */
-function losing(db: Firestore, times: number): Firestore {
-  let left = times;
-  let reads = 0;
-  const lost = () => Promise.reject(Object.assign(new Error('too much contention'), { code: 10 }));
-  const lossy = (transaction: Transaction) =>
-    new Proxy(transaction, {
-      get(target, name) {
-        const member = Reflect.get(target, name);
-        if (typeof member !== 'function') return member;
-        // The first read of each transaction is the marker.
-        return (...args: unknown[]) => (name === 'get' && reads++ % 2 === 1 && left-- > 0 ? lost() : member.apply(target, args));
-      },
-    });
-  return {
-    collection: (path: string) => db.collection(path),
-    runTransaction: (work: (transaction: Transaction) => Promise<unknown>, options: object) =>
-      db.runTransaction((transaction) => work(lossy(transaction)), options),
-  } as unknown as Firestore;
 }
 
 describe.concurrent('the transaction of an inbox handler', () => {
@@ -72,15 +51,15 @@ describe.concurrent('the transaction of an inbox handler', () => {
     ['a document', (transaction, db) => transaction.get(db.doc('accounts/b')), 'accounts/b is read after accounts/a was written'],
     ['several', (transaction, db) => transaction.getAll(db.doc('accounts/b')), 'accounts/b is read after accounts/a was written'],
     ['a query', (transaction, db) => transaction.get(db.collection('accounts').limit(1)), 'a query is read after accounts/a was written'],
-  ])('a read of %s after a write is an error that names both, and nothing is committed', async (_, read, reason) => {
-    const { db, account, warnings, inbox, documents, markers } = setUp();
+  ])('a read of %s after a write is an error that names both, and nothing of the handler is committed', async (_, read, reason) => {
+    const { db, account, warnings, inbox, documents } = setUp();
     const late: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
       transaction.set(account, { balance: 99 }).set(db.doc('accounts/c'), {});
       await read(transaction, db);
     };
     expect(await inbox()(late)(message, context())).toEqual(nack('failed'));
     expect(warnings).toEqual([expect.stringContaining(reason)]);
-    expect([await documents(), await markers()]).toEqual([[], 0]);
+    expect(await documents()).toEqual([]);
   });
 
   type Read = (read: Promise<unknown>) => Promise<unknown>;
@@ -107,6 +86,16 @@ describe.concurrent('the transaction of an inbox handler', () => {
     };
     expect(await inbox(losing(db, 2))(handler)(message, context())).toEqual(ack('processed'));
     expect([runs, await documents(), warnings]).toEqual([3, [['a', { balance: 3 }]], []]);
+  });
+
+  test.each([8, 13, 14])('a read that Firestore breaks off by status %i is tried again at once, and uses up no attempt', async (code) => {
+    const { db, account, warnings, inbox, documents } = setUp();
+    const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+      const before = await transaction.get(account);
+      transaction.set(account, { balance: (before.get('balance') ?? 0) + 1 });
+    };
+    expect(await inbox(losing(db, 2, code), { maxAttempts: 1 })(handler)(message, context())).toEqual(ack('processed'));
+    expect([await documents(), warnings]).toEqual([[['a', { balance: 1 }]], []]);
   });
 
   test('an error of another code is the handler’s failure', async () => {

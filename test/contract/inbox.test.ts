@@ -84,16 +84,33 @@ describe.concurrent('inbox on firestore', () => {
     expect(await balance()).toBe(10);
   });
 
-  test('a handler that throws has written nothing, and the next delivery runs', async () => {
-    const { inbox, account, handler, balance, marker } = setUp();
-    const failing: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
-      transaction.set(account, { balance: 99 });
+  test.each([0, 5])(
+    'a handler that throws leaves nothing but why, and the next delivery runs (%i attempts allowed)',
+    async (maxAttempts) => {
+      const { store, account, handler, balance, marker } = setUp();
+      const inbox = createInbox({ consumer: 'c', store: store(), system, log: silentLog, options: { maxAttempts } });
+      const failing: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+        transaction.set(account, { balance: 99 });
+        throw new RangeError('boom');
+      };
+      for (const attempts of [1, 2]) {
+        expect(await inbox(failing)(message, context())).toEqual(nack('failed'));
+        const failure = { name: 'RangeError', code: '', place: expect.stringContaining('inbox.test.ts:'), failedAt: expect.anything() };
+        expect([await balance(), await marker()]).toEqual([undefined, expect.objectContaining({ state: 'failed', attempts, failure })]);
+      }
+      expect(await inbox(handler)(message, context())).toEqual(ack('processed'));
+      expect([await balance(), await marker()]).toEqual([10, expect.objectContaining({ state: 'done' })]);
+    },
+  );
+
+  test('a run that fails after another copy had its effect leaves its record as it is', async () => {
+    const { inbox, handler, balance, marker } = setUp();
+    const overtaken: Handler<InboxContext<Transaction>> = async () => {
+      await inbox()(handler)(message, context());
       throw new Error('boom');
     };
-    expect(await inbox()(failing)(message, context())).toEqual(nack('failed'));
-    expect([await balance(), await marker()]).toEqual([undefined, undefined]);
-    expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
-    expect(await balance()).toBe(10);
+    expect(await inbox()(overtaken)(message, context())).toEqual(ack('duplicate'));
+    expect([await balance(), (await marker())?.state]).toEqual([10, 'done']);
   });
 
   test.each([nack('early'), deadLetter('refused', 'no')])(
@@ -166,12 +183,12 @@ describe.concurrent('inbox on firestore', () => {
     expect(await balance()).toBeUndefined();
   });
 
-  test("the handler's own create of what exists is its failure, and leaves no record", async () => {
+  test("the handler's own create of what exists is its failure", async () => {
     const { inbox, account, balance, marker } = setUp();
     await account.set({ balance: 5 });
     const creating: Handler<InboxContext<Transaction>> = async (_, { transaction }) => void transaction.create(account, { balance: 10 });
     expect(await inbox()(creating)(message, context())).toEqual(nack('failed'));
-    expect([await balance(), await marker()]).toEqual([5, undefined]);
+    expect([await balance(), await marker()]).toEqual([5, expect.objectContaining({ state: 'failed', attempts: 1 })]);
   });
 
   test('a read after a write is refused in clear words, and nothing is committed', async () => {
@@ -183,7 +200,7 @@ describe.concurrent('inbox on firestore', () => {
     expect(await inbox()(late)(message, context())).toEqual(nack('failed'));
     const reason = 'accounts/a is read after accounts/a was written: in a transaction all reads come before all writes';
     expect(warnings).toEqual([expect.stringContaining(reason)]);
-    expect([await balance(), await marker()]).toEqual([undefined, undefined]);
+    expect([await balance(), (await marker())?.state]).toEqual([undefined, 'failed']);
   });
 
   test('another message under a finished key is a dead letter', async () => {

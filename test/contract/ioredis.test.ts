@@ -1,10 +1,9 @@
 import { Cluster, Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
-import { pause, system } from '../../src/shared/core/time.ts';
 import { ioredisClient } from '../../src/shared/redis/client.ts';
 import { checkRedis, redisRecordStore } from '../../src/shared/redis/records.ts';
 import { type RedisCluster, startRedisCluster } from '../support/redis-cluster.ts';
-import { type Note, note, recordStoreContract } from './record-store.ts';
+import { type Note, note, recordStoreSuite } from './record-store.ts';
 
 let cluster: RedisCluster;
 beforeAll(async () => {
@@ -18,11 +17,10 @@ const clients = {
 };
 
 for (const [name, connect] of Object.entries(clients)) {
-  recordStoreContract(name, async () => {
+  recordStoreSuite(name, async () => {
     const client = connect();
     return {
-      store: redisRecordStore<Note>(ioredisClient(client), `ptk:ioredis-${process.pid}:`),
-      pass: (ms) => pause(system.clock, ms),
+      store: redisRecordStore(ioredisClient(client), `ptk:ioredis-${process.pid}:`),
       close: async () => void (await client.quit()),
     };
   });

@@ -6,6 +6,7 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { manualTime } from '../../src/emulator/time.ts';
 import type { LatenessStore } from '../../src/shared/delay/status.ts';
 import { firestoreLatenessStore } from '../../src/shared/firestore/delays.ts';
+import { latenessStoreContract } from '../../src/testing/contracts/lateness-store.ts';
 import { memoryLatenessStore } from '../../src/testing/memory-delays.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
@@ -15,45 +16,12 @@ const databases = await firestoreDatabases();
 const second = secondFirestore(databases, databases.open().projectId);
 let opened = 0;
 const five = Date.parse('2026-01-01T05:00:00Z');
-const six = five + 3_600_000;
 
 describe.each<[string, () => LatenessStore]>([
   ['memory', memoryLatenessStore],
   ['Firestore', () => firestoreLatenessStore(databases.open().client())],
   ['Firestore, by a second copy of its client', () => firestoreLatenessStore(second.db, `second-${++opened}-`)],
-])('LatenessStore in %s', (_, open) => {
-  test('holds nothing at first', async () => {
-    expect(await open().since(0)).toEqual([]);
-  });
-
-  test('gives back the counts of each counter and hour', async () => {
-    const store = open();
-    await store.put({ counter: 'a-1', hourAtMs: five, counts: { 1: 3, 500: 1 } });
-    await store.put({ counter: 'a-2', hourAtMs: five, counts: { Infinity: 1 } });
-    await store.put({ counter: 'a-1', hourAtMs: six, counts: { 2: 9_007_199_254_740_991 } });
-    const found = await store.since(five);
-    expect(found).toHaveLength(3);
-    expect(found).toEqual(expect.arrayContaining([{ 1: 3, 500: 1 }, { Infinity: 1 }, { 2: 9_007_199_254_740_991 }]));
-  });
-
-  test('counts of the same hour take the place of those before', async () => {
-    const store = open();
-    await store.put({ counter: 'a', hourAtMs: five, counts: { 1: 3, 500: 1 } });
-    await store.put({ counter: 'a', hourAtMs: five, counts: { 1: 4 } });
-    expect(await store.since(0)).toEqual([{ 1: 4 }]);
-  });
-
-  test.each([
-    [five, 2],
-    [five + 1, 1],
-    [six, 1],
-    [six + 1, 0],
-  ])('since %d are the hours that begin then or later: %i', async (fromMs, hours) => {
-    const store = open();
-    for (const hourAtMs of [five, six]) await store.put({ counter: 'a', hourAtMs, counts: { 1: 1 } });
-    expect(await store.since(fromMs)).toHaveLength(hours);
-  });
-});
+])('LatenessStore in %s', (_, open) => latenessStoreContract({ test }, open));
 
 describe('ptk-lateness in Firestore', () => {
   test('is as the wire contract says', async () => {

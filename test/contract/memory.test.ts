@@ -1,8 +1,6 @@
-import { manualTime } from '../../src/emulator/time.ts';
+import { describe, test } from 'vitest';
+import { system } from '../../src/shared/core/time.ts';
+import { recordStoreContract } from '../../src/testing/contracts/record-store.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
-import { recordStoreContract } from './record-store.ts';
 
-recordStoreContract('memory', async () => {
-  const time = manualTime();
-  return { store: memoryRecordStore(time), pass: (ms) => time.advance(ms), close: async () => {} };
-});
+describe('RecordStore: memory', () => recordStoreContract({ test }, () => memoryRecordStore(system.clock)));

@@ -62,6 +62,7 @@ describe.each(['of 100 streams', 'of one stream', 'without a stream'] as const)(
     void dying.killed.then(() => {
       isDead = true;
     });
+    const startedAtMs = performance.now();
     const killed = relay({
       options,
       publisher: dying,
@@ -71,13 +72,12 @@ describe.each(['of 100 streams', 'of one stream', 'without a stream'] as const)(
     // What its timers find later is nobody's.
     killed.catch(() => {});
     await dying.killed;
-    const killedAtMs = performance.now();
     const pass = relay({ options });
     await vi.waitFor(async () => {
       await pass();
       expect((await entries()).filter(({ state }) => state === 'pending')).toEqual([]);
     }, 15_000);
-    expect(performance.now() - killedAtMs).toBeGreaterThan(500);
+    expect(performance.now() - startedAtMs).toBeGreaterThan(options.relayLeaseMs - 10);
     await vi.waitFor(() => expect([...new Set(receivedKeys())].toSorted()).toEqual(keys.toSorted()), 5_000);
   });
 });

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
@@ -115,6 +116,25 @@ describe.concurrent('publishWithin', () => {
       /^ptk-streams\/s cannot be read .*all reads come before all writes; several messages are given in one call/,
     );
     expect(await counter()).toBeUndefined();
+  });
+
+  test('flush publishes what has just failed, whether its publisher or a relay tried it', async () => {
+    const { sequencer, leases, publisher, relay, entry } = setUp();
+    const { publish, flush } = sequencer({ leases });
+    const down = new ToolkitError('SERVICE_UNAVAILABLE', 'down');
+    publisher.refusal = () => down;
+    expect(await publish(draft('k1'))).not.toHaveProperty('messageId');
+    publisher.refusal = () => undefined;
+    await flush('s');
+    expect([publisher.numbers(), await entry('k1')]).toMatchObject([[1], { state: 'published' }]);
+    await sequencer({ topicOrder: 'strict' }).publish(draft('k2'));
+    publisher.refusal = () => down;
+    expect(await relay()()).toMatchObject({ failed: 1 });
+    await flush('s');
+    expect(await entry('k2')).toMatchObject({ state: 'pending', attempts: 2 });
+    publisher.refusal = () => undefined;
+    await flush('s');
+    expect(publisher.numbers()).toEqual([1, 2]);
   });
 
   test('flush publishes them, without waiting for a relay, unless one holds the stream', async () => {

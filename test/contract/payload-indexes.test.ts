@@ -5,8 +5,8 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { manualTime } from '../../src/emulator/time.ts';
 import { payloadRef } from '../../src/shared/delay/payloads.ts';
 import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
+import { payloadOf } from '../../src/testing/contracts/payload-store.ts';
 import { firestoreClient } from '../support/targets.ts';
-import { payloadOf } from './payload-store.ts';
 
 const file = new URL('../../terraform/firestore.indexes.json', import.meta.url);
 const time = manualTime();

@@ -3,23 +3,44 @@ import { describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/time.ts';
 import { errorCodeOf } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
+import type { PayloadStore } from '../../src/shared/core/ports.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { payloadRef } from '../../src/shared/delay/payloads.ts';
 import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
+import { payloadOf, payloadStoreContract } from '../../src/testing/contracts/payload-store.ts';
 import { memoryPayloadStore } from '../../src/testing/memory-delays.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
-import { payloadOf, payloadStoreContract } from './payload-store.ts';
 
 const databases = await firestoreDatabases();
 const second = secondFirestore(databases, databases.open().projectId);
 let opened = 0;
 
-payloadStoreContract('memory', memoryPayloadStore);
-payloadStoreContract('Firestore', () => firestorePayloadStore(databases.open().client(), system.clock));
-payloadStoreContract('Firestore, by a second copy of its client', () =>
-  firestorePayloadStore(second.db, system.clock, `second-${++opened}-`),
-);
+describe.each<[string, () => PayloadStore]>([
+  ['memory', memoryPayloadStore],
+  ['Firestore', () => firestorePayloadStore(databases.open().client(), system.clock)],
+  ['Firestore, by a second copy of its client', () => firestorePayloadStore(second.db, system.clock, `second-${++opened}-`)],
+])('PayloadStore: %s', (_, open) => {
+  payloadStoreContract({ test }, open);
+
+  test.each([
+    ['', 'the id of a payload is empty'],
+    ['a\ud800', 'the id of a payload holds a lone surrogate'],
+    ['a'.repeat(1_499), 'a document id of 1501 bytes is needed; at most 1500 are allowed'],
+  ])('the id %j is refused', async (id, message) => {
+    const [store, wrong] = [open(), payloadRef(id, payloadOf(10))];
+    const refused = { code: 'MALFORMED_MESSAGE', message };
+    await expect(store.put(wrong, payloadOf(10), 60_000)).rejects.toMatchObject(refused);
+    await expect(store.get(wrong)).rejects.toMatchObject(refused);
+    await expect(store.remove(wrong)).rejects.toMatchObject(refused);
+  });
+
+  test('the longest id is taken', async () => {
+    const [store, longest] = [open(), payloadRef('a'.repeat(1_498), payloadOf(10))];
+    await store.put(longest, payloadOf(10), 60_000);
+    expect(await store.get(longest)).toBeDefined();
+  });
+});
 
 const bytes = payloadOf(2_000_001);
 const ref = payloadRef('ab', bytes);

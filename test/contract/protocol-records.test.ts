@@ -61,7 +61,7 @@ function setUp() {
 }
 
 const place = { stream: 'text', epoch: 'int', seq: 'int' };
-const entry = { ...place, v: 'int', state: 'text', key: 'text', topic: 'text', attempts: 'int', shard: 'int' };
+const entry = { ...place, v: 'int', state: 'text', key: 'text', keyHash: 'text', topic: 'text', attempts: 'int', shard: 'int' };
 const wire = { 'ptk-key': 'text', 'ptk-stream': 'text', 'ptk-seq': 'text', 'ptk-epoch': 'text', 'ptk-origin-time': 'text' };
 
 describe('documents have the ids, fields and types of the protocol', () => {
@@ -75,7 +75,7 @@ describe('documents have the ids, fields and types of the protocol', () => {
     expect(await stored('ptk-outbox')).toEqual({ [id]: pending });
     expect((await db.doc(`ptk-outbox/${id}`).get()).data()).toMatchObject({
       ...{ state: 'pending', stream, seq: 1, key: 'k/1', topic: 'orders', attempts: 0, messageId: null },
-      shard: 14,
+      ...{ shard: 14, keyHash: sha256('k/1').slice(0, 16) },
     });
     await db.runTransaction((transaction) => outbox().add(transaction, { topic: 'mails', key: 'k2', data: Buffer.from('') }));
     await relay()();
@@ -100,7 +100,8 @@ describe('documents have the ids, fields and types of the protocol', () => {
       [cursorId]: {
         ...numbers,
         ...{ runId: 'text', opId: 'text', by: 'int', started: 'int', leaseMs: 'int', attempts: 'int', skipped: [] },
-        blocked: { seq: 'int', reason: 'text', since: 'time' },
+        blocked: { seq: 'int', reason: 'text', since: 'time', failure: { name: 'text', code: 'text', place: 'text' } },
+        tried: { seq: 'int', since: 'time' },
         recent: [{ seq: 'int', key: 'text', originMs: 'int' }],
       },
     });
@@ -128,6 +129,22 @@ describe('documents have the ids, fields and types of the protocol', () => {
     });
     const fingerprint = sha256('[]={\u00ff\u0000');
     expect((await db.doc(`ptk-dedup/${id}`).get()).data()).toMatchObject({ v: 1, state: 'done', key: 'order-17', fingerprint });
+  });
+
+  test('why a run failed, without the text of its error', async () => {
+    const { dedup, db } = setUp();
+    const refused = Object.assign(new TypeError('card 4111 refused'), { code: 'CARD_REFUSED' });
+    await dedup(() => Promise.reject(refused))(testMessage({ attributes: { 'ptk-key': 'k' } }), { signal });
+    const { state, failure } = (await db.doc(`ptk-dedup/my%2Eapp~${sha256('k')}`).get()).data() ?? {};
+    expect([state, failure]).toEqual([
+      'failed',
+      {
+        name: 'TypeError',
+        code: 'CARD_REFUSED',
+        place: expect.stringMatching(/^contract\/protocol-records\.test\.ts:\d+$/),
+        failedAt: Timestamp.fromMillis(manual.clock.nowMs()),
+      },
+    ]);
   });
 });
 

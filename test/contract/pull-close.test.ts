@@ -128,14 +128,14 @@ test('of 20 messages of which 2 run, close gives 18 to another subscriber while 
   expect(runs).toHaveLength(2);
   expect(states()).toEqual(['running', 'running']);
 
-  const closed = pull.close({ timeoutMs: 3_000 });
+  const closed = pull.close({ timeoutMs: 30_000 });
   const others: string[] = [];
   const other = startPull({
     ...parts,
     subscription: pubsub.subscription('many-pull'),
     handle: dedup(async ({ data }) => void others.push(`first ${Buffer.from(data)}`)),
   });
-  await expect.poll(() => others.length, { timeout: 2_000 }).toBe(18);
+  await expect.poll(() => others.length).toBe(18);
   expect(states().toSorted()).toEqual([...Array(18).fill('done'), 'running', 'running']);
   hold.open();
   await closed;

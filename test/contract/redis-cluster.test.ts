@@ -1,9 +1,8 @@
 import { createCluster } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { pause, system } from '../../src/shared/core/time.ts';
 import { checkRedis, redisRecordStore } from '../../src/shared/redis/records.ts';
 import { type RedisCluster, startRedisCluster } from '../support/redis-cluster.ts';
-import { type Note, note, recordStoreContract } from './record-store.ts';
+import { type Note, note, recordStoreSuite } from './record-store.ts';
 
 let redis: RedisCluster;
 const connect = () => createCluster({ rootNodes: redis.nodes.map(({ url }) => ({ url })) }).connect();
@@ -12,11 +11,10 @@ beforeAll(async () => {
 });
 afterAll(() => redis.close());
 
-recordStoreContract('redis cluster', async () => {
+recordStoreSuite('redis cluster', async () => {
   const cluster = await connect();
   return {
-    store: redisRecordStore<Note>(cluster, 'ptk:test:'),
-    pass: (ms) => pause(system.clock, ms),
+    store: redisRecordStore(cluster, 'ptk:test:'),
     close: async () => void (await cluster.close()),
   };
 });

@@ -3,6 +3,7 @@ import { createClient, createClientPool, createCluster, createSentinel } from 'r
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ioredisClient, type RedisClient } from '../../src/shared/redis/client.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
+import { isLong } from '../support/long-form.ts';
 import { type Network, openNetwork } from '../support/network.ts';
 import { startLoneNode, startSentinel } from '../support/redis-cluster.ts';
 import { type RedisServer, startRedisServer } from '../support/redis-server.ts';
@@ -56,7 +57,9 @@ const clients: Record<string, readonly [keyof typeof servers, () => Open | Promi
   'ioredis that never gives a command up': ['single', () => ofIoredis(new Redis(port('single'), { maxRetriesPerRequest: null }))],
   'a cluster of ioredis': ['cluster', () => ofIoredis(new Cluster([{ host: '127.0.0.1', port: port('cluster') }]))],
 };
-const holding = Object.entries(clients).filter(([name]) => !['one connection', 'a pool'].includes(name));
+/** Of each package the client that most use. */
+const tried = Object.entries(clients).filter(([name]) => isLong || ['one connection', 'a cluster', 'ioredis'].includes(name));
+const holding = tried.filter(([name]) => !['one connection', 'a pool'].includes(name));
 
 async function claiming(name: string, [kind, open]: (typeof clients)[string]) {
   const { client, destroy } = await open();
@@ -76,7 +79,7 @@ async function claiming(name: string, [kind, open]: (typeof clients)[string]) {
 }
 
 describe('a claim that Redis was not told in time is refused, and not made later', () => {
-  test.each(Object.entries(clients))('by %s whose network was cut', async (name, connect) => {
+  test.each(tried)('by %s whose network was cut', async (name, connect) => {
     const { network, claim, keys, close } = await claiming(name, connect);
     await network.cut();
     // The first one finds out that the connection is gone.

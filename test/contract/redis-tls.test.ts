@@ -1,9 +1,8 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { pause, system } from '../../src/shared/core/time.ts';
 import { checkRedis, redisRecordStore } from '../../src/shared/redis/records.ts';
 import { type RedisServer, startRedisServer, startSecureRedisServer, testAuthority } from '../support/redis-server.ts';
-import { type Note, note, recordStoreContract } from './record-store.ts';
+import { type Note, note, recordStoreSuite } from './record-store.ts';
 
 let server: RedisServer;
 beforeAll(async () => {
@@ -13,11 +12,10 @@ afterAll(() => server.kill());
 
 const client = (url = server.url) => createClient({ url, socket: { tls: true, ca: testAuthority, reconnectStrategy: false } });
 
-recordStoreContract('redis over TLS as a user of its own', async () => {
+recordStoreSuite('redis over TLS as a user of its own', async () => {
   const connected = await client().connect();
   return {
-    store: redisRecordStore<Note>(connected, 'ptk:test:'),
-    pass: (ms) => pause(system.clock, ms),
+    store: redisRecordStore(connected, 'ptk:test:'),
     close: async () => void (await connected.close()),
   };
 });

@@ -1,24 +1,23 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
-import { pause, system } from '../../src/shared/core/time.ts';
+import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import type { RedisClient } from '../../src/shared/redis/client.ts';
 import { checkRedis, redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { startRedisServer, startValkeyServer } from '../support/redis-server.ts';
-import { type Note, note, recordStoreContract } from './record-store.ts';
+import { type Note, note, recordStoreSuite } from './record-store.ts';
 
 const connect = (url = inject('redisUrl')) => createClient({ url }).connect();
 const valkey = await startValkeyServer();
 afterAll(() => valkey?.kill());
 
 function contractOn(name: string, url: () => string): void {
-  recordStoreContract(name, async () => {
+  recordStoreSuite(name, async () => {
     const client = await connect(url());
     return {
-      store: redisRecordStore<Note>(client, `ptk:test-${process.pid}:`),
-      pass: (ms) => pause(system.clock, ms),
+      store: redisRecordStore(client, `ptk:test-${process.pid}:`),
       close: async () => void (await client.close()),
     };
   });

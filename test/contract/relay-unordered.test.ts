@@ -125,13 +125,17 @@ describe('entries without a stream', () => {
     expect(keys()).toEqual(['bad', 'good']);
   });
 
-  test('of which one is refused for good: it is dead, and those of its request go out', async () => {
+  test('of which one is refused for good: it is found by halves and dead, and those of its request go out', async () => {
     const { add, relay, publisher, keys, entries } = setUp();
-    await add(names(3));
-    publisher.refusal = (_, messages) =>
-      messages.some(({ attributes }) => attributes['ptk-key'] === 'k102') ? new ToolkitError('REFUSED', 'no') : undefined;
-    expect(await relay()()).toMatchObject({ published: 2, dead: 1, failed: 0 });
-    expect(keys()).toEqual(['k101', 'k103']);
+    await add(names(99));
+    let requests = 0;
+    publisher.refusal = (_, messages) => {
+      requests += 1;
+      return messages.some(({ attributes }) => attributes['ptk-key'] === 'k102') ? new ToolkitError('REFUSED', 'no') : undefined;
+    };
+    expect(await relay()()).toMatchObject({ published: 98, dead: 1, failed: 0 });
+    expect(keys()).toEqual(names(99).filter((key) => key !== 'k102'));
+    expect(requests).toBeLessThanOrEqual(16);
     expect((await entries()).find(({ key }) => key === 'k102')).toMatchObject({ state: 'dead', nextAttemptAt: null });
     expect(await relay()()).toMatchObject({ published: 0, dead: 0 });
   });

@@ -185,6 +185,31 @@ describe('relay on firestore: a message that is refused', () => {
     expect(await relay()()).toMatchObject({ published: 0 });
   });
 
+  test.each([1, 50, 100])('is found by halves as number %d of 100: few requests, one read, and the order stays', async (n) => {
+    const { abandoned, relay, publisher, streams, entry } = setUp();
+    await abandoned(...upTo(100).map((one) => draft(`k${one}`)));
+    refusing(publisher, `k${n}`);
+    let requests = 0;
+    const counted = {
+      publish(...args: Parameters<typeof publisher.publish>) {
+        requests += 1;
+        return publisher.publish(...args);
+      },
+    };
+    const store = streams();
+    let read = 0;
+    const pending: typeof store.pending = async (...args) => {
+      const found = await store.pending(...args);
+      read += found.length;
+      return found;
+    };
+    await manual.time.advance(handoffMs);
+    expect(await relay({ publisher: counted, streams: { ...store, pending } })()).toMatchObject({ published: 99, dead: 1 });
+    expect(publisher.numbers()).toEqual(upTo(100));
+    expect([requests <= 16, read]).toEqual([true, 100]);
+    expect(await entry(`k${n}`)).toMatchObject({ state: 'dead' });
+  });
+
   test('is dead though its topic has a schema and refuses the tombstone too: what follows is published', async () => {
     const { abandoned, relay, publisher, entry } = setUp();
     await abandoned(draft('k1'), draft('k2'));

@@ -124,6 +124,28 @@ describe('a running relay', () => {
     await vi.waitFor(() => expect(keys().sort()).toEqual(['alone', 'k1']), 8_000);
   });
 
+  test('publishes what comes for other topics while one does not answer, in however many streams', async () => {
+    const { strict, db, outbox, running, publisher } = setUp();
+    const [entered, down] = [gate(), gate()];
+    const half = {
+      async publish(...args: Parameters<typeof publisher.publish>) {
+        if (args[0] !== 'silent') return publisher.publish(...args);
+        entered.open();
+        await down.opened;
+        throw new ToolkitError('SERVICE_UNAVAILABLE', 'down');
+      },
+    };
+    await Promise.all(upTo(20).map((n) => strict.publish(draft('k', { stream: `a${n}`, topic: 'silent' }))));
+    await db.runTransaction((tx) => outbox().add(tx, { topic: 'silent', key: 'k', data: 'x' }));
+    running({ publisher: half });
+    onTestFinished(down.open);
+    await entered.opened;
+    await strict.publish(draft('k1', { stream: 'other' }));
+    await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'alone', data: 'x' }));
+    const keys = () => publisher.published.map(({ message }) => message.attributes['ptk-key']).sort();
+    await vi.waitFor(() => expect(keys()).toEqual(['alone', 'k1']), 12_000);
+  });
+
   test('goes on after a pass that failed', async () => {
     const { strict, streams, running, publisher } = setUp();
     const store = streams();

@@ -84,13 +84,15 @@ describe.concurrent('direct mode', () => {
     expect(publisher.numbers()).toEqual([1, 3]);
   });
 
-  test('of a group that is refused each is tried alone, and a tombstone takes the number of the one that is meant', async () => {
+  test('of a group that is refused each half is tried, and a tombstone takes the number of the one that is meant', async () => {
     const { sequencer, publisher } = setUp();
     const { publish } = sequencer({ mode: 'direct' });
-    publisher.refusal = (_, messages) =>
-      messages.some(({ attributes }) => attributes['ptk-key'] === 'k2' && !attributes['ptk-tombstone'])
-        ? new ToolkitError('REFUSED', 'no')
-        : undefined;
+    let requests = 0;
+    publisher.refusal = (_, messages) => {
+      requests += 1;
+      const isMeant = messages.some(({ attributes }) => attributes['ptk-key'] === 'k2' && !attributes['ptk-tombstone']);
+      return isMeant ? new ToolkitError('REFUSED', 'no') : undefined;
+    };
     const given = await Promise.allSettled(upTo(3).map((n) => publish(draft(`k${n}`))));
     expect(given.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
     expect(given[1]).toMatchObject({ reason: { code: 'REFUSED', message: expect.stringMatching(/^number 2 of stream s /) } });
@@ -99,6 +101,9 @@ describe.concurrent('direct mode', () => {
       ['2', 'refused'],
       ['3', undefined],
     ]);
+    requests = 0;
+    await Promise.allSettled(upTo(100).map((n) => publish(draft(`k${n}`))));
+    expect(requests).toBeLessThanOrEqual(16);
   });
 
   test('has no transactions, and no strict order: both need a relay', async () => {

@@ -4,7 +4,7 @@ import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
-import { manualSystem, settled } from '../support/manual-system.ts';
+import { gate, manualSystem, settled } from '../support/manual-system.ts';
 
 const databases = await firestoreDatabases();
 const manual = manualSystem();
@@ -172,6 +172,7 @@ describe('sequencer on firestore: what is stored', () => {
       epoch,
       seq: 1,
       key: 'k1',
+      keyHash: '6ab9f1eb8f7d3388',
       topic: 't',
       message: null,
       attempts: 0,
@@ -196,6 +197,7 @@ describe('sequencer on firestore: what is stored', () => {
       epoch: nowMs,
       seq: 1,
       key: 'k1',
+      keyHash: '6ab9f1eb8f7d3388',
       topic: 't',
       message: { data: Buffer.from('k1'), attributes, orderingKey: 'o' },
       nextAttemptAt: Timestamp.fromMillis(nowMs + 30_000),
@@ -203,6 +205,35 @@ describe('sequencer on firestore: what is stored', () => {
       messageId: null,
       shard: 14,
     });
+  });
+
+  test('instants at which messages were numbered grow with the numbers, though the one that began first comes last', async () => {
+    const { sequencer, streams, client, publisher } = setUpTimed();
+    const [began, go] = [gate(), gate()];
+    const store = streams(client());
+    const late = sequencer({
+      streams: {
+        ...store,
+        async append(stream, numbering) {
+          if (numbering.entries[0]?.key === 'k2') {
+            began.open();
+            await go.opened;
+          }
+          return store.append(stream, numbering);
+        },
+      },
+    });
+    await late.publish(draft('k1'));
+    const second = late.publish(draft('k2'));
+    await began.opened;
+    await manual.time.advance(5);
+    await sequencer().publish(draft('k3'));
+    go.open();
+    await settled(manual, second);
+    const told = publisher.published.map(({ message: { attributes } }) => [attributes['ptk-key'], attributes['ptk-origin-time']]);
+    expect(publisher.numbers()).toEqual([1, 2, 3]);
+    expect(told.map(([key]) => key)).toEqual(['k1', 'k3', 'k2']);
+    expect(told.map(([, at]) => at)).toEqual(told.map(([, at]) => at).toSorted());
   });
 
   test('a counter that was deleted begins again at 1 in a later epoch', async () => {

@@ -7,6 +7,7 @@ import { openDedupStore } from '../../src/shell/dedup-store.ts';
 import { type Environment, readSettings } from '../../src/shell/settings.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
+import { inForm } from '../support/long-form.ts';
 import { startRedisCluster, startSecureNode } from '../support/redis-cluster.ts';
 import { addressAuthority, nameAuthority, startRedisServer, startSecureRedisServer, testAuthority } from '../support/redis-server.ts';
 
@@ -31,11 +32,14 @@ describe('the store that a deployable opens', () => {
     await claimedWith({ REDIS_CLUSTER: 'on', REDIS_URL: cluster.nodes[0]?.url }).finally(() => cluster.close());
   });
 
-  test.each([
+  const authorities = [
     ['with an authority that Node trusts', 'server', testAuthority, ''],
     ['with the CA of REDIS_CA_FILE', 'server', testAuthority, 'ca.pem'],
     ['whose nodes are found by their address and named as the cluster is', 'named', nameAuthority, ''],
-  ] as const)('is a Redis cluster behind TLS, %s', async (_, certificate, authority, file) => {
+  ] as const;
+  // A cluster takes seconds until it is ready.
+  const tried = inForm({ short: authorities.slice(-1), long: authorities });
+  test.each(tried)('is a Redis cluster behind TLS, %s', async (_, certificate, authority, file) => {
     const node = await startSecureNode(certificate, authority);
     const folder = await mkdtemp(join(tmpdir(), 'shell-stores-'));
     const trusted = getCACertificates('default');
@@ -50,7 +54,8 @@ describe('the store that a deployable opens', () => {
     }
   });
 
-  describe('is a Redis behind TLS', () => {
+  // Each waits until a client has given up.
+  describe.concurrent('is a Redis behind TLS', () => {
     const behindTls = async (certificate: 'server' | 'address', authority: Buffer, use: (url: string, file: string) => Promise<void>) => {
       const server = await startSecureRedisServer('dedup', 'pass/word', certificate);
       const folder = await mkdtemp(join(tmpdir(), 'shell-stores-'));

@@ -12,6 +12,7 @@ import { connectRedis } from '../../src/shell/dedup-store.ts';
 import { readSettings } from '../../src/shell/settings.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { inLongForm } from '../support/long-form.ts';
 import { type Network, openNetwork } from '../support/network.ts';
 import { startLoneNode } from '../support/redis-cluster.ts';
 import { type RedisServer, startRedisServer } from '../support/redis-server.ts';
@@ -96,6 +97,21 @@ describe.each(Object.entries(clients))('a client %s', (_, [service, open]) => {
     await close();
   });
 
+  test('is so too though its caller asks again as soon as it is refused', async () => {
+    const { store, close } = await open();
+    await store.get('c~k');
+    ways[service].silence();
+    let refusals = 0;
+    const refused = () =>
+      store.get('c~k').then(
+        () => false,
+        () => true,
+      );
+    while (refusals < 200 && (await refused())) refusals += 1;
+    expect(refusals).toBeLessThan(200);
+    await close();
+  });
+
   test('is so too while it is asked for more all the time', async () => {
     const { store, close } = await open();
     await isAnsweredAgain(() => store.get('c~k'), service, 8_000);
@@ -103,26 +119,29 @@ describe.each(Object.entries(clients))('a client %s', (_, [service, open]) => {
   });
 });
 
-test('the clients of deployables are answered again within 20 s', { timeout: 60_000 }, async () => {
-  const settings = (service: Service, REDIS_CLUSTER: 'on' | 'off' = 'off') =>
-    readSettings('redrive', { GOOGLE_CLOUD_PROJECT: 'ptk-silent', STORE: 'redis', REDIS_URL: url(service), REDIS_CLUSTER });
-  vi.stubEnv('FIRESTORE_EMULATOR_HOST', `127.0.0.1:${ways.firestore.port}`);
-  vi.stubEnv('PUBSUB_EMULATOR_HOST', `127.0.0.1:${ways.pubsub.port}`);
-  const { pubsub, publisher } = connectPublisher(settings('redis'));
-  const [single, cluster, db] = await Promise.all([
-    connectRedis(settings('redis'), silentLog),
-    connectRedis(settings('cluster', 'on'), silentLog),
-    connectFirestore(settings('redis')),
-    pubsub.createTopic('orders'),
-  ]);
-  vi.unstubAllEnvs();
-  await Promise.all([
-    isAnsweredAgain(() => redisRecordStore(single, 'ptk:shell:').get('c~k'), 'redis', 20_000),
-    isAnsweredAgain(() => redisRecordStore(cluster, 'ptk:shell:').get('c~k'), 'cluster', 20_000),
-    isAnsweredAgain(() => firestoreRecordStore(db, system.clock, 'shell').get('k'), 'firestore', 20_000),
-    isAnsweredAgain(() => publisher.publish('orders', [{ data: Buffer.from('17'), attributes: {} }]), 'pubsub', 20_000),
-  ]);
-  single.destroy();
-  cluster.destroy();
-  await Promise.all([db.terminate(), pubsub.close()]);
+/** It takes 16 s, which is how long these clients wait. */
+inLongForm(() => {
+  test('the clients of deployables are answered again within 20 s', { timeout: 60_000 }, async () => {
+    const settings = (service: Service, REDIS_CLUSTER: 'on' | 'off' = 'off') =>
+      readSettings('redrive', { GOOGLE_CLOUD_PROJECT: 'ptk-silent', STORE: 'redis', REDIS_URL: url(service), REDIS_CLUSTER });
+    vi.stubEnv('FIRESTORE_EMULATOR_HOST', `127.0.0.1:${ways.firestore.port}`);
+    vi.stubEnv('PUBSUB_EMULATOR_HOST', `127.0.0.1:${ways.pubsub.port}`);
+    const { pubsub, publisher } = connectPublisher(settings('redis'));
+    const [single, cluster, db] = await Promise.all([
+      connectRedis(settings('redis'), silentLog),
+      connectRedis(settings('cluster', 'on'), silentLog),
+      connectFirestore(settings('redis')),
+      pubsub.createTopic('orders'),
+    ]);
+    vi.unstubAllEnvs();
+    await Promise.all([
+      isAnsweredAgain(() => redisRecordStore(single, 'ptk:shell:').get('c~k'), 'redis', 20_000),
+      isAnsweredAgain(() => redisRecordStore(cluster, 'ptk:shell:').get('c~k'), 'cluster', 20_000),
+      isAnsweredAgain(() => firestoreRecordStore(db, system.clock, 'shell').get('k'), 'firestore', 20_000),
+      isAnsweredAgain(() => publisher.publish('orders', [{ data: Buffer.from('17'), attributes: {} }]), 'pubsub', 20_000),
+    ]);
+    single.destroy();
+    cluster.destroy();
+    await Promise.all([db.terminate(), pubsub.close()]);
+  });
 });

@@ -1,7 +1,8 @@
 import { type Firestore, Timestamp } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
-import type { VersionedDocuments } from '../../src/shared/dedup/versioned.ts';
-import { firestoreVersionedDocuments } from '../../src/shared/firestore/versioned.ts';
+import { firestoreVersionedDocuments } from '../../src/documents/firestore.ts';
+import type { VersionedDocuments } from '../../src/documents/versioned.ts';
+import { versionedDocumentsContract } from '../../src/testing/contracts/versioned-documents.ts';
 import { memoryVersionedDocuments } from '../../src/testing/memory-documents.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
@@ -19,60 +20,7 @@ const adapters: readonly [string, VersionedDocuments<Order>][] = [
   ['firestore, of a second copy of the client', firestoreVersionedDocuments<Order>(second.db, 'second')],
 ];
 
-describe.each(adapters)('VersionedDocuments: %s', (_, documents) => {
-  let ids = 0;
-  const newId = () => `order ${++ids}`;
-  const saved = async (data: Order) => {
-    const id = newId();
-    expect(await documents.save(id, data, 'absent')).toBe('saved');
-    return { id, version: (await documents.load(id))?.version ?? '' };
-  };
-
-  test('what was never saved is not there', async () => {
-    expect(await documents.load(newId())).toBeUndefined();
-  });
-
-  test('what is saved is loaded as it was', async () => {
-    const data = { total: 10, lines: [{ sku: 'a.b', count: 2 }], 'a.b': { 'c/d': null }, text: 'grüße' };
-    const { id } = await saved(data);
-    expect((await documents.load(id))?.data).toEqual(data);
-  });
-
-  test('a save where something is stored is a conflict, and changes nothing', async () => {
-    const { id, version } = await saved({ total: 1 });
-    expect(await documents.save(id, { total: 2 }, 'absent')).toBe('conflict');
-    expect(await documents.load(id)).toEqual({ data: { total: 1 }, version });
-  });
-
-  test('a save with the version that was loaded replaces the whole document', async () => {
-    const { id, version } = await saved({ total: 1, note: 'x', nested: { a: 1, b: 2 }, processedEvents: { events: [], watermarkMs: 0 } });
-    expect(await documents.save(id, { total: 2, nested: { a: 1 } }, version)).toBe('saved');
-    const loaded = await documents.load(id);
-    expect(loaded?.data).toEqual({ total: 2, nested: { a: 1 } });
-    expect(loaded?.version).not.toBe(version);
-  });
-
-  test('a save with an older version is a conflict, and changes nothing', async () => {
-    const { id, version } = await saved({ total: 1 });
-    await documents.save(id, { total: 2 }, version);
-    expect(await documents.save(id, { total: 3 }, version)).toBe('conflict');
-    expect((await documents.load(id))?.data).toEqual({ total: 2 });
-  });
-
-  test('a save with a version where nothing is stored is a conflict, and stores nothing', async () => {
-    const { version } = await saved({ total: 1 });
-    const id = newId();
-    expect(await documents.save(id, { total: 2 }, version)).toBe('conflict');
-    expect(await documents.load(id)).toBeUndefined();
-  });
-
-  test('of 20 saves at once with one version, one is saved', async () => {
-    const { id, version } = await saved({ total: 0 });
-    const results = await Promise.all(Array.from({ length: 20 }, (_, index) => documents.save(id, { total: index + 1 }, version)));
-    expect(results.filter((result) => result === 'saved')).toHaveLength(1);
-    expect((await documents.load(id))?.data).toEqual({ total: results.indexOf('saved') + 1 });
-  });
-});
+describe.each(adapters)('VersionedDocuments: %s', (_, documents) => versionedDocumentsContract({ test }, () => documents));
 
 describe('VersionedDocuments: firestore alone', () => {
   const documents = firestoreVersionedDocuments<Order>(db, 'orders');

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { firestoreVersionedDocuments } from '../../src/documents/firestore.ts';
+import { type Apply, createVersioned, type Marked } from '../../src/documents/versioned.ts';
 import { ack } from '../../src/shared/core/delivery.ts';
 import { system } from '../../src/shared/core/time.ts';
-import { type Apply, createVersioned, type Marked } from '../../src/shared/dedup/versioned.ts';
-import { firestoreVersionedDocuments } from '../../src/shared/firestore/versioned.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 

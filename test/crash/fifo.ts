@@ -6,6 +6,7 @@ import type { Cell } from './fifo/cells.ts';
 import { judgeCopies } from './fifo/copies.ts';
 import { latePart } from './fifo/late.ts';
 import { killedLives, type Life } from './fifo/lives.ts';
+import { type Operation, operatedControls, operatorsPart } from './fifo/operated.ts';
 import { type Load, pairPart } from './fifo/pair.ts';
 import { pausedPart } from './fifo/paused.ts';
 import { deadTopic } from './fifo/plan.ts';
@@ -21,6 +22,10 @@ import { holds, timing } from './timing.ts';
 const load: Load = { messages: 500, streams: 3, kills: 6 };
 const shortLoad: Load = { messages: 120, streams: 3, kills: 2 };
 const [predecessorMs, shortPredecessorMs] = [20_000, 5_000];
+const operation: Operation = { streams: 6, commands: 8, overMs: 20_000, troubles: 6 };
+const shortOperation: Operation = { streams: 2, commands: 3, overMs: 5_000, troubles: 2 };
+/** Minutes, in which the other parts go on; in the short form until another process has. */
+const frozenMs = 120_000;
 const longestMs = 240_000;
 const furtherTopic = 'lossy-further';
 const controls = [
@@ -30,11 +35,12 @@ const controls = [
   'the look behind the head',
   'the park in the commit',
   'parking',
+  ...operatedControls,
 ] as const satisfies readonly Cell['without'][];
 
 /**
  * Publishers, relays and subscribers killed at each await, whichever those are; two subscribers that are killed and replaced; a paused one;
- * writes that land late; messages that wait; while answers are lost. `--short` kills two processes with all that the long form kills one by one.
+ * writes that land late; operators' commands in between; messages that wait; while answers are lost. `--short` kills two processes with all that the long form kills one by one.
  */
 export const crashTest: CrashTest = async (args) => {
   const { values } = parseArgs({
@@ -70,12 +76,13 @@ export const crashTest: CrashTest = async (args) => {
     const parts = () =>
       Promise.all([
         isChosen('pair') ? pairPart(stage, book, values.short ? shortLoad : load, random) : [],
-        isChosen('paused') ? pausedPart(stage, book, furtherTopic) : [],
+        isChosen('paused') ? pausedPart(stage, book, furtherTopic, values.short ? 0 : frozenMs) : [],
         isChosen('late') ? latePart(stage, book, furtherTopic) : [],
+        isChosen('operated') ? operatorsPart(stage, book, furtherTopic, values.short ? shortOperation : operation, random) : undefined,
         isChosen('waiting') ? waitingPart(stage, values.short ? shortPredecessorMs : predecessorMs) : [],
       ]);
     const settled = () => handled(stage, book, killed);
-    const [[pair, paused, late, waiting]] = await (values.short
+    const [[pair, paused, late, operated, waiting]] = await (values.short
       ? Promise.all([parts(), settled()])
       : settled().then(async () => [await parts()]));
     mark('heirs have gone on');
@@ -96,11 +103,14 @@ export const crashTest: CrashTest = async (args) => {
       judgeCopies(book, cell, raced, 1);
     }
     judgeLetters(book, all, [...dead, ...nacked]);
+    operated?.judge(dead);
     book.print();
     const controlsCaught = book.printControls(controls);
     if (unacked > 0) throw new Error(`${unacked} messages were without an ack at the end`);
     const { lost, repeated } = book.broken();
-    const cells = [...all, ...races.map(({ cell }) => cell)].filter(({ without }) => without === 'nothing').length;
+    const cells = [...all, ...(operated?.cells ?? []), ...races.map(({ cell }) => cell)].filter(
+      ({ without }) => without === 'nothing',
+    ).length;
     const figures = { cells, kills: stage.kills(), lost, undocumentedRepeats: repeated, controlsCaught };
     return { figures, controls: controls.length };
   } finally {

@@ -14,6 +14,8 @@ export type Walk = {
 const never = new Promise<never>(() => {});
 /** These answer at once, with a port. */
 const makers = new Set(['beside']);
+/** These answer at once, and ask nobody. */
+const clocks = new Set(['nowMs']);
 /** These answer one by one. */
 const listers = new Set(['dueStreams']);
 
@@ -45,7 +47,7 @@ export function startWalk(stop: string, stopped: () => void, goesOn: Promise<voi
     new Proxy(port, {
       get(target, property, receiver) {
         const call: unknown = Reflect.get(target, property, receiver);
-        if (typeof call !== 'function') return call;
+        if (typeof call !== 'function' || clocks.has(String(property))) return call;
         const what = name === undefined ? String(property) : `${name} ${String(property)}`;
         if (makers.has(String(property))) return (...args: unknown[]) => through(Reflect.apply(call, target, args), name);
         if (listers.has(String(property))) return (...args: unknown[]) => listed(what, Reflect.apply(call, target, args));

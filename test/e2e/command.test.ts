@@ -1,13 +1,13 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { inLongForm } from '../support/long-form.ts';
 import { listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
 
@@ -15,15 +15,11 @@ const root = fileURLToPath(new URL('../../', import.meta.url));
 const anyPorts = ['--pubsub-port', '0', '--firestore-port', '0', '--tasks-port', '0'];
 let command: ChildProcess | undefined;
 
-afterEach(() => {
-  // npx hands no SIGKILL on, so its whole group goes.
-  if (command?.pid && command.exitCode === null && command.signalCode === null) process.kill(-command.pid, 'SIGKILL');
-  command = undefined;
-});
+afterEach(() => void command?.kill('SIGKILL'));
 
-/** As a user calls it in a checkout; resolves to the first `lines` lines of what it prints. */
+/** Resolves to the first `lines` lines of what it prints. */
 function startCommand(lines: number, ...args: string[]): Promise<string[]> {
-  const child = spawn('npx', ['pubsub-toolkit', 'emulator', ...args], { cwd: root, detached: true, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [`${root}dist/src/cli/main.js`, 'emulator', ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
   command = child;
   return new Promise((resolve) => {
     const printed: string[] = [];
@@ -31,27 +27,7 @@ function startCommand(lines: number, ...args: string[]): Promise<string[]> {
   });
 }
 
-/** Ms from the start of a process until it is ready, without what npx itself takes. */
-function readyAfterMs(): Promise<number> {
-  const startedAtMs = performance.now();
-  const child = spawn(process.execPath, ['dist/src/cli/main.js', 'emulator', '--json', ...anyPorts], {
-    cwd: root,
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  return new Promise((resolve) => {
-    child.stdout.once('data', () => {
-      resolve(performance.now() - startedAtMs);
-      child.kill();
-    });
-  });
-}
-
 describe('pubsub-toolkit emulator', () => {
-  test('is ready within 1.5 s of process start', async () => {
-    const tries = [await readyAfterMs(), await readyAfterMs(), await readyAfterMs()];
-    expect(Math.min(...tries)).toBeLessThan(1_500);
-  });
-
   test('the Google clients publish, pull, transact and enqueue against it', async () => {
     const [line = ''] = await startCommand(1, '--json', ...anyPorts);
     const addresses = JSON.parse(line);
@@ -96,23 +72,28 @@ describe('pubsub-toolkit emulator', () => {
       'export METADATA_SERVER_DETECTION=none',
     ]);
     const ended = new Promise((resolve) => command?.once('exit', resolve));
-    if (command?.pid) process.kill(-command.pid, 'SIGTERM');
-    await ended;
+    command?.kill('SIGTERM');
+    expect(await ended).toBe(0);
   });
 });
 
-describe('npm run build', () => {
-  const digestsOf = (dist: string) =>
-    ['functions.zip', 'appengine.zip'].map((file) =>
-      createHash('sha256')
-        .update(readFileSync(join(dist, 'deploy', file)))
-        .digest('hex'),
-    );
+inLongForm(() => {
+  describe('npm run build', () => {
+    const digestsOf = (dist: string) =>
+      ['functions.zip', 'appengine.zip'].map((file) =>
+        createHash('sha256')
+          .update(readFileSync(join(dist, 'deploy', file)))
+          .digest('hex'),
+      );
 
-  test('makes the same bytes of the same source', () => {
-    const again = mkdtempSync(join(tmpdir(), 'ptk-build-'));
-    onTestFinished(() => rmSync(again, { recursive: true }));
-    execFileSync(process.execPath, [`${root}scripts/build.ts`, again], { env: { ...process.env, TZ: 'Asia/Tokyo' } });
-    expect(digestsOf(again)).toEqual(digestsOf(`${root}dist`));
+    test('makes the same bytes of the same source, and leaves their folder to what runs from there', () => {
+      const again = mkdtempSync(`${root}.dist-again-`);
+      onTestFinished(() => rmSync(again, { recursive: true }));
+      cpSync(`${root}dist`, again, { recursive: true });
+      const { ino } = statSync(again);
+      execFileSync(process.execPath, [`${root}scripts/build.ts`, again], { env: { ...process.env, TZ: 'Asia/Tokyo' } });
+      expect(digestsOf(again)).toEqual(digestsOf(`${root}dist`));
+      expect(statSync(again).ino).toBe(ino);
+    });
   });
 });

@@ -1,13 +1,13 @@
 import { createServer, type Server } from 'node:http';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { system } from '../../src/shared/core/time.ts';
 import { cursorKeyOf, freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
-import { silentLog } from '../../src/testing/doubles.ts';
+import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 import { gate } from '../support/manual-system.ts';
@@ -72,12 +72,17 @@ async function publishAll(stream: string, names: readonly string[], by = sequenc
   await by.flush();
 }
 
+/** Of a message whose copy was acked while the process with the other one died a sweep knows, as a schedule asks for one each minute. */
+const swept = async () => {
+  await fetch(`${fifo.url}/sweep`, { method: 'POST' });
+  return seen;
+};
+
 describe('functions/fifo and kill -9', () => {
   test('a process killed in its handler holds its stream for one lease; then the number runs again, and the others after it', async () => {
     seen = [];
-    const [entered, done] = [gate(), gate()];
+    const entered = gate();
     onSeen = async (body) => {
-      if (body === 'c') done.open();
       if (body !== 'a' || seen.length > 1) return;
       entered.open();
       await new Promise(() => {});
@@ -85,19 +90,14 @@ describe('functions/fifo and kill -9', () => {
     await publishAll('killed', ['a', 'b', 'c']);
     await entered.opened;
     await fifo.kill();
-    const killedAtMs = performance.now();
+    expect((await db.doc('ptk-cursors/c~killed').get()).get('runId')).not.toBe('');
     await fifo.restart();
-    await done.opened;
-    expect(seen).toEqual(['a', 'a', 'b', 'c']);
-    expect(performance.now() - killedAtMs).toBeGreaterThan(500);
+    await expect.poll(swept).toEqual(['a', 'a', 'b', 'c']);
   });
 
   test('what a dead publisher numbered and never sent is sent by the relay, in order', async () => {
     seen = [];
-    const done = gate();
-    onSeen = async (body) => {
-      if (body === 'z') done.open();
-    };
+    onSeen = async () => {};
     // A publisher that dies after the commit sends nothing more.
     const dying = sequencer(() => Promise.reject(new Error('killed')));
     await publishAll('left', ['x', 'y', 'z'], dying);
@@ -107,8 +107,7 @@ describe('functions/fifo and kill -9', () => {
       return published > 0 ? published : relay();
     };
     expect(await relay()).toBe(3);
-    await done.opened;
-    expect(seen).toEqual(['x', 'y', 'z']);
+    await expect.poll(swept).toEqual(['x', 'y', 'z']);
     const entries = await db.collection('ptk-outbox').where('stream', '==', 'left').get();
     expect(entries.docs.map((entry) => entry.get('state'))).toEqual(['published', 'published', 'published']);
   });
@@ -116,14 +115,20 @@ describe('functions/fifo and kill -9', () => {
   test('what was parked, and forgotten by a process that died before it looked, is run by the sweep', async () => {
     seen = [];
     onSeen = async () => {};
-    const numbered = { 'ptk-stream': 'forgotten', 'ptk-seq': '2', 'ptk-epoch': '5', 'ptk-key': 'forgotten/b' };
-    await pubsub.topic('orders').publishMessage({ data: Buffer.from('b'), attributes: numbered });
-    const parked = db.collection('ptk-parked').where('stream', '==', 'forgotten');
-    await vi.waitFor(async () => expect((await parked.get()).size).toBe(1), 10_000);
+    const store = firestoreFifoStore(db, system.clock);
     const cursor = { ...freshCursor(5, 1), rev: 2, last: 1, started: 1, leaseMs: 1_000 };
-    await firestoreFifoStore(db, system.clock).put(cursorKeyOf('c', 'forgotten'), cursor, 'absent', 'forever');
-    const sweep = async () => (await fetch(`${fifo.url}/sweep`, { method: 'POST' })).json();
-    await vi.waitFor(async () => expect(await sweep()).toEqual({ run: 1, removed: 0, gaps: 0, blocked: 0 }), 5_000);
+    await store.put(cursorKeyOf('c', 'forgotten'), cursor, 'absent', 'forever');
+    const attributes = { 'ptk-stream': 'forgotten', 'ptk-seq': '2', 'ptk-epoch': '5', 'ptk-key': 'forgotten/b' };
+    const message = testMessage({ messageId: '2', data: Buffer.from('b'), attributes });
+    const nowMs = system.clock.nowMs();
+    // Without a delivery, which would look for it too.
+    await store.park({
+      ...{ consumer: 'c', stream: 'forgotten', epoch: 5, seq: 2 },
+      ...{ v: 1, reason: 'early', parkedAtMs: nowMs, dueAtMs: nowMs, message },
+    });
+    const swept = await fetch(`${fifo.url}/sweep`, { method: 'POST' });
+    expect(await swept.json()).toEqual({ run: 1, removed: 0, gaps: 0, blocked: 0 });
+    const parked = db.collection('ptk-parked').where('stream', '==', 'forgotten');
     expect([seen, (await parked.get()).size]).toEqual([['b'], 0]);
   });
 });

@@ -1,5 +1,5 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
@@ -36,7 +36,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-const wholeMs = /^ptk-delay-ms is ".*"; it must be a whole number of ms from 0$/;
+const wholeMs = /^ptk-delay-ms is ".*"; it must be a whole number of ms from 0, or a duration such as PT15M$/;
 const instant = /^ptk-deliver-at is ".*"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z$/;
 
 describe('what can never be delayed is one dead letter with its reason, and no task', () => {
@@ -44,7 +44,7 @@ describe('what can never be delayed is one dead letter with its reason, and no t
   test.each<Row>([
     ['a due time that is no date', 'ledger', { 'ptk-deliver-at': 'tomorrow' }, instant],
     ['30 February', 'ledger', { 'ptk-deliver-at': '2026-02-30T00:00:00Z' }, instant],
-    ['an instant without a zone', 'ledger', { 'ptk-deliver-at': '2026-03-01T00:00:00' }, instant],
+    ['an instant without a zone', 'ledger', { 'ptk-deliver-at': '2026-03-01T00:00:00' }, /, which names no time zone; /],
     ['the year 10000 by five digits', 'ledger', { 'ptk-deliver-at': '10000-01-01T00:00:00Z' }, instant],
     [
       'the year 10000 by its zone',
@@ -116,7 +116,7 @@ describe('a message that is too large', () => {
   test('by 200 bytes less is none: it becomes a task', async () => {
     const before = dead.messages.length;
     await pubsub.topic('ledger').publishMessage({ data: Buffer.alloc(9_999_700, secret), attributes: { 'ptk-delay-ms': '60000' } });
-    await expect.poll(() => emulator.tasks.pending().length, { timeout: 5_000 }).toBe(1);
+    await expect.poll(() => emulator.tasks.pending().length).toBe(1);
     await expect.poll(() => emulator.pubsub.backlog()).toBe(0);
     expect([dead.messages.length, final.messages.length]).toEqual([before, 0]);
   });
@@ -128,5 +128,22 @@ test('no log shows a payload', () => {
     const log = JSON.stringify(running.log);
     expect(log).not.toContain(secret);
     expect(log).not.toContain(Buffer.from(secret).toString('base64').slice(0, 16));
+  }
+});
+
+test('a topic that is the first and the final one is told at the start, by both variables', async () => {
+  await pubsub.topic('final').createSubscription('both');
+  const settings = { GOOGLE_CLOUD_PROJECT: projectId, TASK_QUEUES: queue, FINAL_TOPIC: 'final', SUBSCRIPTION: 'both' };
+  const running = await startFunction('delay', { ...emulator.env, ...settings });
+  try {
+    const told = {
+      severity: 'WARNING',
+      message: expect.stringMatching(/^FINAL_TOPIC is the topic of SUBSCRIPTION/),
+      subscription: `projects/${projectId}/subscriptions/both`,
+      topic: `projects/${projectId}/topics/final`,
+    };
+    await vi.waitFor(() => expect(running.log).toContainEqual(told), { timeout: 10_000 });
+  } finally {
+    await running.kill();
   }
 });

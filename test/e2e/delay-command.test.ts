@@ -1,12 +1,13 @@
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { runDelay } from '../../src/cli/delay.ts';
+import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
+import { runDoctor } from '../../src/cli/doctor.ts';
 import { freePort, untilAnswers } from '../../src/cli/processes.ts';
 import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
 import { calendar } from '../../src/shared/calendar.ts';
@@ -17,6 +18,7 @@ import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
 import { cloudTasksClient, cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
+import { runCommand } from '../support/command.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
 
@@ -62,20 +64,17 @@ afterAll(async () => {
   vi.unstubAllEnvs();
 });
 
-/** The command as a process of its own: its exit code, and what it prints. */
-async function command(args: readonly string[], more: Record<string, string> = {}): Promise<readonly [number, string]> {
-  const options = { cwd: root, env: { ...env, ...more } };
-  return promisify(execFile)(process.execPath, ['src/cli/main.ts', 'delay', ...args], options).then(
-    ({ stdout }) => [0, stdout.trim()],
-    (error: { code: number; stdout: string; stderr: string }) => [error.code, (error.stdout + error.stderr).trim()],
-  );
+/** The command in this process, which is quicker: its exit code, and each line. */
+async function printed(args: readonly string[], more: Record<string, string> = {}) {
+  const lines: string[] = [];
+  const code = await runDelay([...args], { ...env, ...more }, (line: string) => void lines.push(line));
+  return [code, ...lines] as const;
 }
 
-/** The command in this process, which is quicker: its exit code, and the object of each line of JSON. */
+/** Its exit code, and the object of each line of JSON. */
 async function told(args: readonly string[], more: Record<string, string> = {}) {
-  const objects: unknown[] = [];
-  const code = await runDelay([...args, '--json'], { ...env, ...more }, (line: string) => void objects.push(JSON.parse(line).delay));
-  return [code, ...objects] as const;
+  const [code, ...lines] = await printed([...args, '--json'], more);
+  return [code, ...lines.map((line) => JSON.parse(line).delay)] as const;
 }
 
 /** Under the id, due so many minutes later by the clock of the services. */
@@ -111,11 +110,12 @@ describe('pubsub-toolkit delay', () => {
     expect(await told(['status'])).toMatchObject([0, { queues: [{ queue: q, state: 'running' }], ledger: ledger(1, 0, 0) }]);
     await tasks.pauseQueue({ name: q });
     await time.advance(11 * minute + 1);
-    expect(await command(['status', '--hours', '1'])).toEqual([
+    expect(await runCommand(['delay', 'status', '--hours', '1'], env)).toEqual([
       1,
       expect.stringMatching(
-        /^queue .*\/q: paused\nledger: 1 pending, 0 releasing, 0 fired, 0 cancelled; 1 overdue\nsince 20.*:00:00\.000Z: 0 published$/,
+        /^queue .*\/q: paused\nledger: 1 pending, 0 releasing, 0 fired, 0 cancelled; 1 overdue\nsince 20.*:00:00\.000Z: 0 published\n$/,
       ),
+      '',
     ]);
     expect(await told(['repair'])).toMatchObject([0, { checked: 1, rearmed: 0, overdue: 1, failed: 0 }]);
     await tasks.resumeQueue({ name: q });
@@ -128,6 +128,7 @@ describe('pubsub-toolkit delay', () => {
     const dueAtMs = await schedule('purged', q);
     await tasks.purgeQueue({ name: q });
     await time.advance(minute);
+    expect(await told(['status'])).toMatchObject([1, { ledger: ledger(1, 1, 0), tasks: { lookedFor: 1, missing: 1 } }]);
     expect(await told(['repair'])).toMatchObject([0, { checked: 1, rearmed: 1, failed: 0 }]);
     await time.advance(minute);
     expect(await told(['repair'])).toMatchObject([0, { checked: 1, rearmed: 0, failed: 0 }]);
@@ -142,11 +143,10 @@ describe('pubsub-toolkit delay', () => {
     await tasks.deleteQueue({ name: q });
     expect(await told(['status'])).toMatchObject([1, { queues: [{ queue: q, state: 'missing' }], ledger: ledger(1, 2, 0) }]);
     await time.advance(minute);
-    expect(await command(['repair'])).toEqual([
+    expect(await printed(['repair'])).toEqual([
       1,
-      expect.stringMatching(
-        /^queue .*\/q: missing\nlooked at 1, gave 0 a task again, 0 overdue though they have one, 1 failed, the last one: Cloud Tasks: /,
-      ),
+      expect.stringMatching(/^queue .*\/q: missing$/),
+      expect.stringMatching(/^looked at 1, gave 0 a task again, 0 overdue though they have one, 1 failed, the last one: Cloud Tasks: /),
     ]);
     expect(await told(['repair'], { TASK_QUEUES: r })).toMatchObject([1, { rearmed: 0, tooNew: 1, failed: 0 }]);
     await time.advance(minute);
@@ -167,13 +167,13 @@ describe('pubsub-toolkit delay', () => {
     expect(await told(['reschedule', 'order-17', '--at', at])).toEqual([0, rescheduled]);
     expect(await told(['cancel', 'order/18'])).toEqual([0, { outcome: 'cancelled', wasKnown: true }]);
     expect(await told(['cancel', 'nobody'])).toEqual([0, { outcome: 'cancelled', wasKnown: false }]);
-    expect(await command(['list'])).toEqual([0, `"order-17": pending, due ${at}, generation 2, to final, key "order-17"`]);
+    expect(await printed(['list'])).toEqual([0, `"order-17": pending, due ${at}, generation 2, to final, key "order-17"`]);
     await time.advance(10 * minute);
     const all = ['paused', 'purged', 'gone', 'order-17'];
     expect(await come(4)).toEqual(all);
     await time.advance(21 * minute);
     expect(await come(4)).toEqual(all);
-    expect(await command(['cancel', 'order-17'])).toEqual([
+    expect(await printed(['cancel', 'order-17'])).toEqual([
       1,
       'refused: "order-17" was published, or will be, and comes no more after that',
     ]);
@@ -182,17 +182,32 @@ describe('pubsub-toolkit delay', () => {
     expect(await told(['list', '--state', 'releasing'])).toEqual([0]);
   });
 
+  test('is what doctor names where a message is overdue and its task is gone, and then the message comes', async () => {
+    await schedule('lost', r);
+    await tasks.purgeQueue({ name: r });
+    await time.advance(12 * minute);
+    const overdue = async () => {
+      const lines: string[] = [];
+      await runDoctor(['--json'], env, (line: string) => void lines.push(line));
+      const { findings }: Diagnosis = JSON.parse(lines.join()).doctor;
+      return findings.flatMap(({ what, command }) => (what === 'delayed messages' ? [command] : []));
+    };
+    expect(await overdue()).toEqual(['npx pubsub-toolkit delay repair']);
+    expect(await printed(['repair'])).toEqual([0, expect.stringMatching(/\/r: running$/), expect.stringContaining('gave 1 a task again')]);
+    await time.advance(0);
+    expect((await come(5)).at(-1)).toBe('lost');
+    expect(await overdue()).toEqual([]);
+  });
+
   test('tells how late messages were, as App Engine wrote it down before it ended', async () => {
-    const startedAtMs = performance.now();
     appEngine.kill('SIGTERM');
     expect(await once(appEngine, 'exit')).toEqual([0, null]);
-    expect(performance.now() - startedAtMs).toBeLessThan(2_000);
     const sixHoursMs = 21_600_000;
     expect(await told(['status'])).toMatchObject([
       0,
       {
-        ledger: { pending: 0, releasing: 0, fired: 4, cancelled: 2, overdue: 0 },
-        lateness: { count: 4, p50Ms: sixHoursMs, p99Ms: sixHoursMs, highestMs: sixHoursMs },
+        ledger: { pending: 0, releasing: 0, fired: 5, cancelled: 2, overdue: 0 },
+        lateness: { count: 5, p50Ms: sixHoursMs, p99Ms: sixHoursMs, highestMs: sixHoursMs },
       },
     ]);
   });

@@ -1,4 +1,5 @@
 import { PubSub } from '@google-cloud/pubsub';
+import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePort } from '../../src/cli/processes.ts';
 import { createIdentity } from '../../src/emulator/oidc.ts';
@@ -16,6 +17,7 @@ let pubsub: PubSub;
 let delay: Deployed;
 let release: Deployed;
 let url: string;
+let tasks: CloudTasksClient;
 let final: Inbox;
 /** How far the clock is behind that dates the tokens. */
 let behindMs = 0;
@@ -33,13 +35,12 @@ beforeAll(async () => {
   await Promise.all([pubsub.createTopic('source'), pubsub.createTopic('final')]);
   final = await listenTo(pubsub, 'final');
   await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url } });
-  const tasks = cloudTasksClient(projectId, emulator.tasks.address);
+  tasks = cloudTasksClient(projectId, emulator.tasks.address);
   await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue } });
-  await tasks.close();
 });
 
 afterAll(async () => {
-  await Promise.all([delay.kill(), release.kill(), final.close()]);
+  await Promise.all([delay.kill(), release.kill(), final.close(), tasks.close()]);
   await pubsub.close();
   await emulator.close();
 });
@@ -82,10 +83,12 @@ async function unsigned(): Promise<string> {
 
 describe('a release that tasks call by its URL', () => {
   test('publishes what a task brings with its token, when it is due and not before', async () => {
+    await tasks.pauseQueue({ name: queue });
     const dueAtMs = Date.now() + 700;
     const attributes = { 'ptk-deliver-at': new Date(dueAtMs).toISOString(), 'ptk-key': 'k1' };
     await pubsub.topic('source').publishMessage({ data: Buffer.from('a'), attributes });
     await expect.poll(() => emulator.tasks.pending().map((task) => task.url)).toEqual([`${url}/tasks/release`]);
+    await tasks.resumeQueue({ name: queue });
     const [released] = await final.count(1);
     expect(released?.received).toBeGreaterThanOrEqual(dueAtMs);
     expect(released).toMatchObject({ data: Buffer.from('a'), attributes: { 'ptk-key': 'k1', 'ptk-delay-count': '1' } });

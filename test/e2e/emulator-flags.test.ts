@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { firestoreClient, pubsubClient } from '../support/targets.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
@@ -53,19 +53,15 @@ describe('pubsub-toolkit emulator: bad input ends with one sentence and exit cod
     return stderr.trim();
   };
 
-  test('a port in use', async () => {
-    const { addresses } = await running();
+  test('a port in use, and a data folder that is in use or cannot be written', async () => {
+    const data = join(folder, 'data');
+    const { addresses } = await running('--data-dir', data);
     const port = addresses.tasks.split(':')[1];
     expect(await refused('--tasks-port', `${port}`)).toBe(`pubsub-toolkit emulator: port ${port} is in use`);
-  });
-
-  test('a data folder that cannot be written, and one in use', async () => {
+    expect(await refused('--data-dir', data)).toBe(`pubsub-toolkit emulator: the data folder ${data} is in use by another emulator`);
     const file = join(folder, 'file');
     writeFileSync(file, '');
     expect(await refused('--data-dir', file)).toContain(`the data folder ${file} cannot be written: `);
-    const data = join(folder, 'data');
-    await running('--data-dir', data);
-    expect(await refused('--data-dir', data)).toBe(`pubsub-toolkit emulator: the data folder ${data} is in use by another emulator`);
   });
 
   test('an unknown fault, a file that is no JSON, and one that is not there', async () => {
@@ -82,37 +78,32 @@ describe('pubsub-toolkit emulator: bad input ends with one sentence and exit cod
     [['--pubsub-port', '65536'], '--pubsub-port is "65536"; it must be a whole number from 0 to 65535'],
     [['--ordering', 'loose'], '--ordering is "loose"; it must be batch or strict'],
     [['--time', 'slow'], '--time is "slow"; it must be real or manual'],
-    [['--nonsense'], "Unknown option '--nonsense'"],
+    [['--nonsense'], "unknown option '--nonsense'"],
   ])('%j', async (args, reason) => {
     expect(await refused(...args)).toContain(reason);
   });
 });
 
 describe('pubsub-toolkit emulator', () => {
-  test('prints the seed it drew, or the one it was given', async () => {
-    const drawn = await running();
-    await ask(drawn.addresses.tasks, '/shutdown', 'POST');
-    expect((await drawn.ended).stderr).toMatch(/^faults: seed \d+\n$/);
-    const given = await running('--seed', '7');
-    expect(JSON.parse(await ask(given.addresses.pubsub, '/faults'))).toMatchObject({ seed: 7 });
+  test('prints the seed it drew, and ends with exit code 0 on POST /shutdown', async () => {
+    const { addresses, ended } = await running();
+    await ask(addresses.firestore, '/shutdown', 'POST');
+    expect(await ended).toMatchObject({ code: 0, stderr: expect.stringMatching(/^faults: seed \d+\n$/) });
   });
 
-  test('ends with exit code 0 on POST /shutdown and on SIGTERM', async () => {
-    const first = await running();
-    await ask(first.addresses.firestore, '/shutdown', 'POST');
-    expect((await first.ended).code).toBe(0);
-    const second = await running();
-    second.child.kill('SIGTERM');
-    expect((await second.ended).code).toBe(0);
-  });
-
-  test('takes faults from a file', async () => {
+  test('takes a seed, faults from a file, and time that stands still until it is told to go on; ends with exit code 0 on SIGTERM', async () => {
     const file = join(folder, 'faults.json');
     writeFileSync(file, JSON.stringify([{ kind: 'answer-lost', rpc: 'Publisher.CreateTopic', times: 1 }]));
-    const { addresses } = await running('--faults', file);
+    const { addresses, child, ended } = await running('--seed', '7', '--faults', file, '--time', 'manual');
+    expect(JSON.parse(await ask(addresses.pubsub, '/faults'))).toMatchObject({ seed: 7 });
     const pubsub = pubsubClient({ name: 'embedded', address: addresses.pubsub }, 'ptk-flags');
     await expect(pubsub.createTopic('orders')).rejects.toThrow('ALREADY_EXISTS');
     await pubsub.close();
+    const before = JSON.parse(await ask(addresses.tasks, '/time')).now;
+    const after = JSON.parse(await ask(addresses.tasks, '/time', 'POST', '{"advanceMs":86400000}')).now;
+    expect(Date.parse(after) - Date.parse(before)).toBe(86_400_000);
+    child.kill('SIGTERM');
+    expect((await ended).code).toBe(0);
   });
 
   test('takes files as firebase init and Windows write them, and values with what stands around them', async () => {
@@ -129,13 +120,6 @@ describe('pubsub-toolkit emulator', () => {
     const query = db.collection('orders').where('state', '==', 'paid').orderBy('at');
     await expect(query.get()).rejects.toThrow('index');
     await db.terminate();
-  });
-
-  test('keeps time still until it is told to go on', async () => {
-    const { addresses } = await running('--time', 'manual');
-    const before = JSON.parse(await ask(addresses.tasks, '/time')).now;
-    const after = JSON.parse(await ask(addresses.tasks, '/time', 'POST', '{"advanceMs":86400000}')).now;
-    expect(Date.parse(after) - Date.parse(before)).toBe(86_400_000);
   });
 
   test('keeps what was confirmed in its data folder over kill -9', async () => {
@@ -165,7 +149,11 @@ describe('pubsub-toolkit emulator env', () => {
       'export FIRESTORE_EMULATOR_HOST=127.0.0.1:8080',
       'export CLOUD_TASKS_EMULATOR_HOST=127.0.0.1:8123',
       'export METADATA_SERVER_DETECTION=none',
+      'export GOOGLE_CLOUD_PROJECT=ptk-test',
     ]);
+    vi.stubEnv('GOOGLE_CLOUD_PROJECT', undefined);
+    expect(await printed()).toContain('export GOOGLE_CLOUD_PROJECT=local');
+    vi.unstubAllEnvs();
     expect(await printed('--pubsub-port', '9000')).toContain('export PUBSUB_EMULATOR_HOST=127.0.0.1:9000');
     const data = join(folder, 'data');
     const { addresses } = await running('--data-dir', data);

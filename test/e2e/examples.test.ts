@@ -1,13 +1,22 @@
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import type { AddressInfo } from 'node:net';
+import { promisify } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
+import express from 'express';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { queue } from '../../examples/setting.ts';
 import { freePort } from '../../src/cli/processes.ts';
+import { connect } from '../../src/connect/connect.ts';
+import { ack } from '../../src/shared/core/delivery.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
+import { root, textOf } from '../rules/source.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { type Deployed, startAppEngine } from '../support/deployables.ts';
 import { listenTo } from '../support/received.ts';
 
-/** The examples of the README, as they stand there, on the emulator that a user would start. */
+/** The examples of the documents, as they stand there, on the emulator that a user would start. */
 let emulator: Backend;
 let appEngine: Deployed;
 let pubsub: PubSub;
@@ -55,7 +64,56 @@ function calls<T>(times: number) {
   return { made, call, done };
 }
 
+/** What a program prints that runs as a user runs it, with the built package. */
+async function printed(...args: string[]): Promise<string[]> {
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env;
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root, env });
+  return stdout.trimEnd().split('\n');
+}
+
 describe('examples', () => {
+  test('quickstart: each message is handled once, in order and in its time, and the program ends', async () => {
+    const lines = await printed('examples/quickstart.mjs');
+    const [, shown = ''] = /```text\n(order[\s\S]*?)```/.exec(textOf('README.md')) ?? [];
+    expect(lines.toSorted()).toEqual(shown.trimEnd().split('\n').toSorted());
+    expect(lines.filter((line) => line.includes('step'))).toEqual(["order { step: 'paid' }", "order { step: 'packed' }"]);
+    expect(lines.at(-1)).toBe("reminder { call: 'customer 17' }");
+  });
+
+  test('testing: a reminder in manual time', async () => {
+    const lines = await printed('--test', '--test-reporter=tap', 'examples/reminder.test.mjs');
+    expect(lines).toContain('ok 1 - a reminder comes after an hour, and not before');
+  });
+
+  test('once: an order, its message and its entry in the ledger are there together', async () => {
+    const { keepLedger, placeOrder } = await import('../../examples/transaction.ts');
+    const ptk = await connect({ projectId: 'ptk-transaction', emulator: true, log: silentLog });
+    await keepLedger(ptk);
+    await placeOrder(ptk, 'order-17', 20);
+    await expect.poll(async () => (await ptk.firestore.doc('ledger/order-17').get()).data()).toEqual({ total: 20 });
+    await ptk.close();
+  });
+
+  test('deploy: an app of your own acks a push once its handler is done, and has it come again if that throws', async () => {
+    const { takePushes } = await import('../../examples/push.ts');
+    const app = express();
+    const handle = async ({ data }: { readonly data: Uint8Array }) => {
+      if (Buffer.from(data).toString() === 'bad') throw new Error('no');
+      return ack('processed');
+    };
+    takePushes(app, { handle, deadLetters: keptDeadLetters(), log: silentLog });
+    const server = app.listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const push = async (text: string) => {
+      const message = { data: Buffer.from(text).toString('base64'), messageId: '1', publishTime: '2026-01-01T00:00:00Z' };
+      const body = JSON.stringify({ message, subscription: 'projects/p/subscriptions/s' });
+      const { port } = server.address() as AddressInfo;
+      return (await fetch(`http://127.0.0.1:${port}/`, { method: 'POST', headers: { 'content-type': 'application/json' }, body })).status;
+    };
+    expect([await push('good'), await push('bad')]).toEqual([204, 500]);
+    server.close();
+  });
+
   test('once: an order published twice is charged once', () =>
     withOrders(async () => {
       const { chargeOnce } = await import('../../examples/dedup.ts');

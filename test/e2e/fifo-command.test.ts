@@ -1,6 +1,3 @@
-import { execFile } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
@@ -11,12 +8,12 @@ import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
+import { runCommand } from '../support/command.ts';
 import { context } from '../support/memory-fifo-processes.ts';
 import { listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-fifo-command';
-const root = fileURLToPath(new URL('../../', import.meta.url));
 let emulator: Backend;
 let db: Firestore;
 let pubsub: PubSub;
@@ -34,27 +31,12 @@ afterAll(async () => {
   vi.unstubAllEnvs();
 });
 
-/** The command as a process of its own: its exit code, and what it prints. */
-async function command(...args: string[]): Promise<readonly [number, string]> {
-  const env = {
-    PATH: process.env.PATH,
-    METADATA_SERVER_DETECTION: 'none',
-    ...emulator.env,
-    GOOGLE_CLOUD_PROJECT: projectId,
-    CONSUMER: 'c',
-  };
-  const run = promisify(execFile)(process.execPath, ['src/cli/main.ts', 'fifo', ...args], { cwd: root, env });
-  return run.then(
-    ({ stdout }) => [0, stdout.trim()],
-    (error: { code: number; stdout: string; stderr: string }) => [error.code, (error.stdout + error.stderr).trim()],
-  );
-}
+const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c' };
 
-/** The same in this process, which is quicker. */
+/** The command in this process, which is quicker: its exit code, and what it prints. */
 async function told(...args: string[]): Promise<readonly [number, string]> {
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);
-  const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c' };
   return runFifo(args, environment, print).then(
     (code) => [code, lines.join('\n')],
     (error: unknown) => [1, textOf(error)],
@@ -79,8 +61,8 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
   const numbered = (seq: number) => ({ 'ptk-stream': 'orders/17', 'ptk-seq': `${seq}`, 'ptk-epoch': '100', 'ptk-key': `k${seq}` });
   for (const seq of [1, 2, 3]) await fifo(testMessage({ messageId: `m${seq}`, attributes: numbered(seq) }), context());
 
-  const [found, listed] = await command('blocked', '--json');
-  expect(found).toBe(0);
+  const [found, listed, errors] = await runCommand(['fifo', 'blocked', '--json'], { ...emulator.env, ...environment });
+  expect([found, errors]).toEqual([0, '']);
   expect(JSON.parse(listed)).toMatchObject({
     fifo: { streams: [{ stream: 'orders/17', state: 'blocked', last: 0, parked: 3, blocked: { seq: 1, reason: 'attempts' } }] },
   });
@@ -93,7 +75,7 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
     1,
     'refused: number 2 of stream orders/17 is not the next one, which is 1',
   ]);
-  expect(await command('skip', 'orders/17', '--number', '1')).toEqual([1, expect.stringContaining('DEAD_LETTER_TOPIC')]);
+  expect(await told('skip', 'orders/17', '--number', '1')).toEqual([1, expect.stringContaining('DEAD_LETTER_TOPIC')]);
   const [skipped, after] = await told('skip', 'orders/17', '--number', '1', '--dead-letter-topic', 'dead', '--json');
   expect([skipped, JSON.parse(after)]).toMatchObject([0, { fifo: { streams: [{ state: 'idle', last: 1, skipped: 1, parked: 2 }] } }]);
   const [letter] = await letters.count(1);

@@ -31,10 +31,14 @@ afterAll(async () => {
   vi.unstubAllEnvs();
 });
 
-/** What the command prints. */
+/** What the command prints: it ends after the letter that there is, and does not wait for more. */
 async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
-  await runRedrive(['--subscription', 'dead', ...args], { GOOGLE_CLOUD_PROJECT: projectId }, (line: string) => void lines.push(line));
+  await runRedrive(
+    ['--subscription', 'dead', '--limit', '1', ...args],
+    { GOOGLE_CLOUD_PROJECT: projectId },
+    (line: string) => void lines.push(line),
+  );
   return lines;
 }
 

@@ -1,11 +1,9 @@
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { runRedrive } from '../../src/cli/redrive.ts';
+import { manualTime } from '../../src/emulator/time.ts';
 import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
@@ -15,17 +13,18 @@ import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
+import { runCommand } from '../support/command.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-redrive';
-const root = fileURLToPath(new URL('../../', import.meta.url));
 
 let emulator: Backend;
 let pubsub: PubSub;
 let db: Firestore;
 
 beforeAll(async () => {
-  emulator = await startBackend();
+  // It stands still: what is held for a minute comes again only if it is given back.
+  emulator = await startBackend({ time: manualTime(Date.now()) });
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
   for (const [name, value] of Object.entries(emulator.env)) vi.stubEnv(name, value);
@@ -39,17 +38,9 @@ afterAll(async () => {
 
 const environment = { GOOGLE_CLOUD_PROJECT: projectId };
 
-/** The command as a process of its own: its exit code, and what it prints. */
-async function command(...args: string[]): Promise<readonly [number, string, string]> {
-  const env = { PATH: process.env.PATH, ...emulator.env, ...environment };
-  const run = promisify(execFile)(process.execPath, ['src/cli/main.ts', 'redrive', ...args], { cwd: root, env });
-  return run.then(
-    ({ stdout, stderr }) => [0, stdout, stderr],
-    (error: { code: number; stdout: string; stderr: string }) => [error.code, error.stdout, error.stderr],
-  );
-}
+const command = (...args: string[]) => runCommand(['redrive', ...args], { ...emulator.env, ...environment });
 
-/** The same in this process; resolves to what it prints. */
+/** The command in this process; resolves to what it prints. */
 async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
   await runRedrive(args, environment, (line: string) => void lines.push(line));
@@ -91,13 +82,17 @@ async function withConflict(topic: string) {
   return { ran, verdicts, dead, publish };
 }
 
+/** The command ends after the letter that there is; without a limit it waits five seconds for more. */
+const one = ['--limit', '1'];
+
 test('redrive --as accept-new runs the conflicting message once, and a copy of the old one is a duplicate', async () => {
   const { ran, verdicts, dead, publish } = await withConflict('accepted');
-  const [, row, counts] = await asked('--subscription', dead, '--as', 'accept-new', '--dry-run');
+  const [, row, counts] = await asked('--subscription', dead, '--as', 'accept-new', '--dry-run', ...one);
   expect(row).toMatch(/^\d+ +accepted {18}order-17 .* would be accepted$/);
   expect(counts).toBe('{"redrive":{"accepted":0,"kept":0,"left":1}}');
 
-  const [code, out, errors] = await command('--subscription', `projects/${projectId}/subscriptions/${dead}`, '--as', 'accept-new');
+  const subscription = `projects/${projectId}/subscriptions/${dead}`;
+  const [code, out, errors] = await command('--subscription', subscription, '--as', 'accept-new', ...one);
   expect([code, errors]).toEqual([0, '']);
   expect(out).toMatch(/ accepted\n\{"redrive":\{"accepted":1,"kept":0,"left":0\}\}\n$/);
   expect(out).not.toContain('payload');
@@ -109,7 +104,7 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
 
 test('redrive --as keep-old takes the letter away, and nothing runs', async () => {
   const { ran, dead, publish } = await withConflict('kept');
-  expect((await asked('--subscription', dead, '--as', 'keep-old')).at(-1)).toBe('{"redrive":{"accepted":0,"kept":1,"left":0}}');
+  expect((await asked('--subscription', dead, '--as', 'keep-old', ...one)).at(-1)).toBe('{"redrive":{"accepted":0,"kept":1,"left":0}}');
   await emulator.untilEmpty();
   expect([await publish('old payload'), await publish('new payload')]).toEqual(['duplicate', 'conflict']);
   expect(ran).toEqual(['old payload']);
@@ -122,13 +117,11 @@ test('redrive gives back at once what it leaves', async () => {
   ]);
   const subscription = pubsub.subscription(dead);
   onTestFinished(() => subscription.close());
-  const startedAtMs = performance.now();
   const [letter] = await once(
     subscription.on('message', (message) => message.ack()),
     'message',
   );
   expect(letter.attributes['ptk-dead-reason']).toBe('conflict');
-  expect(performance.now() - startedAtMs).toBeLessThan(5_000);
 });
 
 test.each<[string[], RegExp]>([

@@ -51,7 +51,7 @@ function start(
   more: Readonly<Record<string, string>> = {},
 ): { child: ChildProcess; lines: string[]; errors: string[] } {
   const env = { PATH: process.env.PATH, ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, COLLECTION_PREFIX: 'shop-', ...more };
-  const child = spawn(process.execPath, ['src/cli/main.ts', 'relay', ...args], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, ['dist/src/cli/main.js', 'relay', ...args], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
   onTestFinished(() => void child.kill('SIGKILL'));
   const [lines, errors]: [string[], string[]] = [[], []];
   createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));

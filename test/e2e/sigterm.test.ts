@@ -50,7 +50,8 @@ beforeAll(async () => {
     FUNCTION_TARGET: 'dedup',
     CONSUMER: 'c',
     SINK: `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`,
-    DEDUP_LEASE_MS: '1000',
+    // A busy machine may keep an instance from renewing for a second.
+    DEDUP_LEASE_MS: '4000',
   };
   start = async () => {
     const started = spawn(process.execPath, [framework, '--target=dedup', `--port=${port}`], { cwd: functions, env, stdio: 'ignore' });

@@ -4,7 +4,7 @@ import { startDelay } from '../../functions/delay.ts';
 import { startFifo } from '../../functions/fifo.ts';
 import { freePort } from '../../src/cli/processes.ts';
 import { startAppEngine, startFunction } from '../support/deployables.ts';
-import { inForm, isLong } from '../support/long-form.ts';
+import { inForm, inLongForm, isLong } from '../support/long-form.ts';
 
 const project = { GOOGLE_CLOUD_PROJECT: 'ptk-start' };
 const queue = 'projects/p/locations/l/queues/q';
@@ -86,21 +86,24 @@ describe('a deployable that cannot work does not start, and says why in one sent
     expect(await refusal(startAppEngine(env))).toMatch(expected);
   });
 
-  test('a Firestore that does not answer', async () => {
-    const closed = `127.0.0.1:${await freePort()}`;
-    const message = await refusal(
-      startFunction('dedup', { ...project, CONSUMER: 'c', SINK: 'topic:t-out', FIRESTORE_EMULATOR_HOST: closed }),
-    );
-    expect(message).toMatch(/ended with 1: dedup does not start: Firestore cannot be reached/);
-  });
+  // Each waits until a client has given up.
+  inLongForm(() => {
+    test('a Firestore that does not answer', async () => {
+      const closed = `127.0.0.1:${await freePort()}`;
+      const message = await refusal(
+        startFunction('dedup', { ...project, CONSUMER: 'c', SINK: 'topic:t-out', FIRESTORE_EMULATOR_HOST: closed }),
+      );
+      expect(message).toMatch(/ended with 1: dedup does not start: Firestore cannot be reached/);
+    });
 
-  test('a Redis that does not answer, without telling the password', async () => {
-    const url = `redis://user:hunter2@127.0.0.1:${await freePort()}`;
-    const message = await refusal(
-      startFunction('dedup', { ...project, CONSUMER: 'c', SINK: 'topic:t-out', STORE: 'redis', REDIS_URL: url }),
-    );
-    expect(message).toMatch(/Redis cannot be reached/);
-    expect(message).not.toMatch(/hunter2/);
+    test('a Redis that does not answer, without telling the password', async () => {
+      const url = `redis://user:hunter2@127.0.0.1:${await freePort()}`;
+      const message = await refusal(
+        startFunction('dedup', { ...project, CONSUMER: 'c', SINK: 'topic:t-out', STORE: 'redis', REDIS_URL: url }),
+      );
+      expect(message).toMatch(/Redis cannot be reached/);
+      expect(message).not.toMatch(/hunter2/);
+    });
   });
 
   test('a function that there is not', async () => {

@@ -6,26 +6,28 @@ import { promisify } from 'node:util';
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterEach, describe, expect, test } from 'vitest';
+import { manualTime } from '../../src/emulator/time.ts';
 import { useEmulator } from '../../src/testing/use-emulator.ts';
 import { tasksClient } from '../support/emulator-tasks.ts';
+import { inLongForm } from '../support/long-form.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const run = promisify(execFile);
 
 /** The hooks of a runner that this test plays. */
-function playedRunner() {
+function playedRunner(options?: Parameters<typeof useEmulator>[1]) {
   const hooks: Record<string, () => Promise<void>> = {};
   const taking = (name: string) => (hook: () => Promise<void>) => {
     hooks[name] = hook;
   };
-  const emulator = useEmulator({ beforeAll: taking('beforeAll'), afterEach: taking('afterEach'), afterAll: taking('afterAll') });
+  const emulator = useEmulator({ beforeAll: taking('beforeAll'), afterEach: taking('afterEach'), afterAll: taking('afterAll') }, options);
   return { emulator, hook: (name: 'beforeAll' | 'afterEach' | 'afterAll') => hooks[name]?.() };
 }
 
 describe('useEmulator', () => {
   const runners: ReturnType<typeof playedRunner>[] = [];
-  const started = async () => {
-    const runner = playedRunner();
+  const started = async (options?: Parameters<typeof useEmulator>[1]) => {
+    const runner = playedRunner(options);
     runners.push(runner);
     await runner.hook('beforeAll');
     return runner;
@@ -55,6 +57,25 @@ describe('useEmulator', () => {
     await hook('afterEach');
     expect(await topic.exists()).toEqual([false]);
     await pubsub.close();
+  });
+
+  test('gives each test a connection in the emulator’s time, and closes it', async () => {
+    const time = manualTime(Date.UTC(2030, 0, 1));
+    const { emulator, hook } = await started({ time });
+    const { ptk } = emulator();
+    expect(process.env.GOOGLE_CLOUD_PROJECT).toBe(ptk.projectId);
+    const { promise: called, resolve } = Promise.withResolvers<string>();
+    await ptk.subscribe('calls', (message) => resolve(message.text()));
+    const { dueAt } = await ptk.publish('calls', { text: 'call', delayMs: 3_600_000 });
+    expect(dueAt).toEqual(new Date(time.nowMs() + 3_600_000));
+    await ptk.publish('calls', { text: 'left', delayMs: 7_200_000 });
+    await time.advance(3_600_000);
+    expect(await called).toBe('call');
+    await hook('afterEach');
+    await expect(ptk.publish('calls', { text: 'late' })).rejects.toThrow('this connection is closed');
+    expect(emulator().ptk).not.toBe(ptk);
+    expect(emulator().ptk).toBe(emulator().ptk);
+    await hook('afterEach');
   });
 
   test('fails a test that leaves a subscriber behind', async () => {
@@ -97,9 +118,9 @@ describe('useEmulator', () => {
   });
 });
 
-/** A file of `node:test` as a user writes it, below the checkout so that the package finds itself. */
+/** A file of `node:test` as a user writes it, below the checkout so that the package finds itself, and not in `dist/`, which others build. */
 async function nodeTest(body: string): Promise<string> {
-  const folder = mkdtempSync(join(root, 'dist/node-test-'));
+  const folder = mkdtempSync(join(root, '.dist-node-test-'));
   const file = join(folder, 'left.test.mjs');
   writeFileSync(file, body);
   try {
@@ -119,8 +140,16 @@ describe('with node:test', () => {
     expect(stdout).toContain('ok 1 - a claim survives a lost answer');
   });
 
-  test('a test that leaves a subscriber behind fails, and the next one passes', async () => {
-    const printed = await nodeTest(`
+  inLongForm(() => {
+    test('the tests of the shop pass', async () => {
+      const { stdout } = await run(process.execPath, ['--test', '--test-reporter=tap', 'examples/shop.test.ts'], { cwd: root });
+      expect(stdout).toContain('ok 2 - a reminder comes after a minute and not before');
+    });
+  });
+
+  inLongForm(() => {
+    test('a test that leaves a subscriber behind fails, and the next one passes', async () => {
+      const printed = await nodeTest(`
       import { after, afterEach, before, test } from 'node:test';
       import { PubSub } from '@google-cloud/pubsub';
       import { useEmulator } from 'pubsub-toolkit/testing';
@@ -137,8 +166,9 @@ describe('with node:test', () => {
         await new PubSub({ projectId: 'p' }).createTopic('orders');
       });
     `);
-    expect(printed).toContain('not ok 1 - forgets to close');
-    expect(printed).toContain('the test left behind: a subscriber of projects/p/subscriptions/orders');
-    expect(printed).toContain('ok 2 - closes');
+      expect(printed).toContain('not ok 1 - forgets to close');
+      expect(printed).toContain('the test left behind: a subscriber of projects/p/subscriptions/orders');
+      expect(printed).toContain('ok 2 - closes');
+    });
   });
 });

@@ -49,6 +49,7 @@ const changes = [
   ['POST', '/shutdown', ''],
   ['POST', '/time', '{"advanceMs":1000}'],
   ['PUT', '/faults', '[{"kind":"fail-before"}]'],
+  ['POST', '/console/emulator', 'action=emulator.reset'],
   ['DELETE', '/emulator/v1/projects/shop/databases/(default)/documents', ''],
   ['POST', `/v1/${topic}:publish`, '{"messages":[{"data":"eA=="}]}'],
 ] as const;
@@ -125,6 +126,14 @@ describe('a program reaches the emulator', () => {
   test('with what fetch of Node sends, to change it too', async () => {
     const response = await fetch(`http://${emulator.tasks.address}/time`, { method: 'POST', body: '{"advanceMs":0}' });
     expect(response.status).toBe(200);
+  });
+
+  test('and a browser its console, by a name that was allowed', async () => {
+    for (const [host, status] of [
+      ['emulator.shop.example:9000', 200],
+      ['emulator:9000', 403],
+    ] as const)
+      expect(await send(emulator.pubsub.address, 'GET', '/console/', { host, 'sec-fetch-site': 'none' })).toMatchObject({ status });
   });
 
   test('as a page of its own, and by a link', async () => {

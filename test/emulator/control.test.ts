@@ -1,11 +1,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/emulator/server.ts';
 import { manualTime } from '../../src/emulator/time.ts';
+import { tasksClient } from '../support/emulator-tasks.ts';
 import { firestoreClient, pubsubClient } from '../support/targets.ts';
 
 let emulator: Emulator | undefined;
@@ -104,6 +106,68 @@ describe('the HTTP side of the emulator', () => {
     expect(await topic.exists()).toEqual([false]);
     await pubsub.close();
   });
+});
+
+describe('App Engine tasks', () => {
+  const queue = 'projects/p/locations/l/queues/q';
+  const taken: string[] = [];
+  const server = createServer((request, response) => {
+    if (request.headers['x-appengine-queuename']) taken.push(String(request.url));
+    response.end();
+  });
+  beforeAll(() => new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve)));
+  afterAll(() => {
+    server.closeAllConnections();
+    server.close();
+  });
+  const urlOf = (of: typeof server) => `http://127.0.0.1:${(of.address() as { port: number }).port}`;
+  const withTask = async (options?: EmulatorOptions) => {
+    taken.length = 0;
+    const stack = await started(options);
+    const client = tasksClient(stack.emulator.tasks.address);
+    await client.createQueue({ parent: 'projects/p/locations/l', queue: { name: queue, retryConfig: { minBackoff: { seconds: 3_000 } } } });
+    await client.createTask({ parent: queue, task: { appEngineHttpRequest: { relativeUri: '/tasks/release' } } });
+    await client.close();
+    return stack;
+  };
+
+  test('that found no app go at once to the process that says later that it takes them', async () => {
+    const { ask, emulator: running } = await withTask();
+    await expect.poll(() => running.tasks.pending()[0]?.dispatchCount).toBe(1);
+    expect(await ask('PUT', '/app-engine', JSON.stringify({ url: urlOf(server) }))).toMatchObject({ status: 200 });
+    await expect.poll(() => running.tasks.pending().length).toBe(0);
+    expect(taken).toEqual(['/tasks/release']);
+  });
+
+  test('go on to the app that the emulator was started with', async () => {
+    const { ask, emulator: running } = await withTask({ appEngineUrl: urlOf(server) });
+    await ask('PUT', '/app-engine', '{"url":"http://127.0.0.1:1"}');
+    await expect.poll(() => running.tasks.pending().length).toBe(0);
+    expect(taken).toEqual(['/tasks/release']);
+  });
+
+  test('go to the process before, once the last one has left or died', async () => {
+    const { ask, emulator: running } = await started();
+    for (const url of [urlOf(server), 'http://127.0.0.1:1', 'http://127.0.0.1:2']) await ask('PUT', '/app-engine', JSON.stringify({ url }));
+    await ask('DELETE', '/app-engine', '{"url":"http://127.0.0.1:2"}');
+    const client = tasksClient(running.tasks.address);
+    await client.createQueue({ parent: 'projects/p/locations/l', queue: { name: queue } });
+    await client.createTask({ parent: queue, task: { appEngineHttpRequest: { relativeUri: '/second' } } });
+    await expect.poll(() => running.tasks.pending().length).toBe(0);
+    expect(taken).toContain('/second');
+    await client.close();
+  });
+
+  test.each(['{"url":"http://example.com"}', '{"url":"ftp://127.0.0.1"}', '{}', 'null'])(
+    'are sent to this machine alone, and not to %s',
+    async (body) => {
+      const { ask } = await started();
+      expect(await ask('PUT', '/app-engine', body)).toEqual({
+        status: 400,
+        body: expect.stringContaining('it must be that of a process on this machine'),
+      });
+    },
+  );
 });
 
 test('one Firestore database is emptied as in Google’s emulator', async () => {

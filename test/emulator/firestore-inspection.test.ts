@@ -27,6 +27,24 @@ describe('Firestore inspection: embedded', () => {
     }),
   );
 
+  test(
+    'a collection is read in parts, each after the last document of the one before',
+    withFirestore(target, async (db, projectId) => {
+      for (const id of ['b', 'd', 'a', 'c', 'e']) await db.doc(`c/${id}`).set({ id });
+      await db.doc('c/a/below/x').set({});
+      const ids = (part: Parameters<typeof emulator.collection>[1]) => Object.keys(emulator.collection('c', part));
+      expect(ids({ limit: 2 })).toEqual(['a', 'b']);
+      await db.doc('c/aa').set({});
+      await db.doc('c/b').delete();
+      expect(ids({ after: 'b', limit: 2 })).toEqual(['c', 'd']);
+      expect(ids({ after: 'd', limit: 2 })).toEqual(['e']);
+      expect(ids({ after: 'd' })).toEqual(['e']);
+      const root = `projects/${projectId}/databases/(default)/documents`;
+      expect(emulator.collections()).toEqual([`${root}/c`]);
+      expect(emulator.collections('c/a')).toEqual([`${root}/c/a/below`]);
+    }),
+  );
+
   test('a path is refused where several databases hold documents, and where it leads to none', async () => {
     for (const project of ['one', 'two']) {
       await withFirestore({ ...target, projectId: project }, (db) =>
@@ -42,6 +60,37 @@ describe('Firestore inspection: embedded', () => {
     expect(emulator.document('projects/two/databases/(default)/documents/c/a')).toEqual({ project: 'two' });
     expect(() => emulator.document('projects/one/databases/(default)/documents/c')).toThrow('lacks a document id');
   });
+
+  test(
+    'documents read are counted as production bills them',
+    withFirestore(target, async (db) => {
+      const read = async (call: () => Promise<unknown>) => {
+        const before = emulator.documentReads();
+        await call();
+        return emulator.documentReads() - before;
+      };
+      const items = db.collection('items');
+      const writing = db.bulkWriter();
+      for (let n = 0; n < 1_001; n++) void writing.create(items.doc(`${n}`), { n });
+      expect(await read(() => writing.close())).toBe(0);
+      expect(await read(() => items.doc('0').get())).toBe(1);
+      expect(await read(() => db.getAll(items.doc('0'), items.doc('none')))).toBe(2);
+      expect(await read(() => items.where('n', '<', 7).select('n').get())).toBe(7);
+      expect(await read(() => items.orderBy('n').offset(3).limit(4).get())).toBe(7);
+      expect(await read(() => items.where('n', '<', 0).get())).toBe(1);
+      expect(await read(() => items.count().get())).toBe(2);
+      expect(await read(() => items.where('n', '<', 0).count().get())).toBe(1);
+      expect(await read(() => items.listDocuments())).toBe(1_001);
+      const listen = () =>
+        new Promise<void>((resolve) => {
+          const stop = items.limit(5).onSnapshot(() => {
+            stop();
+            resolve();
+          });
+        });
+      expect(await read(listen)).toBe(5);
+    }),
+  );
 
   test(
     'transactions count as live until they end',

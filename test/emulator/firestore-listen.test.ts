@@ -1,4 +1,4 @@
-import { afterAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 import { changesOf, documentSnapshots, idsOf, querySnapshots } from './firestore-snapshots.ts';
 import { embeddedFirestore, firestoreTargets, withFirestore } from './firestore-targets.ts';
 
@@ -134,7 +134,7 @@ describe('Firestore listeners: embedded only', () => {
   test(
     'a listener that is stopped ends its target',
     withFirestore(emulator.target, async (db, projectId) => {
-      const noneOpen = () => vi.waitFor(() => expect(emulator.openListens()).toEqual([]));
+      const noneOpen = () => expect.poll(() => emulator.openListens()).toEqual([]);
       await noneOpen();
       using snapshots = documentSnapshots(db.doc('c/a'));
       await snapshots.next();

@@ -1,5 +1,5 @@
 import type { Firestore } from '@google-cloud/firestore';
-import { afterAll, describe, expect, vi } from 'vitest';
+import { afterAll, describe, expect } from 'vitest';
 import { integerOf } from '../../src/emulator/firestore/values.ts';
 import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
@@ -9,7 +9,7 @@ const emulator = await embeddedFirestore(manualTime());
 const { target, time } = emulator;
 afterAll(() => emulator.stop());
 
-const waitingCommits = (count: number) => vi.waitFor(() => expect(emulator.waitingCommits()).toBe(count), { interval: 1 });
+const waitingCommits = (count: number) => expect.poll(() => emulator.waitingCommits(), { interval: 1 }).toBe(count);
 
 /** A transaction that has read, and stays open until it is told how to end. */
 async function openTransaction(db: Firestore, path: string): Promise<{ end(how: 'commit' | 'rollback'): Promise<void> }> {

@@ -2,7 +2,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { codeOf, embeddedFirestore, withFirestore, withRawFirestore } from './firestore-targets.ts';
 
 const emulator = await embeddedFirestore();
-const { target } = emulator;
+const { target, faults } = emulator;
 afterAll(() => emulator.stop());
 
 const text = { stringValue: 'x' };
@@ -40,11 +40,12 @@ describe('Firestore mistakes: embedded', () => {
 
   test(
     'a mistake in a query reaches the caller of the client at once, without the tries of its own transport',
-    withFirestore(target, async (db) => {
-      await db.collection('c').get();
-      const startedAtMs = performance.now();
+    withFirestore(target, async (db, projectId) => {
+      // It counts the calls.
+      const stop = faults.add({ kind: 'slow-call', rpc: 'Firestore.RunQuery', resource: projectId, delayMs: 1 });
       expect(await codeOf(db.collection('c').where('a', 'in', Array(31).fill(1)).get())).toBe('INVALID_ARGUMENT');
-      expect(performance.now() - startedAtMs).toBeLessThan(1_000);
+      expect(faults.counts()['slow-call']).toBe(1);
+      stop();
     }),
   );
 

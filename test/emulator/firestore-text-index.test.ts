@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/emulator/faults.ts';
 import { createDocuments, type StoredDocument } from '../../src/emulator/firestore/documents.ts';
-import { planQuery, runQuery, type StructuredQuery } from '../../src/emulator/firestore/query.ts';
+import { planQuery, queryAmong, type StructuredQuery } from '../../src/emulator/firestore/query.ts';
 import type { Fields } from '../../src/emulator/firestore/values.ts';
 
 const parent = 'projects/p/databases/(default)/documents';
@@ -49,7 +49,7 @@ describe('a query by the texts of fields', () => {
       if (step % 20 !== 0) continue;
       for (const query of queries) {
         const plan = planQuery(parent, query);
-        const names = (candidates: Iterable<StoredDocument>) => runQuery(plan, candidates).rows.map((row) => row.document.name);
+        const names = (candidates: Iterable<StoredDocument>) => queryAmong(plan, candidates).rows.map((row) => row.document.name);
         expect(names(documents.scan(plan.scope, plan.equalities))).toEqual(names(documents.scan(plan.scope)));
       }
     }

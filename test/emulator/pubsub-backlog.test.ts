@@ -5,6 +5,7 @@ import { createFaults } from '../../src/emulator/faults.ts';
 import type { Journal } from '../../src/emulator/journal.ts';
 import { type Backlog, createBacklog } from '../../src/emulator/pubsub/backlog.ts';
 import type { Consumer, Delivery } from '../../src/emulator/pubsub/delivery.ts';
+import { createHistory } from '../../src/emulator/pubsub/history.ts';
 import { timestampOf } from '../../src/emulator/pubsub/messages.ts';
 import { normalized, type SubscriptionSettings } from '../../src/emulator/pubsub/settings.ts';
 import { manualTime } from '../../src/emulator/time.ts';
@@ -79,6 +80,7 @@ function world(mode: Mode) {
       time,
       faults,
       journal,
+      history: createHistory(time),
       nextAckId: () => `1-${++ackIds}`,
       settings: () => settings,
       retentionMs: () => 600_000,

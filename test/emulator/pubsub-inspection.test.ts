@@ -59,6 +59,24 @@ describe('Pub/Sub inspection', () => {
     }),
   );
 
+  test(
+    'shows messages in parts, each after the last message of the one before; copies stay together',
+    withRawPubsub(target, async (raw) => {
+      const { topic, subscription } = await worker(raw);
+      const removeFault = emulator.faults.add({ kind: 'duplicate', times: 1 });
+      const ids = [...(await raw.publish(topic, ['0'])), ...(await raw.publish(topic, ['1', '2', '3']))];
+      removeFault();
+      const shown = (part: Parameters<typeof emulator.messages>[1]) =>
+        emulator.messages(subscription, part).map(({ message }) => ids.indexOf(message.messageId));
+      expect(shown({ limit: 1 })).toEqual([0, 0]);
+      expect(shown({ after: ids[0], limit: 2 })).toEqual([1, 2]);
+      const first = (await raw.pull(subscription)).filter(({ message }) => message.messageId === ids[2]);
+      await raw.acknowledge(subscription, first);
+      expect(shown({ after: ids[2], limit: 2 })).toEqual([3]);
+      expect(shown({ after: ids[3] })).toEqual([]);
+    }),
+  );
+
   test('says so where there is no such subscription', () => {
     expect(() => emulator.messages('projects/p/subscriptions/none')).toThrow('projects/p/subscriptions/none does not exist');
     expect(() => emulator.backlog('projects/p/subscriptions/none')).toThrow('projects/p/subscriptions/none does not exist');

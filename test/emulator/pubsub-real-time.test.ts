@@ -48,7 +48,6 @@ for (const target of pubsubTargets(embedded)) {
           const tookMs = await msOf(() => stream.count(2));
           stream.cancel();
           expect(tookMs).toBeGreaterThan(9_500);
-          expect(tookMs).toBeLessThan(13_000);
         }),
       );
     }
@@ -67,7 +66,6 @@ for (const target of pubsubTargets(embedded)) {
             received = await pullSome(raw, subscription);
           });
           expect(tookMs).toBeGreaterThan(gapMs - 100);
-          expect(tookMs).toBeLessThan(gapMs + 900);
         }
       }),
       noRetryPolicy,

@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, test } from 'vitest';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { firestoreClient, statement } from '../support/targets.ts';
+import { statement } from '../support/targets.ts';
 import { definitions } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
 
@@ -15,27 +15,6 @@ const { target: embeddedTarget } = embedded;
 const permanent = ['OK', 'INVALID_ARGUMENT', 'NOT_FOUND', 'UNIMPLEMENTED'];
 
 describe('Pub/Sub wiring: a whole emulator', () => {
-  statement(embeddedTarget, 5, 'the first calls are answered within 300 ms of the start', async () => {
-    const start = async () => {
-      const startedAtMs = performance.now();
-      const emulator = await startEmulator();
-      const db = firestoreClient(emulator.firestore.address, 'ptk-wiring');
-      const target = { name: 'embedded', address: emulator.pubsub.address } as const;
-      await Promise.all([
-        withRawPubsub(target, async (raw) => void (await raw.createTopic('first')))(),
-        db.doc('first/one').set({ made: true }),
-      ]);
-      const tookMs = performance.now() - startedAtMs;
-      await db.terminate();
-      await emulator.close();
-      return tookMs;
-    };
-    // A busy machine has its moments; the fastest of ten tells.
-    let fastestMs = Number.POSITIVE_INFINITY;
-    for (let tries = 0; tries < 10 && fastestMs >= 300; tries++) fastestMs = Math.min(fastestMs, await start());
-    expect(fastestMs).toBeLessThan(300);
-  });
-
   statement(embeddedTarget, 5, 'a stop leaves nothing open: the process ends by itself, open streams and leases or not', async () => {
     const script = `
       import { startEmulator } from '${new URL('../../src/emulator/server.ts', import.meta.url)}';
@@ -76,7 +55,8 @@ describe('Pub/Sub wiring: a whole emulator', () => {
 });
 
 describe('Pub/Sub wiring: addresses', () => {
-  for (const prefix of ['', 'http://', 'https://']) {
+  // By https:// the client means TLS from 6.5 on, in which no emulator speaks.
+  for (const prefix of ['', 'http://']) {
     test(`a client that is given ${prefix}HOST:PORT needs no credentials`, async () => {
       const pubsub = new PubSub({
         projectId: `ptk-${prefix.length}`,

@@ -47,6 +47,10 @@ describe('Cloud Tasks, seen from a test', () => {
     const failed = { name: `${queue}/tasks/fails`, url: '/fails', dueAtMs: startMs + 10_000, dispatchCount: 1, responseCount: 1 };
     expect(emulator.pending(queue)).toMatchObject([failed, http]);
     expect(emulator.pending().map(({ name }) => name)).toEqual([`${other}/tasks/other`, failed.name, http.name]);
+    const [first] = emulator.pending(undefined, { limit: 1 });
+    expect(first?.name).toBe(`${other}/tasks/other`);
+    expect(emulator.pending(undefined, { after: first, limit: 1 })).toMatchObject([failed]);
+    expect(emulator.pending(undefined, { after: failed })).toMatchObject([http]);
     expect(() => emulator.pending(`${location}/queues/never`)).toThrow(/does not exist/);
   });
 

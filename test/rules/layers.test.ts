@@ -5,12 +5,14 @@ import { type Import, importsOf, nodesOf, ourFiles, type SyntaxNode, textOf } fr
 const layers = {
   core: /^src\/shared\/core\//,
   feature: /^src\/shared\/(dedup|fifo|delay|outbox|keys)\//,
-  backend: /^src\/shared\/((firestore|redis|google)\/|(calendar|otel)\.ts)/,
-  transport: /^src\/shared\/(transports|express)\//,
-  entry: /^src\/shared\/entry\//,
+  backend: /^src\/(shared\/((firestore|redis|google)\/|(calendar|otel)\.ts)|documents\/)/,
+  transport: /^src\/(shared\/transports|express)\//,
+  entry: /^src\/entry\//,
+  connect: /^src\/connect\//,
   emulator: /^src\/emulator\//,
   testing: /^src\/testing\//,
   shell: /^(src\/shell|functions|appengine)\//,
+  console: /^src\/console\//,
   command: /^src\/cli\//,
   demo: /^demo\//,
 } as const;
@@ -18,17 +20,19 @@ type Layer = keyof typeof layers;
 
 const library = ['core', 'feature', 'backend', 'transport'] as const;
 
-/** What each layer may import beside packages; `type` before a layer allows its types alone. */
-const allowed: Readonly<Record<Layer, readonly (Layer | `type ${Layer}`)[]>> = {
+/** What each layer may import beside packages; `type` before a layer allows its types alone, `late` what is loaded once it is asked for. */
+const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${Layer}`)[]>> = {
   core: ['core'],
   feature: ['core', 'feature'],
   backend: ['core', 'feature', 'backend'],
   transport: ['core', 'feature', 'transport'],
-  entry: library,
-  emulator: ['emulator', 'type core'],
-  testing: [...library, 'emulator', 'testing'],
+  entry: [...library, 'connect', 'console'],
+  connect: [...library, 'shell', 'emulator', 'connect'],
+  emulator: ['emulator', 'type core', 'late console'],
+  testing: [...library, 'connect', 'emulator', 'testing'],
   shell: [...library, 'shell'],
-  command: [...library, 'emulator', 'shell', 'command', 'demo'],
+  console: [...library, 'connect', 'shell', 'console', 'type emulator'],
+  command: [...library, 'emulator', 'shell', 'console', 'command', 'demo'],
   demo: [...library, 'emulator', 'shell', 'command', 'demo'],
 };
 
@@ -59,9 +63,11 @@ describe('imports', () => {
   });
 
   test.each(Object.keys(layers) as Layer[])('%s files import only the layers that they may', (layer) => {
-    const mayImport = ({ target, typeOnly }: Import) => {
+    const mayImport = ({ target, typeOnly, isDeferred }: Import) => {
       const other = layerOf(target);
-      return other !== undefined && (allowed[layer].includes(other) || (typeOnly && allowed[layer].includes(`type ${other}`)));
+      if (other === undefined) return false;
+      const ways = [other, ...(typeOnly ? ([`type ${other}`] as const) : []), ...(isDeferred ? ([`late ${other}`] as const) : [])];
+      return ways.some((way) => allowed[layer].includes(way));
     };
     expect(offences(layer, (imported) => isOurs(imported.target) && !mayImport(imported))).toEqual([]);
   });
@@ -98,11 +104,11 @@ describe('imports', () => {
   });
 });
 
-/** Everything that is loaded with a file. */
+/** Everything that is loaded with a file, before any of its code is called. */
 function loadedWith(path: string, seen = new Set<string>()): Set<string> {
   if (seen.has(path)) return seen;
   seen.add(path);
-  for (const { target, typeOnly } of imports.get(path) ?? []) if (!typeOnly) loadedWith(target, seen);
+  for (const { target, typeOnly, isDeferred } of imports.get(path) ?? []) if (!typeOnly && !isDeferred) loadedWith(target, seen);
   return seen;
 }
 

@@ -12,10 +12,10 @@ function exportsOf(path: string): string[] {
   });
 }
 
-const entryOf = (path: string) => `pubsub-toolkit${path.replace(/^src\/shared\/entry/, '').replace(/(\/index)?\.ts$/, '')}`;
+const entryOf = (path: string) => `pubsub-toolkit${path.replace(/^src\/entry/, '').replace(/(\/index)?\.ts$/, '')}`;
 const ports = exportsOf('src/shared/core/ports.ts');
 const entries = new Map(
-  ourFiles('src/shared/entry').map((path) => [entryOf(path), new Set([...exportsOf(path), ...(path.endsWith('index.ts') ? ports : [])])]),
+  ourFiles('src/entry').map((path) => [entryOf(path), new Set([...exportsOf(path), ...(path.endsWith('index.ts') ? ports : [])])]),
 );
 entries.set('pubsub-toolkit/testing', new Set(ourFiles('src/testing').flatMap(exportsOf)));
 entries.set('pubsub-toolkit/emulator', new Set(exportsOf('src/emulator/server.ts')));
@@ -40,8 +40,8 @@ const wrongImports = (page: string) =>
       .map((name) => `${name} of ${entry}`),
   );
 
-/** For users; the others speak to developers of the inner names too. */
-const pages = ['README.md', 'CHANGELOG.md', 'terraform/README.md', ...ourFiles('docs').filter((path) => path.endsWith('.md'))];
+/** For users; the others speak to developers of the inner names too. `docs/api.md` is made of the sources, and shows what inner types consist of. */
+const pages = ['README.md', 'CHANGELOG.md', 'terraform/README.md', ...ourFiles('docs').filter((path) => path !== 'docs/api.md')];
 
 describe('names in documents', () => {
   test.each(pages)('%s shows no function or type in code that cannot be imported', (page) => {

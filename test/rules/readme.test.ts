@@ -1,68 +1,137 @@
+import { posix } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { findReaders, libraryRow, options, variableRow } from '../../scripts/readme.ts';
+import { renderApi } from '../../scripts/api.ts';
+import { findReaders, options, pages, renderPage, tablesOf } from '../../scripts/readme.ts';
 import { variablesIn } from '../../scripts/settings-read.ts';
 import { errorCodes } from '../../src/shared/core/errors.ts';
-import { metrics } from '../../src/shared/core/metrics.ts';
 import { settings } from '../../src/shell/settings.ts';
 import { ourFiles, textOf } from './source.ts';
 
-const readme = textOf('README.md');
-const lines = new Set(readme.split('\n'));
-/** The tables' rows by the name in backticks with which each begins. */
-const rows = new Map([...readme.matchAll(/^\| *`([^`]+)` *\| *(.*?) *\|$/gm)].map(([, name = '', cell = '']) => [name, cell]));
-const missing = (names: readonly string[]) => names.filter((name) => !rows.has(name));
+const files = ourFiles();
 const readers = await findReaders();
+const tables = tablesOf(readers);
 
-describe('README.md', () => {
-  test('has a row for every error code, which says where a message ends as a dead letter', () => {
-    expect(missing(Object.keys(errorCodes))).toEqual([]);
-    for (const [code, { fate }] of Object.entries(errorCodes))
-      expect([code, /^dead letter/.test(rows.get(code) ?? '')]).toEqual([code, fate === 'deadLetter']);
+/** The first cell of each row of a Markdown table, without its backticks. */
+const namesIn = (text: string) => [...text.matchAll(/^\| *`([^`]+)` *\|/gm)].map(([, name = '']) => name);
+
+test.each(pages)('%s has its examples as their files are, and its tables as the code has them', (page) => {
+  expect(renderPage(textOf(page), tables)).toBe(textOf(page));
+});
+
+test('docs/api.md is what the docstrings say', () => {
+  expect(renderApi()).toBe(textOf('docs/api.md'));
+});
+
+test('README.md has 150 lines at most', () => {
+  expect(textOf('README.md').trimEnd().split('\n').length).toBeLessThanOrEqual(150);
+});
+
+describe('docs/settings.md', () => {
+  const listed = namesIn(textOf('docs/settings.md'));
+
+  test('has a table for each program, and a row for every variable that one reads', () => {
+    const read = new Set(Object.values(readers).flatMap((variables) => [...variables]));
+    expect([...read].filter((name) => !listed.includes(name))).toEqual([]);
+    expect(listed.filter((name) => /^[A-Z][A-Z0-9_]+$/.test(name) && !read.has(name))).toEqual([]);
+    expect(read.size).toBeGreaterThan(50);
   });
 
-  test('has a row for every setting', () => {
-    expect(missing(Object.keys(settings))).toEqual([]);
+  test('says that fifo reads all that dedup reads', () => {
+    expect([...readers.dedup].filter((name) => !readers.fifo.has(name))).toEqual([]);
   });
 
-  test('has a row for every option, with its sentence, default and range, beside who reads its variable or takes it', () => {
-    const rowOf = (option: (typeof options)[number]) => (readers.has(option.env) ? variableRow(option, readers) : libraryRow(option));
-    expect(options.map(rowOf).filter((row) => !lines.has(row))).toEqual([]);
-  });
-
-  test('says of every variable by whom it is read, and lists none that nobody reads', () => {
-    const isVariable = (name: string) => Object.hasOwn(settings, name) || options.some(({ env }) => env === name);
-    const listed = [...rows].filter(([name]) => isVariable(name));
-    expect(listed.map(([name, cell]) => [name, cell.split(' | ')[0]])).toEqual(listed.map(([name]) => [name, readers.get(name)]));
-    expect(listed.length).toBeGreaterThan(50);
-  });
-
-  test('has a row for every number that is given out', () => {
-    for (const [name, { about }] of Object.entries(metrics)) expect([name, rows.get(name)]).toEqual([name, about]);
-  });
-
-  test('has no row for a variable or an error code that there is not', () => {
-    const known = new Set<string>([
-      ...Object.keys(errorCodes),
-      ...Object.keys(settings),
-      ...options.flatMap(({ env, everyEnv = env }) => [env, everyEnv]),
-    ]);
-    expect([...rows.keys()].filter((name) => /^[A-Z][A-Z0-9_]+$/.test(name) && !known.has(name))).toEqual([]);
+  test('has every setting and option that there is', () => {
+    const text = textOf('docs/settings.md');
+    expect(Object.keys(settings).filter((name) => !listed.includes(name))).toEqual([]);
+    expect(options.filter(({ name }) => !text.includes(`\`${name}\``)).map(({ name }) => name)).toEqual([]);
   });
 
   test('is compared with every option table that there is', () => {
-    const tables = ourFiles('src/shared').flatMap((path) =>
+    const found = ourFiles('src/shared').flatMap((path) =>
       [...textOf(path).matchAll(/^export const (\w+Options) = \{/gm)].map(([, name]) => name),
     );
-    expect(tables.sort()).toEqual([...new Set(options.map(({ table }) => table))].sort());
+    expect(found.sort()).toEqual([...new Set(options.map(({ table }) => table))].sort());
   });
 });
 
-const pages = ['README.md', 'CONTRIBUTING.md', 'DECISIONS.md', ...ourFiles('docs').filter((path) => path.endsWith('.md'))];
+test('docs/operate.md has a row for every error code, which says where a message ends as a dead letter', () => {
+  const rows = new Map(
+    [...textOf('docs/operate.md').matchAll(/^\| `([A-Z_]+)` \| (.*) \|$/gm)].map(([, code = '', fate = '']) => [code, fate]),
+  );
+  const isDeadLetter = (fate: string) => /^dead letter/.test(fate);
+  expect(Object.fromEntries([...rows].map(([code, fate]) => [code, isDeadLetter(fate)]))).toEqual(
+    Object.fromEntries(Object.entries(errorCodes).map(([code, { fate }]) => [code, fate === 'deadLetter'])),
+  );
+});
 
-test.each(pages)('%s names no file that is not there', (page) => {
-  const files = new Set(ourFiles());
-  const named = [...textOf(page).matchAll(/`((?:src|test|functions|appengine|terraform|docs|examples|scripts)\/[\w./-]+\.\w+)`/g)];
-  expect(named.flatMap(([, path = '']) => (files.has(path) ? [] : [path]))).toEqual([]);
+const documents = ourFiles().filter((path) => path.endsWith('.md'));
+
+/** The anchors that GitHub gives the headings of a page. */
+function anchorsOf(page: string): ReadonlySet<string> {
+  const seen = new Map<string, number>();
+  const text = textOf(page).replace(/```[\s\S]*?```/g, '');
+  const anchors = [...text.matchAll(/^#+ +(.*)$/gm)].map(([, heading = '']) => {
+    const slug = heading
+      .replace(/\[([^\]]*)\]\([^)]*\)/g, '$1')
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N}\s_-]/gu, '')
+      .replaceAll(' ', '-');
+    const times = seen.get(slug) ?? 0;
+    seen.set(slug, times + 1);
+    return times === 0 ? slug : `${slug}-${times}`;
+  });
+  return new Set(anchors);
+}
+
+const linksOf = (text: string): readonly string[] =>
+  [...text.replace(/```[\s\S]*?```|`[^`\n]*`/g, '').matchAll(/\]\(([^)\s]+)\)/g)].map(([, link = '']) => link);
+
+/** The links of a page that lead to no file or heading of the repository. */
+function deadLinksIn(page: string, text = textOf(page)): readonly string[] {
+  return linksOf(text).filter((link) => {
+    if (/^[a-z]+:/.test(link)) return false;
+    const [path = '', anchor] = link.split('#');
+    const target = path === '' ? page : posix.join(posix.dirname(page), path).replace(/\/$/, '');
+    if (!files.some((file) => file === target || file.startsWith(`${target}/`))) return true;
+    return anchor !== undefined && !anchorsOf(target).has(anchor);
+  });
+}
+
+describe('documents', () => {
+  test.each(documents)('%s has no link that leads nowhere', (page) => {
+    expect(deadLinksIn(page)).toEqual([]);
+  });
+
+  test('those of the package link to nothing that it does not contain', () => {
+    const contained = [...(JSON.parse(textOf('package.json')).files as string[]), 'README.md'];
+    const isContained = (path: string) => contained.some((file) => path === file || path.startsWith(`${file}/`));
+    const outside = documents.filter(isContained).flatMap((page) =>
+      linksOf(textOf(page))
+        .filter((link) => !/^([a-z]+:|#)/.test(link))
+        .map((link) => posix.join(posix.dirname(page), link.replace(/#.*/, '')))
+        .filter((target) => !isContained(target.replace(/\/$/, '')))
+        .map((target) => `${page} links to ${target}`),
+    );
+    expect(outside).toEqual([]);
+  });
+
+  test('a link is found that leads to no file or to no heading', () => {
+    const text = '[a](#start) [b](#begin) [c](docs/facts.md) [d](docs/fact.md) [e](docs) [f](https://example.com) `[g](h)`';
+    expect(deadLinksIn('README.md', text)).toEqual(['#begin', 'docs/fact.md']);
+  });
+
+  test.each([...pages, 'CONTRIBUTING.md', 'DECISIONS.md'])('%s names no file that is not there', (page) => {
+    const named = [...textOf(page).matchAll(/`((?:src|test|functions|appengine|terraform|docs|examples|scripts)\/[\w./-]+\.\w+)`/g)];
+    expect(named.flatMap(([, path = '']) => (files.includes(path) ? [] : [path]))).toEqual([]);
+  });
+
+  test.each(pages.filter((page) => page !== 'docs/api.md'))(
+    '%s shows code of more than three lines from a file that a test runs',
+    (page) => {
+      const blocks = [...textOf(page).matchAll(/(<!-- example: \S+ -->\n\n)?```(?:ts|js)\n([\s\S]*?)```/g)];
+      expect(blocks.flatMap(([, marker, code = '']) => (marker || code.trimEnd().split('\n').length <= 3 ? [] : [code]))).toEqual([]);
+    },
+  );
 });
 
 describe('a variable counts as read', () => {

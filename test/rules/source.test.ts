@@ -16,7 +16,7 @@ test.each([
   ["import { a } from 'name/deep.js';", 'name', false],
   ["import { a } from 'node:fs/promises';", 'node:fs/promises', false],
 ])('%s imports %s, only types: %s', (text, target, typeOnly) => {
-  expect(importsOf('src/a.ts', text)).toEqual([{ target, typeOnly }]);
+  expect(importsOf('src/a.ts', text)).toEqual([{ target, typeOnly, isDeferred: text.includes('await import(') }]);
 });
 
 test('a member is named with what it belongs to', () => {

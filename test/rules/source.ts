@@ -44,6 +44,8 @@ export type Import = {
   readonly target: string;
   /** Whether it is gone once the types are: Node keeps `import { type A } from 'b'` as an import of `b`. */
   readonly typeOnly: boolean;
+  /** Whether it is loaded only once the code asks for it. */
+  readonly isDeferred: boolean;
 };
 
 /** Everything that a file imports or re-exports. */
@@ -52,7 +54,8 @@ export function importsOf(path: string, text = textOf(path)): readonly Import[] 
     const source = isNode(node.source) && node.source.type === 'Literal' ? node.source.value : undefined;
     if (typeof source !== 'string') return [];
     const typeOnly = node.importKind === 'type' || node.exportKind === 'type' || node.type === 'TSImportType';
-    return [{ target: source.startsWith('.') ? posix.join(posix.dirname(path), source) : packageOf(source), typeOnly }];
+    const target = source.startsWith('.') ? posix.join(posix.dirname(path), source) : packageOf(source);
+    return [{ target, typeOnly, isDeferred: node.type === 'ImportExpression' }];
   });
 }
 

@@ -8,7 +8,9 @@ import { importsOf, ourFiles, textOf } from './source.ts';
 
 const configurations = await readConfigurations();
 const readme = readFileSync(`${terraformFolder}README.md`, 'utf8');
-const source = ['src/shared', 'src/shell', 'functions', 'appengine'].flatMap((folder) => ourFiles(folder).map(textOf)).join('\n');
+const source = ['src/shared', 'src/connect', 'src/shell', 'functions', 'appengine']
+  .flatMap((folder) => ourFiles(folder).map(textOf))
+  .join('\n');
 
 /** Who may make, change and delete a resource, by what its type begins with. */
 const makers = {

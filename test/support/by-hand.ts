@@ -156,11 +156,16 @@ export function subscriberByHand(db: Firestore, consumer: string, stream: string
   };
 
   /** F3; one that is there stays. */
-  const park = (reason: string, { messageId, data, attributes }: Delivered, nowMs: number): Promise<boolean> => {
+  const park = async (reason: string, { messageId, data, attributes }: Delivered, nowMs: number): Promise<boolean> => {
     const seq = Number(attributes['ptk-seq']);
     const message = { messageId, data, attributes, orderingKey: '', publishTimeMs: null, subscription: 'projects/p/subscriptions/s' };
     const times = { parkedAt: Timestamp.fromMillis(nowMs), dueAt: Timestamp.fromMillis(nowMs + 60_000) };
-    return commits(parkedRef(seq).create({ consumer, stream, epoch, seq, reason, ...times, message, shard: shardOf(stream) }));
+    if (await commits(parkedRef(seq).create({ consumer, stream, epoch, seq, reason, ...times, message, shard: shardOf(stream) })))
+      return true;
+    const there = await parkedRef(seq).get();
+    const dueAt = Timestamp.fromMillis((there.get('dueAt')?.toMillis() ?? 0) + 1);
+    if (there.updateTime) await commits(there.ref.update({ dueAt }, { lastUpdateTime: there.updateTime }));
+    return false;
   };
 
   /** F6: runs what is left behind, until nothing is. */
@@ -190,7 +195,9 @@ export function subscriberByHand(db: Firestore, consumer: string, stream: string
       const found = classified(seen, seq, seq);
       if (found === 'own') return 'nack';
       if (found === 'old') {
-        await parkedRef(seq).delete();
+        const [cursor, parked] = (await db.getAll(ref, parkedRef(seq))) as [DocumentSnapshot, DocumentSnapshot];
+        if (parked.updateTime && classified(readOf(cursor), seq, seq) === 'old')
+          await commits(parked.ref.delete({ lastUpdateTime: parked.updateTime }));
         return await lookBehind(seq, handle);
       }
       if (found === 'head') {

@@ -5,13 +5,20 @@ import type { CrashFigures } from '../crash/figures.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 
+/** Of what it printed, where it failed. */
+const mostLines = 20;
+
 /**
  * Runs `npm run test:crash -- NAME` in processes of its own, always with the same seed.
  *
  * @throws Error where it finds something lost, repeated or not caught
  */
 export async function crashFigures(name: string, ...args: readonly string[]): Promise<CrashFigures> {
-  const { stdout } = await promisify(execFile)(process.execPath, ['test/crash/main.ts', name, ...args, '--seed', '7'], { cwd: root });
+  const { stdout } = await promisify(execFile)(process.execPath, ['test/crash/main.ts', name, ...args, '--seed', '7'], { cwd: root }).catch(
+    (error: Error & { readonly stdout: string }) => {
+      throw new Error(`${error.message}\n${error.stdout.split('\n').slice(-mostLines).join('\n')}`);
+    },
+  );
   const { crash, figures } = JSON.parse(stdout.trim().split('\n').at(-1) ?? '');
   if (crash !== name) throw new Error(`the figures are of ${crash}`);
   return figures;

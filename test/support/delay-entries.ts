@@ -1,5 +1,5 @@
+import type { Stored } from '../../src/entry/index.ts';
 import type { DelayRecord, Instruction, Wanted } from '../../src/shared/delay/ledger.ts';
-import type { Stored } from '../../src/shared/entry/index.ts';
 
 export const instruction = (changes: Partial<Instruction> = {}): Instruction => ({
   ...{ publishTimeMs: 1_000, messageId: '50', key: 'instruction 1' },

@@ -154,7 +154,8 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     const topicOf = async (name: string) => (await pubsub.subscription(name).getMetadata())[0].topic ?? undefined;
 
     let underWay = 0;
-    const push = createPush({ handle: createDelay({ ...parts, topicOf, ...given.delay }), deadLetters, log: silentLog });
+    const store = firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`);
+    const push = createPush({ handle: createDelay({ ...parts, store, topicOf, ...given.delay }), deadLetters, log: silentLog });
     const handle = pushFunction(push);
     const web = express().use(express.json({ limit: '20mb' }));
     web.post('/', async (request, response) => {
@@ -165,7 +166,6 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     });
     const delayFunction = await served(web);
 
-    const store = firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`);
     const release = createRelease({ ...parts, store, deadLetters, meter, ...given.release });
     const app = createApp({ release, queues: [queue], log: silentLog, meter });
     apps.set(queueId, parser ? express().use(parser, app) : app);

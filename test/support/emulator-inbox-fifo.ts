@@ -31,7 +31,7 @@ export function inboxFifo(databases: Databases<Time>) {
       system,
       log: silentLog,
       deadLetters,
-      options: { leaseMs: 5_000, holdMs: 5_000, commitEvery: 10, ...options },
+      options: { leaseMs: 60_000, holdMs: 30_000, commitEvery: 10, ...options },
       ...more,
     })(handle);
   return {

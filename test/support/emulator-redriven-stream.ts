@@ -3,8 +3,6 @@
  * keys and dead letters.
  */
 
-import { createNextNumbers } from '../../src/cli/redrive/next-number.ts';
-import type { RedriveParts } from '../../src/cli/redrive/redriving.ts';
 import type { Time } from '../../src/emulator/time.ts';
 import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
@@ -12,6 +10,8 @@ import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
+import { createNextNumbers } from '../../src/shell/redrive/next-number.ts';
+import type { RedriveParts } from '../../src/shell/redrive/redriving.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../src/testing/memory.ts';
 import type { Databases } from './databases.ts';

@@ -1,10 +1,10 @@
 import type { Server } from 'node:http';
 import express, { type Express } from 'express';
 import { onTestFinished } from 'vitest';
+import { type IdempotencyKeyParts, idempotencyKey } from '../../src/express/express.ts';
 import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createIdempotent, type IdempotentParts } from '../../src/shared/dedup/idempotent.ts';
-import { type IdempotencyKeyParts, idempotencyKey } from '../../src/shared/express/express.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 

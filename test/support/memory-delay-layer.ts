@@ -3,11 +3,11 @@
  * clock; nothing is started.
  */
 
+import type { Calendar, OutgoingMessage, Publisher, QueueState, Scheduler, Task, TaskName } from '../../src/entry/index.ts';
 import { createDelays, type DelaysParts } from '../../src/shared/delay/client.ts';
 import { createDelay, type DelayParts } from '../../src/shared/delay/on-message.ts';
 import { createRelease, type ReleaseParts } from '../../src/shared/delay/release.ts';
 import { createRepair } from '../../src/shared/delay/repair.ts';
-import type { Calendar, OutgoingMessage, Publisher, QueueState, Scheduler, Task, TaskName } from '../../src/shared/entry/index.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { memoryDelayLedger, memoryPayloadStore } from '../../src/testing/memory-delays.ts';
@@ -27,7 +27,7 @@ export function keptTasks(failure: Failure) {
   const scheduler: Scheduler = {
     async schedule(task) {
       if (failure.schedule) throw failure.schedule;
-      if (used.has(nameOf(task))) return;
+      if (used.has(nameOf(task))) return task.onTaken?.();
       used.add(nameOf(task));
       tasks.set(nameOf(task), task);
     },
@@ -46,6 +46,9 @@ export const plainCalendar: Calendar = {
     return anchorMs + (Math.floor((afterMs - anchorMs) / everyMs) + 1) * everyMs;
   },
 };
+
+/** Messages without an id have no entry in the ledger. */
+export const unentered = { ledgerAll: false };
 
 /** The delay layer in this process: a final topic, a queue, a ledger, and time that a test moves. */
 export function setUpDelay(given: Partial<DelayParts> = {}, release: Partial<ReleaseParts> = {}, client: Partial<DelaysParts> = {}) {
@@ -71,7 +74,7 @@ export function setUpDelay(given: Partial<DelayParts> = {}, release: Partial<Rel
   return {
     ...{ failure, topics, tasks, names, state, system, deadLetters, ledger, payloads, scheduler, parts },
     bodies: () => [...tasks.values()].map((task) => JSON.parse(Buffer.from(task.body).toString())),
-    delay: createDelay({ ...parts, ...given }),
+    delay: createDelay({ ...parts, store, ...given }),
     delays: createDelays({ ...parts, ...client }),
     repair: createRepair(parts),
     releasing,

@@ -1,12 +1,12 @@
 /** Real: consumer and operator. In memory: their store and the dead letters. A test moves their clock; nothing is started. */
 
-import { type RedriveParts, redrive } from '../../src/cli/redrive/redriving.ts';
 import { documentId, hash, type Message, type OutgoingMessage } from '../../src/shared/core/message.ts';
 import type { RecordStore } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import type { Redrive } from '../../src/shared/dedup/redrive.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
+import { type RedriveParts, redrive } from '../../src/shell/redrive/redriving.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { silentStore } from './faulty-store.ts';

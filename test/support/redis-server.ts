@@ -1,10 +1,10 @@
-import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { TestProject } from 'vitest/node';
 import { freePort, runProgram } from '../../src/cli/processes.ts';
+import { installed } from './debian-packages.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -111,24 +111,4 @@ async function start(command: string, args: readonly string[]): Promise<RedisSer
       return restart();
     },
   };
-}
-
-/** On PATH, if need be by Debian's package of the same name. */
-function installed(server: 'redis-server' | 'valkey-server'): boolean {
-  const isThere = () => spawnSync(server, ['--version']).status === 0;
-  if (isThere()) return true;
-  if (process.getuid?.() !== 0) return false;
-  const apt = (...args: string[]) =>
-    execFileSync('apt-get', ['-qq', ...args], { stdio: 'ignore', env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } });
-  const isOffered = () => /Candidate: \d/.test(spawnSync('apt-cache', ['policy', server], { encoding: 'utf8' }).stdout ?? '');
-  try {
-    // Valkey's tests can be done without, and a list of packages takes long to fetch.
-    if (server === 'redis-server' && !isOffered()) apt('update');
-    if (!isOffered()) return false;
-    console.log(`${server} is not on PATH; installing it with apt-get.`);
-    apt('install', '-y', '--no-install-recommends', server);
-  } catch {
-    return false;
-  }
-  return isThere();
 }

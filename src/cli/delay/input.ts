@@ -1,15 +1,8 @@
 import { parseArgs } from 'node:util';
 import { instantOf } from '../../shared/core/due.ts';
 import { type DelayState, ledgerKeyOf } from '../../shared/delay/ledger.ts';
-
-const flags = {
-  rate: { type: 'string' },
-  queues: { type: 'string' },
-  hours: { type: 'string' },
-  state: { type: 'string' },
-  at: { type: 'string' },
-  json: { type: 'boolean' },
-} as const;
+import { UsageError } from '../failure.ts';
+import { delayFlags as flags } from '../words.ts';
 
 type Flag = keyof typeof flags;
 type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values'];
@@ -49,10 +42,11 @@ export type ConnectedCommand =
 export function delayCommandOf(args: string[]): DelayCommand {
   const { values, positionals } = parseArgs({ args, options: flags, allowPositionals: true });
   const [verb = '', ...words] = positionals;
-  if (!isVerb(verb)) throw new Error(`"${verb}" is no command; it must be one of ${Object.keys(verbs).join(', ')}`);
+  if (!isVerb(verb)) throw new UsageError(`"${verb}" is no command; it must be one of ${Object.keys(verbs).join(', ')}`);
   const allowed: readonly Flag[] = [...verbs[verb], 'json'];
   for (const flag of Object.keys(values) as Flag[])
-    if (!allowed.includes(flag)) throw new Error(`${verb} takes no --${flag}; it takes ${allowed.map((name) => `--${name}`).join(', ')}`);
+    if (!allowed.includes(flag))
+      throw new UsageError(`${verb} takes no --${flag}; it takes ${allowed.map((name) => `--${name}`).join(', ')}`);
   return { ...commandOf(verb, words, values), json: values.json ?? false };
 }
 
@@ -67,12 +61,12 @@ function commandOf(verb: Verb, words: readonly string[], values: Values) {
     case 'reschedule': {
       const id = idOf(verb, words);
       const { at } = values;
-      if (at === undefined) throw new Error('reschedule needs --at');
+      if (at === undefined) throw new UsageError('reschedule needs --at');
       instantOf({ at }, 0);
       return { verb, id, at };
     }
   }
-  if (word !== undefined) throw new Error(`"${word}" is one word too many; ${verb} takes none`);
+  if (word !== undefined) throw new UsageError(`"${word}" is one word too many; ${verb} takes none`);
   switch (verb) {
     case 'status':
       return { verb, hours: wholeNumber('hours', values.hours, mostHours) ?? defaultHours };
@@ -82,28 +76,28 @@ function commandOf(verb: Verb, words: readonly string[], values: Values) {
       return { verb, state: stateOf(values.state ?? 'pending') };
     case 'plan': {
       const perSecond = wholeNumber('rate', values.rate, mostPerSecond);
-      if (perSecond === undefined) throw new Error('plan needs --rate, in messages a second');
+      if (perSecond === undefined) throw new UsageError('plan needs --rate, in messages a second');
       return { verb, perSecond, queues: wholeNumber('queues', values.queues, mostQueues) };
     }
   }
 }
 
 function idOf(verb: Verb, [id, more]: readonly string[]): string {
-  if (id === undefined) throw new Error(`${verb} needs a delay id`);
-  if (more !== undefined) throw new Error(`"${more}" is one word too many; ${verb} takes one delay id`);
+  if (id === undefined) throw new UsageError(`${verb} needs a delay id`);
+  if (more !== undefined) throw new UsageError(`"${more}" is one word too many; ${verb} takes one delay id`);
   ledgerKeyOf(id);
   return id;
 }
 
 function stateOf(text: string): DelayState {
   const state = states.find((name) => name === text);
-  if (state === undefined) throw new Error(`--state is "${text}"; it must be one of ${states.join(', ')}`);
+  if (state === undefined) throw new UsageError(`--state is "${text}"; it must be one of ${states.join(', ')}`);
   return state;
 }
 
 function wholeNumber(flag: Flag, text: string | undefined, most: number): number | undefined {
   if (text === undefined) return undefined;
   const value = /^[1-9]\d{0,14}$/.test(text) ? Number(text) : Number.NaN;
-  if (!(value <= most)) throw new Error(`--${flag} is "${text}"; it must be a whole number from 1 to ${most}`);
+  if (!(value <= most)) throw new UsageError(`--${flag} is "${text}"; it must be a whole number from 1 to ${most}`);
   return value;
 }

@@ -11,13 +11,16 @@ const quoted = (text: string): string => JSON.stringify(text);
 
 const queueLines = (queues: DelayStatus['queues']): string[] => queues.map(({ queue, state }) => `queue ${queue}: ${state}`);
 
-export function linesOfStatus({ queues, ledger, lateness }: DelayStatus): string[] {
+export function linesOfStatus({ queues, ledger, tasks, lateness }: DelayStatus): string[] {
   const { pending, releasing, fired, cancelled, overdue } = ledger;
   const { fromMs, count, p50Ms, p99Ms, highestMs } = lateness;
   const late = count === 0 ? '' : `, late at most ${atMost(p50Ms)} (p50), ${atMost(p99Ms)} (p99), ${atMost(highestMs)} (all)`;
   return [
     ...queueLines(queues),
     `ledger: ${pending} pending, ${releasing} releasing, ${fired} fired, ${cancelled} cancelled; ${overdue} overdue`,
+    ...(tasks?.missing
+      ? [`tasks: ${tasks.missing} of ${tasks.lookedFor} pending that were looked at have none; delay repair gives them one`]
+      : []),
     `since ${instant(fromMs)}: ${count} published${late}`,
   ];
 }
@@ -46,7 +49,7 @@ export function linesOfPlan({ perSecond, needed, queues, isEnough, ...plan }: Qu
 
 const round = (value: number): number => Math.round(value * 100) / 100;
 
-export function lineOfDelayed({ id, state, dueAtMs, generation, target, key, messageId, recurrence }: Delayed): string {
+export function lineOfDelayed({ id, state, dueAtMs, generation, target, key, messageId, recurrence, isDeadLetter }: Delayed): string {
   return [
     `${quoted(id)}: ${state}`,
     `due ${instant(dueAtMs)}`,
@@ -54,7 +57,7 @@ export function lineOfDelayed({ id, state, dueAtMs, generation, target, key, mes
     target !== '' && `to ${target}`,
     key !== '' && `key ${quoted(key)}`,
     recurrence && repeated(recurrence),
-    messageId !== null && `last published as ${messageId}`,
+    isDeadLetter ? 'as a dead letter' : messageId !== null && `last published as ${messageId}`,
   ]
     .filter((part) => part)
     .join(', ');

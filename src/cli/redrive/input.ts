@@ -1,26 +1,10 @@
 import { parseArgs } from 'node:util';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
+import type { Case } from '../../shell/redrive/case.ts';
+import { isReason, type Reason, reasons } from '../../shell/redrive/reasons.ts';
 import { topicName } from '../../shell/settings.ts';
-import type { Case } from './case.ts';
-import { isReason, type Reason, reasons } from './reasons.ts';
-
-const several = { type: 'string', multiple: true, default: [] as string[] } as const;
-const flags = {
-  subscription: { type: 'string' },
-  as: { type: 'string' },
-  list: { type: 'boolean', default: false },
-  'message-id': several,
-  reason: several,
-  source: several,
-  key: several,
-  'older-than': { type: 'string' },
-  topic: { type: 'string' },
-  store: { type: 'string' },
-  consumer: { type: 'string' },
-  limit: { type: 'string' },
-  'dry-run': { type: 'boolean', default: false },
-  json: { type: 'boolean', default: false },
-} as const;
+import { UsageError } from '../failure.ts';
+import { redriveFlags as flags } from '../words.ts';
 
 export type RedriveCommand = {
   readonly subscription: string;
@@ -50,12 +34,12 @@ export type Choice = {
 export function redriveCommandOf(args: string[]): RedriveCommand {
   const { values } = parseArgs({ args, options: flags });
   const { subscription, topic, list, store, consumer } = values;
-  if (!subscription) throw new Error('--subscription is missing; it names the subscription of the dead letters');
+  if (!subscription) throw new UsageError('--subscription is missing; it names the subscription of the dead letters');
   if (list && values.as !== undefined)
-    throw new Error('--list decides nothing, so it goes without --as; --dry-run shows what --as would do');
+    throw new UsageError('--list decides nothing, so it goes without --as; --dry-run shows what --as would do');
   const as = list ? undefined : checkedAs(values.as);
   const limit = checkedLimit(values.limit);
-  if (topic !== undefined && !topicName.test(topic)) throw new Error(`--topic is "${topic}", which is no name of a topic`);
+  if (topic !== undefined && !topicName.test(topic)) throw new UsageError(`--topic is "${topic}", which is no name of a topic`);
   return {
     ...{ subscription, as, topic, limit, json: values.json, dryRun: values['dry-run'] },
     messageIds: new Set(values['message-id']),
@@ -77,18 +61,18 @@ export const isChosen = ({ reasons, sources, keys, leastAgeMs }: Choice, found: 
 
 function checkedAs(text: string | undefined): Redrive {
   if (text === 'accept-new' || text === 'keep-old') return text;
-  throw new Error(`--as is ${text === undefined ? 'missing' : `"${text}"`}; it must be accept-new or keep-old`);
+  throw new UsageError(`--as is ${text === undefined ? 'missing' : `"${text}"`}; it must be accept-new or keep-old`);
 }
 
 function checkedLimit(text: string | undefined): number {
   if (text === undefined) return Number.POSITIVE_INFINITY;
-  if (!/^[1-9]\d{0,8}$/.test(text)) throw new Error(`--limit is "${text}"; it must be a whole number from 1 to 999999999`);
+  if (!/^[1-9]\d{0,8}$/.test(text)) throw new UsageError(`--limit is "${text}"; it must be a whole number from 1 to 999999999`);
   return Number(text);
 }
 
 function checkedReason(text: string): Reason {
   if (isReason(text)) return text;
-  throw new Error(`--reason is "${text}"; it must be one of ${reasons.join(', ')}`);
+  throw new UsageError(`--reason is "${text}"; it must be one of ${reasons.join(', ')}`);
 }
 
 const unitMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
@@ -96,6 +80,6 @@ const unitMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600
 function checkedAge(text: string | undefined): number {
   if (text === undefined) return 0;
   const [, count, unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  if (count === undefined) throw new Error(`--older-than is "${text}"; it must be a number of s, m, h or d, such as 90s or 2d`);
+  if (count === undefined) throw new UsageError(`--older-than is "${text}"; it must be a number of s, m, h or d, such as 90s or 2d`);
   return Number(count) * (unitMs[unit] ?? 0);
 }

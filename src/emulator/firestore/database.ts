@@ -3,7 +3,7 @@ import type { Time } from '../time.ts';
 import { type Change, createDocuments, type Documents, type StoredDocument } from './documents.ts';
 import { microsOf, type Timestamp, timestampOf } from './instants.ts';
 import type { DatabaseJournal, KeptDatabase } from './journaled.ts';
-import { type QueryPlan, type QueryResult, runQuery, takesPart } from './query.ts';
+import { type QueryPlan, type QueryResult, queryAmong, runQuery, takesPart } from './query.ts';
 import { createReadLocks } from './read-locks.ts';
 import { type CommitResponse, createTransactions, type Outcome, type Transaction } from './transactions.ts';
 import { type CommitPlan, planCommit, type Write } from './writes.ts';
@@ -164,13 +164,13 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
     readTime: timestampOf(presentMicros()),
     begun: Buffer.alloc(0),
     get: documents.get,
-    query: (queryPlan) => runQuery(queryPlan, documents.scan(queryPlan.scope, queryPlan.equalities)),
+    query: (queryPlan) => runQuery(queryPlan, documents),
   });
   const snapshotReader = (atMicros: number): Reader => ({
     readTime: timestampOf(atMicros),
     begun: Buffer.alloc(0),
     get: (document) => documents.getAt(document, atMicros),
-    query: (queryPlan) => runQuery(queryPlan, documents.scanAt(queryPlan.scope, atMicros)),
+    query: (queryPlan) => queryAmong(queryPlan, documents.scanAt(queryPlan.scope, atMicros)),
   });
   const transactionReader = (transaction: Transaction): Reader => {
     if (transaction.snapshotAtMicros !== undefined) return snapshotReader(transaction.snapshotAtMicros);
@@ -181,7 +181,7 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
         return documents.get(document);
       },
       query(queryPlan) {
-        const result = runQuery(queryPlan, documents.scan(queryPlan.scope, queryPlan.equalities));
+        const result = runQuery(queryPlan, documents);
         locks.lockResult(transaction, takesPart(queryPlan, result.last));
         return result;
       },

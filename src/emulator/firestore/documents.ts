@@ -1,4 +1,6 @@
+import { createOrderIndex, type OrderIndex } from './order-index.ts';
 import { idOf, parentOf } from './paths.ts';
+import type { QueryPlan } from './query.ts';
 import { createTextIndex, type TextEquality, type TextIndex } from './text-index.ts';
 import type { Fields } from './values.ts';
 
@@ -26,9 +28,16 @@ export function inScope({ parent, collectionId, allDescendants }: Scope, collect
   return allDescendants ? collection.startsWith(`${parent}/`) : parentOf(collection) === parent;
 }
 
+/** So few are sorted as fast as found. */
+const leastSorted = 1_000;
+/** Each takes memory for every document. */
+const mostOrders = 20;
+
 type Collection = {
   readonly documents: Map<string, StoredDocument>;
   readonly index: TextIndex;
+  /** By the orders of the queries that asked for them. */
+  readonly orders: Map<string, OrderIndex>;
   /** Versions that a snapshot may still see, oldest first, with the instant from which they no longer hold. */
   past: { readonly document: StoredDocument; readonly untilMicros: number }[];
 };
@@ -37,7 +46,9 @@ export type Documents = {
   get(name: string): StoredDocument | undefined;
   /** All of a scope, or among them at least those that fulfil the equalities. */
   scan(scope: Scope, equalities?: readonly TextEquality[]): Iterable<StoredDocument>;
-  /** The same two as of an instant, which must not lie before `knownSinceMicros()`. */
+  /** Those that may be rows of a query, in its order; `undefined` where `scan` finds them sooner. */
+  inOrder(plan: QueryPlan): Iterable<StoredDocument> | undefined;
+  /** `get` and `scan` as of an instant, which must not lie before `knownSinceMicros()`. */
   getAt(name: string, atMicros: number): StoredDocument | undefined;
   scanAt(scope: Scope, atMicros: number): Iterable<StoredDocument>;
   /** From this instant on every version is known. */
@@ -78,6 +89,7 @@ export function createDocuments(kept: readonly StoredDocument[] = [], keptAtMicr
     if (after) collection.documents.set(name, after);
     else collection.documents.delete(name);
     collection.index.replace(before, after);
+    for (const order of collection.orders.values()) order.replace(before, after);
     dropIfEmpty(path, collection);
   };
 
@@ -85,7 +97,22 @@ export function createDocuments(kept: readonly StoredDocument[] = [], keptAtMicr
   return {
     get: (name) => collections.get(parentOf(name))?.documents.get(name),
     *scan(scope, equalities = []) {
-      for (const { documents, index } of inCollections(scope)) yield* index.candidates(equalities) ?? documents.values();
+      for (const { documents, index } of inCollections(scope)) yield* (index.candidates(equalities) ?? documents).values();
+    },
+    inOrder(plan) {
+      const [collection, ...others] = inCollections(plan.scope);
+      const count = plan.offset + plan.limit;
+      if (!collection || others.length > 0 || collection.documents.size < Math.max(count, leastSorted)) return undefined;
+      const { documents, index, orders } = collection;
+      // Of few documents that fit, hardly one stands at the beginning.
+      const fitting = index.candidates(plan.equalities)?.size ?? documents.size;
+      if (fitting * fitting < count * documents.size) return undefined;
+      const name = JSON.stringify(plan.orders.map(({ fieldPath, descending }) => [fieldPath, descending]));
+      const order = orders.get(name) ?? createOrderIndex(plan, documents.values());
+      orders.set(name, order);
+      const [oldest = ''] = orders.keys();
+      if (orders.size > mostOrders) orders.delete(oldest);
+      return order.within(plan.position);
     },
     getAt(name, atMicros) {
       const collection = collections.get(parentOf(name));
@@ -143,7 +170,7 @@ export function createDocuments(kept: readonly StoredDocument[] = [], keptAtMicr
 
 function emptyCollection(): Collection {
   const documents = new Map<string, StoredDocument>();
-  return { documents, index: createTextIndex(documents), past: [] };
+  return { documents, index: createTextIndex(documents), orders: new Map(), past: [] };
 }
 
 function versionAt(collection: Collection, name: string, atMicros: number): StoredDocument | undefined {

@@ -34,10 +34,15 @@ export type CompiledFilter = {
   readonly inequalities: readonly string[];
   /** Texts that every document holds that it lets through: by these it is found. */
   readonly equalities: readonly TextEquality[];
+  /** What every document holds that it lets through lies between these. */
+  readonly bounds: readonly Bound[];
 };
 
+/** The value is the least that fits, the greatest, or both. */
+export type Bound = { readonly fieldPath: string; readonly value: Value; readonly isLeast: boolean; readonly isGreatest: boolean };
+
 export function compileFilter(filter: Filter | null): CompiledFilter {
-  if (!filter) return { test: () => true, inequalities: [], equalities: [] };
+  if (!filter) return { test: () => true, inequalities: [], equalities: [], bounds: [] };
   switch (filter.filterType) {
     case 'compositeFilter':
       return compileComposite(filter.compositeFilter.op, filter.compositeFilter.filters.map(compileFilter));
@@ -54,8 +59,9 @@ function compileComposite(op: string, parts: readonly CompiledFilter[]): Compile
   if (parts.length === 0) throw invalidArgument('a composite filter holds no filters');
   const inequalities = parts.flatMap((part) => part.inequalities);
   const equalities = parts.flatMap((part) => part.equalities);
-  if (op === 'AND') return { inequalities, equalities, test: (document) => parts.every(({ test }) => test(document)) };
-  if (op === 'OR') return { inequalities, equalities: [], test: (document) => parts.some(({ test }) => test(document)) };
+  const bounds = parts.flatMap((part) => part.bounds);
+  if (op === 'AND') return { inequalities, equalities, bounds, test: (document) => parts.every(({ test }) => test(document)) };
+  if (op === 'OR') return { inequalities, equalities: [], bounds: [], test: (document) => parts.some(({ test }) => test(document)) };
   throw invalidArgument(`composite operator ${op} is not known`);
 }
 
@@ -85,12 +91,19 @@ function compileField(filter: { field: FieldReference | null; op: string; value:
   return {
     inequalities: inequalityOperators.has(op) ? [field.fieldPath] : [],
     equalities: op === 'EQUAL' ? textEquality(field.fieldPath, value) : [],
+    bounds: boundsOf(op, field.fieldPath, value),
     // Without the field there is no index entry, so no filter finds the document.
     test: (document) => {
       const held = operand(document);
       return held !== undefined && accepts(held);
     },
   };
+}
+
+function boundsOf(op: string, fieldPath: string, value: Value): Bound[] {
+  const isLeast = op === 'EQUAL' || op.startsWith('GREATER_THAN');
+  const isGreatest = op === 'EQUAL' || op.startsWith('LESS_THAN');
+  return isLeast || isGreatest ? [{ fieldPath, value, isLeast, isGreatest }] : [];
 }
 
 function textEquality(fieldPath: string, value: Value): TextEquality[] {

@@ -1,14 +1,20 @@
+import type { Part } from '../listed.ts';
 import type { Database } from './database.ts';
 import type { Databases } from './databases.ts';
-import { checkDocument, databaseOf, idOf, parentOf, rootOf } from './paths.ts';
+import { everythingIn } from './listing.ts';
+import { checkDocument, checkParent, databaseOf, idOf, parentOf, rootOf } from './paths.ts';
 import { type PlainFields, plainFields } from './plain.ts';
+import { planQuery, runQuery } from './query.ts';
 import { compareNames } from './text-order.ts';
+import { referenceOf } from './values.ts';
 
 /** What tests read of the state. A path is `orders/7`, where only one database holds documents, or a name from `projects/` on. */
 export type Inspection = {
   document(path: string): PlainFields | undefined;
-  /** The documents of a collection by their ids, in the order of these. */
-  collection(path: string): Readonly<Record<string, PlainFields>>;
+  /** The documents of a collection by their ids, in the order of these; a part begins after an id. */
+  collection(path: string, part?: Part<string>): Readonly<Record<string, PlainFields>>;
+  /** Whole names of the collections right below a document, or below each database. */
+  collections(document?: string): readonly string[];
   documentCount(): number;
   /** Transactions that have neither ended nor expired. */
   liveTransactions(): number;
@@ -32,13 +38,25 @@ export function createInspection({ known }: Databases): Inspection {
       const found = known().get(databaseOf(name))?.documents.get(name);
       return found && plainFields(found.fields);
     },
-    collection(path) {
+    collection(path, { after, limit } = {}) {
       const name = nameOf(path);
       checkDocument(databaseOf(name), `${name}/any`);
-      const scope = { parent: parentOf(name), collectionId: idOf(name), allDescendants: false };
-      const found = [...(known().get(databaseOf(name))?.documents.scan(scope) ?? [])];
-      found.sort((left, right) => compareNames(left.name, right.name));
-      return Object.fromEntries(found.map((document) => [idOf(document.name), plainFields(document.fields)]));
+      const plan = planQuery(parentOf(name), {
+        ...everythingIn(idOf(name)),
+        startAt: after === undefined ? null : { values: [referenceOf(`${name}/${after}`)], before: false },
+        limit: limit === undefined ? null : { value: limit },
+      });
+      const database = known().get(databaseOf(name));
+      const rows = database ? runQuery(plan, database.documents).rows : [];
+      return Object.fromEntries(rows.map(({ document }) => [idOf(document.name), plainFields(document.fields)]));
+    },
+    collections(path) {
+      const parents = path === undefined ? [...known().keys()].map(rootOf) : [nameOf(path)];
+      return parents.flatMap((parent) => {
+        checkParent(databaseOf(parent), parent);
+        const ids = known().get(databaseOf(parent))?.documents.collectionIds(parent) ?? [];
+        return ids.sort(compareNames).map((id) => `${parent}/${id}`);
+      });
     },
     documentCount: () => total(({ documents }) => documents.count()),
     liveTransactions: () => total(({ liveTransactions }) => liveTransactions()),

@@ -38,7 +38,13 @@ export type Listens = {
   end(): void;
 };
 
-export type ListenParts = { readonly databases: Databases; readonly calls: CallParts; readonly planned: Planner };
+export type ListenParts = {
+  readonly databases: Databases;
+  readonly calls: CallParts;
+  readonly planned: Planner;
+  /** Told how many documents a snapshot reads. */
+  readonly counted: (documents: number) => void;
+};
 
 const rpc = 'Firestore.Listen';
 
@@ -64,7 +70,7 @@ type ListenStream = { targets(): string[]; fail(error: unknown): void };
  * No version of the past is kept for a client that comes back: it is told to reset, gets everything again, and finds out by itself what
  * has changed meanwhile.
  */
-function openStream(call: ListenCall, { databases, calls, planned }: ListenParts, whenEnded: () => void): ListenStream {
+function openStream(call: ListenCall, { databases, calls, planned, counted }: ListenParts, whenEnded: () => void): ListenStream {
   const targets = new Map<number, Target>();
   let site = { rpc, resource: '' };
   let database: Database | undefined;
@@ -99,9 +105,11 @@ function openStream(call: ListenCall, { databases, calls, planned }: ListenParts
   const onCommit = ({ documents }: Database, changes: readonly Change[], commitAtMicros: number) => {
     const readTime = timestampOf(commitAtMicros);
     const exists = (name: string) => documents.get(name) !== undefined;
-    const changed = [...targets].flatMap(([targetId, { view, select }]) =>
-      changeAnswers(view.after(changes), { targetId, select, exists, readTime }),
-    );
+    const changed = [...targets].flatMap(([targetId, { view, select }]) => {
+      const change = view.after(changes);
+      counted(change.shown.length);
+      return changeAnswers(change, { targetId, select, exists, readTime });
+    });
     if (changed.length > 0) send([...changed, snapshotAnswer(readTime)]);
   };
   const opened = async (name: string): Promise<Database> => {
@@ -123,11 +131,14 @@ function openStream(call: ListenCall, { databases, calls, planned }: ListenParts
       if (targets.has(targetId)) throw invalidArgument(`target_id ${targetId} is in use on this stream`);
       const target = targetOf(asked, site.resource, within, planned);
       const { readTime } = within.read({});
+      const first = target.view.first();
+      counted(Math.max(first.shown.length, 1));
       const shown = { targetId, select: target.select, exists: () => false, readTime };
       send([
         targetAnswer('ADD', targetId),
+        // A resumed target gets everything again, and never a difference: that is right whatever the client missed, and needs no history.
         ...(asked.resumeType ? [targetAnswerAt('RESET', targetId, readTime)] : []),
-        ...changeAnswers(target.view.first(), shown),
+        ...changeAnswers(first, shown),
         targetAnswerAt('CURRENT', targetId, readTime),
         snapshotAnswer(readTime),
         ...(asked.once ? [targetAnswer('REMOVE', targetId)] : []),

@@ -68,7 +68,8 @@ export function nameOf(listed: StoredDocument | string): string {
   return typeof listed === 'string' ? listed : listed.name;
 }
 
-function everythingIn(collectionId: string): StructuredQuery {
+/** The whole collection, in the order of names. */
+export function everythingIn(collectionId: string): StructuredQuery {
   const from = [{ collectionId, allDescendants: false }];
   return { from, select: null, where: null, orderBy: [], startAt: null, endAt: null, offset: 0, limit: null, findNearest: null };
 }

@@ -1,6 +1,7 @@
 import { invalidArgument, unimplemented } from '../grpc.ts';
-import { inScope, type Scope, type StoredDocument } from './documents.ts';
-import { compileFilter, type FieldReference, type Filter, type Operand, operandOf, type Predicate } from './filters.ts';
+import { insertSorted } from '../listed.ts';
+import { type Documents, inScope, type Scope, type StoredDocument } from './documents.ts';
+import { type Bound, compileFilter, type FieldReference, type Filter, type Operand, operandOf, type Predicate } from './filters.ts';
 import { checkId, type FieldPath, nameField, parentOf, parseFieldPath } from './paths.ts';
 import type { TextEquality } from './text-index.ts';
 import { compareNames } from './text-order.ts';
@@ -31,9 +32,13 @@ export type QueryPlan = {
   readonly equalities: readonly TextEquality[];
   /** Those that were asked for and those that follow from the query; the last one is by name. */
   readonly orders: readonly Order[];
+  /** The document with what it is sorted by, whether the query finds it or not; undefined where it lacks a field of the orders. */
+  sortable(document: StoredDocument): Row | undefined;
   /** The document as a row of the result, before offset and limit; undefined where it is none. */
   rowOf(document: StoredDocument): Row | undefined;
   compare(left: Row, right: Row): number;
+  /** Where a document stands in the order of the query: those before and behind the result are none of its rows. */
+  position(document: StoredDocument): 'before' | 'within' | 'behind';
   readonly offset: number;
   readonly limit: number;
   /** The fields to answer with; all of them when absent. */
@@ -47,32 +52,40 @@ export type QueryResult = { readonly rows: readonly Row[]; readonly skipped: num
 export function planQuery(parent: string, query: StructuredQuery): QueryPlan {
   if (query.findNearest) throw unimplemented('find_nearest (vector search)');
   const scope = scopeOf(parent, query.from);
-  const { test, inequalities, equalities } = compileFilter(query.where);
+  const { test, inequalities, equalities, bounds } = compileFilter(query.where);
   const orders = ordersOf(query.orderBy, inequalities);
   const limit = query.limit?.value ?? Number.POSITIVE_INFINITY;
   if (query.offset < 0 || limit < 0) throw invalidArgument(`offset is ${query.offset} and limit ${limit}; neither may be negative`);
-  const within = withinCursors(orders, query);
+  const toCursors = positionIn(orders, [], query);
+  const sortable = (document: StoredDocument): Row | undefined => {
+    const keys = keysOf(orders, document);
+    return keys && { document, keys };
+  };
   return {
     scope,
     equalities,
     orders,
-    rowOf(document) {
-      if (!test(document)) return undefined;
-      const keys = keysOf(orders, document);
-      if (!keys) return undefined;
-      const row = { document, keys };
-      return within(row) ? row : undefined;
-    },
+    sortable,
+    rowOf: (document) => (test(document) && toCursors(document) === 'within' ? sortable(document) : undefined),
     compare: (left, right) => compareRows(orders, left, right),
+    position: positionIn(orders, bounds, query),
     offset: query.offset,
     limit,
     select: query.select?.fields.length ? selected(query.select.fields) : undefined,
   };
 }
 
-export function runQuery(plan: QueryPlan, candidates: Iterable<StoredDocument>): QueryResult {
-  const { offset, limit } = plan;
-  const rows = firstRows(plan, candidates, offset + limit);
+export function runQuery(plan: QueryPlan, documents: Documents): QueryResult {
+  const sorted = documents.inOrder(plan);
+  return sorted ? resultOf(plan, rowsInOrder(plan, sorted)) : queryAmong(plan, documents.scan(plan.scope, plan.equalities));
+}
+
+/** The same among documents in any order. */
+export function queryAmong(plan: QueryPlan, candidates: Iterable<StoredDocument>): QueryResult {
+  return resultOf(plan, firstRows(plan, candidates, plan.offset + plan.limit));
+}
+
+function resultOf({ offset, limit }: QueryPlan, rows: readonly Row[]): QueryResult {
   const isFull = rows.length === offset + limit;
   return { rows: rows.slice(offset), skipped: Math.min(offset, rows.length), last: isFull ? rows.at(-1) : undefined };
 }
@@ -86,6 +99,18 @@ export function takesPart({ scope, rowOf, compare }: QueryPlan, last: Row | unde
   };
 }
 
+function rowsInOrder(plan: QueryPlan, sorted: Iterable<StoredDocument>): Row[] {
+  const rows: Row[] = [];
+  const count = plan.offset + plan.limit;
+  if (count > 0)
+    for (const document of sorted) {
+      const row = plan.rowOf(document);
+      if (row) rows.push(row);
+      if (rows.length === count) break;
+    }
+  return rows;
+}
+
 /** Sorting thousands of rows for the first ten would cost more than all the rest. */
 function firstRows(plan: QueryPlan, candidates: Iterable<StoredDocument>, count: number): Row[] {
   const rows: Row[] = [];
@@ -97,20 +122,6 @@ function firstRows(plan: QueryPlan, candidates: Iterable<StoredDocument>, count:
     else insertSorted(rows, row, count, plan.compare);
   }
   return mayBeCut ? rows : rows.sort(plan.compare).slice(0, count);
-}
-
-function insertSorted(rows: Row[], row: Row, count: number, compare: QueryPlan['compare']): void {
-  const last = rows.at(-1);
-  if (rows.length >= count && (!last || compare(row, last) >= 0)) return;
-  let low = 0;
-  for (let high = rows.length; low < high; ) {
-    const middle = (low + high) >> 1;
-    const other = rows[middle];
-    if (other && compare(row, other) > 0) low = middle + 1;
-    else high = middle;
-  }
-  rows.splice(low, 0, row);
-  if (rows.length > count) rows.pop();
 }
 
 function scopeOf(parent: string, from: StructuredQuery['from']): Scope {
@@ -160,25 +171,34 @@ function compareRows(orders: readonly Order[], left: Row, right: Row): number {
   return 0;
 }
 
-/** A cursor stands just before or just after the rows that begin with its values. */
-function withinCursors(orders: readonly Order[], { startAt, endAt }: StructuredQuery): (row: Row) => boolean {
+/** A cursor stands just before or just after the rows that begin with its values; the bounds of the first field hold too. */
+function positionIn(orders: readonly Order[], bounds: readonly Bound[], { startAt, endAt }: StructuredQuery): QueryPlan['position'] {
   for (const cursor of [startAt, endAt]) {
     if (cursor && cursor.values.length > orders.length) throw invalidArgument('a cursor holds more values than the query has orders');
     if (cursor?.values.some((value) => !value.valueType)) throw invalidArgument('a cursor holds an empty value');
   }
-  const toCursor = (row: Row, { values }: Cursor) => {
+  const toCursor = (document: StoredDocument, { values }: Cursor) => {
     for (const [index, value] of values.entries()) {
       const order = orders[index];
-      const held = order?.operand(row.document);
+      const held = order?.operand(document);
       if (!order || !held) continue;
       const byOrder = compareValues(held, value);
       if (byOrder !== 0) return order.descending ? -byOrder : byOrder;
     }
     return 0;
   };
-  return (row) => {
-    if (startAt && toCursor(row, startAt) < (startAt.before ? 0 : 1)) return false;
-    return !endAt || toCursor(row, endAt) < (endAt.before ? 0 : 1);
+  const [first] = orders;
+  const ofFirst = bounds.filter(({ fieldPath }) => fieldPath === first?.fieldPath);
+  return (document) => {
+    const held = ofFirst.length > 0 ? first?.operand(document) : undefined;
+    if (first && held)
+      for (const { value, isLeast, isGreatest } of ofFirst) {
+        const compared = compareValues(held, value);
+        if (compared < 0 && isLeast) return first.descending ? 'behind' : 'before';
+        if (compared > 0 && isGreatest) return first.descending ? 'before' : 'behind';
+      }
+    if (startAt && toCursor(document, startAt) < (startAt.before ? 0 : 1)) return 'before';
+    return !endAt || toCursor(document, endAt) < (endAt.before ? 0 : 1) ? 'within' : 'behind';
   };
 }
 

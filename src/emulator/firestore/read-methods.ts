@@ -15,13 +15,18 @@ type AggregationRequest = QueryRequest & {
   readonly structuredAggregationQuery: { structuredQuery: StructuredQuery | null; aggregations: Aggregation[] } | null;
 };
 
-export function readMethods(databases: Databases, parts: CallParts, planned: Planner) {
+/** An aggregation reads no document: so many entries of the index count as one. */
+const indexEntriesOfRead = 1_000;
+
+/** @param counted told how many documents each call reads, as production bills them */
+export function readMethods(databases: Databases, parts: CallParts, planned: Planner, counted: (documents: number) => void) {
   return {
     GetDocument: unary('Firestore.GetDocument', parts, (request: Consistency & { name: string; mask: Mask | null }) => {
       const databaseName = databaseOf(request.name);
       checkDocument(databaseName, request.name);
       const answer = masked(request.mask);
       const found = databases.named(databaseName).read(request).get(request.name);
+      counted(1);
       if (!found) throw notFound(`Document "${request.name}" not found.`);
       return answer(found);
     }),
@@ -31,6 +36,7 @@ export function readMethods(databases: Databases, parts: CallParts, planned: Pla
       checkId(request.collectionId, request.parent);
       const answer = masked(request.mask);
       const { items, nextPageToken } = listDocuments(listed.read(request), listed.documents, request);
+      counted(Math.max(items.length, 1));
       return { documents: items.map((item) => (typeof item === 'string' ? { name: item } : answer(item))), nextPageToken };
     }),
 
@@ -40,12 +46,14 @@ export function readMethods(databases: Databases, parts: CallParts, planned: Pla
       (request: { parent: string; pageSize: number; pageToken: string; readTime: unknown }) => {
         if (request.readTime) throw unimplemented('read_time of ListCollectionIds');
         const { items, nextPageToken } = listCollectionIds(databases.above(request.parent).documents, request);
+        counted(1);
         return { collectionIds: items, nextPageToken };
       },
     ),
 
     PartitionQuery: unary('Firestore.PartitionQuery', parts, (request: PartitionRequest) => {
       const { items, nextPageToken } = partitionPoints(databases.above(request.parent).read({ readTime: request.readTime }), request);
+      counted(1);
       return { partitions: items.map((name) => ({ values: [referenceOf(name)], before: true })), nextPageToken };
     }),
 
@@ -58,6 +66,7 @@ export function readMethods(databases: Databases, parts: CallParts, planned: Pla
         for (const name of names) checkDocument(request.database, name);
         const answer = masked(request.mask);
         const { get, begun, readTime } = queried.read(request);
+        counted(names.size);
         const answers: unknown[] = begun.length > 0 ? [{ transaction: begun }] : [];
         for (const name of names) {
           const found = get(name);
@@ -74,6 +83,7 @@ export function readMethods(databases: Databases, parts: CallParts, planned: Pla
       const plan = planned(request.parent, request.structuredQuery);
       const { begun, query, readTime } = queried.read(request);
       const { rows, skipped } = query(plan);
+      counted(Math.max(rows.length + skipped, 1));
       const answer = answering(plan.select);
       const answers: Record<string, unknown>[] = rows.map(({ document }) => ({ document: answer(document), readTime }));
       // An empty result needs a read time too, or the client waits for one.
@@ -91,7 +101,9 @@ export function readMethods(databases: Databases, parts: CallParts, planned: Pla
       // Refused before the read begins a transaction that nobody would end.
       aggregated([], aggregations);
       const { begun, query, readTime } = queried.read(request);
-      const answer = { result: { aggregateFields: aggregated(query(plan).rows, aggregations) }, readTime };
+      const { rows } = query(plan);
+      counted(Math.max(Math.ceil(rows.length / indexEntriesOfRead), 1));
+      const answer = { result: { aggregateFields: aggregated(rows, aggregations) }, readTime };
       return begun.length > 0 ? [{ transaction: begun }, answer] : [answer];
     }),
   };

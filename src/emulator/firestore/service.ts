@@ -11,6 +11,11 @@ import { writeMethods } from './write-methods.ts';
 
 export type FirestoreEmulator = Inspection & {
   register(server: Server): void;
+  /**
+   * How many documents were read since the start, as production bills them: one that is not there and an empty result count as one, an
+   * aggregation as one for each 1,000 entries of the index.
+   */
+  documentReads(): number;
   close(): void;
   /**
    * As on a fresh start, of one database or of all: no document and no transaction is left, what was kept of them is deleted, and
@@ -40,7 +45,11 @@ export function createFirestoreEmulator({ lockTimeoutMs = 20_000, indexes, ...pa
   const databases = createDatabases({ ...parts, lockTimeoutMs });
   const definitions = indexes === undefined ? undefined : checkIndexes(indexes);
   const planned = createPlanner(definitions);
-  const listens = createListens({ databases, calls: parts, planned });
+  let documentReads = 0;
+  const counted = (documents: number) => {
+    documentReads += documents;
+  };
+  const listens = createListens({ databases, calls: parts, planned, counted });
   const policiesOfIndexes = (definitions?.fieldOverrides ?? [])
     .filter(({ ttl }) => ttl)
     .map(({ collectionGroup, fieldPath }) => ({ collectionGroup, field: fieldPath }));
@@ -48,7 +57,7 @@ export function createFirestoreEmulator({ lockTimeoutMs = 20_000, indexes, ...pa
     ...createInspection(databases),
     register: (server) =>
       addService(server, serviceOf(readProtos('@google-cloud/firestore', 'v1.json'), 'google.firestore.v1.Firestore'), {
-        ...readMethods(databases, parts, planned),
+        ...readMethods(databases, parts, planned, counted),
         ...writeMethods(databases, parts),
         Listen: listens.open,
       }),
@@ -60,6 +69,7 @@ export function createFirestoreEmulator({ lockTimeoutMs = 20_000, indexes, ...pa
       listens.end();
       databases.reset(database);
     },
+    documentReads: () => documentReads,
     openListens: listens.targets,
     endStreams: listens.end,
     async sweep(policies = policiesOfIndexes) {

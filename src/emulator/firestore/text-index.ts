@@ -6,7 +6,7 @@ export type TextEquality = { readonly field: string; readonly text: string };
 /** The documents of a collection by the texts that their fields hold; of each field from the first query on that asks for it. */
 export type TextIndex = {
   /** Few documents, among them all that fulfil the equalities; `undefined` where all have to be looked at. */
-  candidates(equalities: readonly TextEquality[]): Iterable<StoredDocument> | undefined;
+  candidates(equalities: readonly TextEquality[]): ReadonlyMap<string, StoredDocument> | undefined;
   replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void;
 };
 
@@ -44,7 +44,7 @@ export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>):
     candidates(equalities) {
       if (equalities.length === 0 || documents.size < fewDocuments) return undefined;
       const found = equalities.map(({ field, text }) => textsOf(field).get(text) ?? none);
-      return found.reduce((fewest, holders) => (holders.size < fewest.size ? holders : fewest)).values();
+      return found.reduce((fewest, holders) => (holders.size < fewest.size ? holders : fewest));
     },
     replace(before, after) {
       for (const [field, texts] of fields) {

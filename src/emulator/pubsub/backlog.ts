@@ -1,8 +1,10 @@
-import type { Faults } from '../faults.ts';
+import type { Fault, FaultKind, Faults } from '../faults.ts';
 import type { Journal } from '../journal.ts';
+import type { Part } from '../listed.ts';
 import type { Time } from '../time.ts';
 import { type Consumer, type Consumers, createConsumers, type Delivery } from './delivery.ts';
 import { recentAckIds } from './exactly-once.ts';
+import type { History } from './history.ts';
 import { createItems, type Item } from './items.ts';
 import { createLeases, type Lease } from './leases.ts';
 import { byPublishing, type PubsubMessage } from './messages.ts';
@@ -30,7 +32,8 @@ export type Backlog = Consumers & {
    */
   seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
   unacked(): readonly PubsubMessage[];
-  messages(): readonly BacklogMessage[];
+  /** Copies of one message are in one part, which may be longer for them. */
+  messages(part?: Part<string>): readonly BacklogMessage[];
   size(): number;
   /** The settings changed. */
   follow(): void;
@@ -44,6 +47,7 @@ export type BacklogParts = {
   readonly time: Time;
   readonly faults: Faults;
   readonly journal: Journal;
+  readonly history: History;
   readonly nextAckId: () => string;
   readonly settings: () => SubscriptionSettings;
   readonly retentionMs: () => number;
@@ -54,12 +58,18 @@ export type BacklogParts = {
 /** So that streams share the load. */
 const mostAtOnce = 100;
 
-export function createBacklog({ time, faults, journal, nextAckId, settings, retentionMs, forwardDead }: BacklogParts): Backlog {
+export function createBacklog(parts: BacklogParts): Backlog {
+  const { time, faults, journal, history, nextAckId, settings, retentionMs, forwardDead } = parts;
   const { name, enableMessageOrdering } = settings();
   const site = { resource: name };
   /** Under exactly-once delivery a client whose ack lost its answer sends it again, and must not hear that it failed. */
   const acked = recentAckIds();
 
+  const hit = (kind: FaultKind, { messageId }: PubsubMessage): Fault | undefined => {
+    const fault = faults.roll(kind, site);
+    if (fault) history.note(kind, messageId, name);
+    return fault;
+  };
   const remove = (item: Item) => {
     if (item.lease) leases.end(item.lease);
     items.remove(item);
@@ -79,14 +89,22 @@ export function createBacklog({ time, faults, journal, nextAckId, settings, rete
     const over = settings().enableExactlyOnceDelivery ? [item, ...queue.dropped(item)] : queue.acked(item);
     for (const one of over) items.release(one);
   };
-  const fail = (lease: Lease) => {
+  const expire = (item: Item) => {
+    if (!item.acked) history.note('dropped', item.message.messageId, name);
+    remove(item);
+  };
+  const fail = (lease: Lease, how: 'nacked' | 'expired') => {
     const { item } = lease;
+    const { messageId } = item.message;
+    history.note(how, messageId, name);
     leases.end(lease);
     items.failed(item);
     const { deadLetterPolicy, retryPolicy } = settings();
     const isDead = deadLetterPolicy !== null && item.failures >= deadLetterPolicy.maxDeliveryAttempts;
-    if (isDead && forwardDead(item)) remove(item);
-    else putBack(item, backoffMs(retryPolicy, item.failures));
+    if (isDead && forwardDead(item)) {
+      history.note('dead', messageId, name);
+      remove(item);
+    } else putBack(item, backoffMs(retryPolicy, item.failures));
     consumers.wake();
   };
 
@@ -109,14 +127,15 @@ export function createBacklog({ time, faults, journal, nextAckId, settings, rete
   const lend = (item: Item, consumer: Consumer): Delivery => {
     const { ackId } = leases.start(nextAckId(), item, consumer);
     item.deliveries += 1;
+    history.note('delivered', item.message.messageId, name);
     return { ackId, message: item.message, deliveryAttempt: settings().deadLetterPolicy ? item.failures + 1 : 0, bytes: item.bytes };
   };
 
   const consumers = createConsumers((consumer) => takeFor(consumer).map((item) => lend(item, consumer)));
-  const leases = createLeases(time, fail);
+  const leases = createLeases(time, (lease) => fail(lease, 'expired'));
   const queue = createQueue({ time, isOrdered: enableMessageOrdering, wake: consumers.wake });
   const retainsAcked = () => settings().retainAckedMessages;
-  const items = createItems({ time, journal, name, retentionMs, retainsAcked, expire: remove });
+  const items = createItems({ time, journal, name, retentionMs, retainsAcked, expire });
   for (const item of items.unacked()) queue.push(item);
 
   const clear = () => {
@@ -127,10 +146,10 @@ export function createBacklog({ time, faults, journal, nextAckId, settings, rete
   return {
     ...consumers,
     add(message) {
-      const isDuplicate = !settings().enableExactlyOnceDelivery && faults.roll('duplicate', site);
+      const isDuplicate = !settings().enableExactlyOnceDelivery && hit('duplicate', message);
       for (let copy = 0; copy < (isDuplicate ? 2 : 1); copy++) {
         const isFree = !enableMessageOrdering || message.orderingKey === '';
-        const wait = faults.roll('delay', site) ?? (isFree ? faults.roll('reorder', site) : undefined);
+        const wait = hit('delay', message) ?? (isFree ? hit('reorder', message) : undefined);
         queue.push(items.add(message), wait?.delayMs);
       }
       consumers.wake();
@@ -138,16 +157,17 @@ export function createBacklog({ time, faults, journal, nextAckId, settings, rete
     acknowledge(ackId) {
       const lease = leases.find(ackId);
       if (!lease) return acked.has(ackId);
-      if (faults.roll('drop-ack', site)) return true;
-      if (faults.roll('refuse-ack', site)) {
-        fail(lease);
+      const { item } = lease;
+      if (hit('drop-ack', item.message)) return true;
+      if (hit('refuse-ack', item.message)) {
+        fail(lease, 'expired');
         return false;
       }
-      const { item } = lease;
+      history.note('acked', item.message.messageId, name);
       const { enableExactlyOnceDelivery } = settings();
       leases.end(lease);
       if (enableExactlyOnceDelivery) acked.add(ackId);
-      if (!enableExactlyOnceDelivery && !item.replayed && faults.roll('redeliver-after-ack', site)) {
+      if (!enableExactlyOnceDelivery && !item.replayed && hit('redeliver-after-ack', item.message)) {
         item.replayed = true;
         putBack(item, 0);
       } else finish(item);
@@ -157,7 +177,7 @@ export function createBacklog({ time, faults, journal, nextAckId, settings, rete
     modifyDeadline(ackId, ms) {
       const lease = leases.find(ackId);
       if (!lease) return false;
-      if (ms === 0) fail(lease);
+      if (ms === 0) fail(lease, 'nacked');
       else leases.extend(lease, ms);
       return true;
     },
@@ -179,12 +199,15 @@ export function createBacklog({ time, faults, journal, nextAckId, settings, rete
       consumers.wake();
     },
     unacked: () => items.unacked().map(({ message }) => message),
-    messages: () =>
-      items.unacked().map(({ message, deliveries, lease }) => ({
+    messages({ after = '0', limit = Number.POSITIVE_INFINITY } = {}) {
+      const rest = items.unacked().filter(({ message }) => Number(message.messageId) > Number(after));
+      const end = rest.findIndex(({ message }, index) => index >= limit && message.messageId !== rest[index - 1]?.message.messageId);
+      return rest.slice(0, end < 0 ? rest.length : end).map(({ message, deliveries, lease }) => ({
         message,
         deliveryAttempts: deliveries,
         lease: lease && { ackId: lease.ackId, untilMs: lease.untilMs },
-      })),
+      }));
+    },
     size: items.size,
     follow() {
       items.follow();

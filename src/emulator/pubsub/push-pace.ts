@@ -6,7 +6,7 @@ const mostPauseMs = 60_000;
 
 /**
  * Pauses a push after ten nacks in a row: 100 ms, and twice as long after each nack that follows a pause, a minute at most. So does
- * production; a dead endpoint would keep both sides busy otherwise.
+ * production, which documents the two times and not when it begins; a dead endpoint would keep both sides busy otherwise.
  */
 export function pushPace(time: Time, wake: () => void) {
   let nacks = 0;

@@ -3,6 +3,7 @@ import type { Identity } from '../oidc.ts';
 import type { Time } from '../time.ts';
 import type { Backlog } from './backlog.ts';
 import type { Consumer, Delivery } from './delivery.ts';
+import type { History } from './history.ts';
 import { pushPace } from './push-pace.ts';
 import { postPush } from './push-request.ts';
 import type { SubscriptionSettings } from './settings.ts';
@@ -16,6 +17,7 @@ const window = { start: 100, least: 50, most: 1_000 } as const;
 export type PushParts = {
   readonly time: Time;
   readonly faults: Faults;
+  readonly history: History;
   readonly identity: Identity;
   readonly settings: () => SubscriptionSettings;
   /** The endpoint took a message. */
@@ -23,7 +25,7 @@ export type PushParts = {
 };
 
 /** Posts a subscription's messages to its endpoint; returns its end, which leaves what is under way to its deadline. */
-export function startPush(backlog: Backlog, { time, faults, identity, settings, acked }: PushParts): () => void {
+export function startPush(backlog: Backlog, { time, faults, history, identity, settings, acked }: PushParts): () => void {
   let size: number = window.start;
   let underWay = 0;
   const pace = pushPace(time, backlog.wake);
@@ -31,7 +33,9 @@ export function startPush(backlog: Backlog, { time, faults, identity, settings, 
   const post = async (delivery: Delivery) => {
     const status = await postPush(delivery, settings(), { time, identity, stopped: stopped.signal });
     if (stopped.signal.aborted) return;
-    const isLost = faults.roll('lost-push-answer', { resource: settings().name }) !== undefined;
+    const { name } = settings();
+    const isLost = faults.roll('lost-push-answer', { resource: name }) !== undefined;
+    if (isLost) history.note('lost-push-answer', delivery.message.messageId, name);
     if (ackStatus.has(status) && !isLost) {
       pace.acked();
       size = Math.min(size + 1, window.most);

@@ -24,7 +24,7 @@ const httpStatus: Readonly<Record<number, number>> = {
   [status.UNAVAILABLE]: 503,
 };
 
-/** Whether a request is for the REST side of Pub/Sub, of which there is one method. */
+/** Whether a request is for the REST side of Pub/Sub. It has one method, since only the request of a task has to do without a client. */
 export const isRest = ({ url = '' }: IncomingMessage): boolean => /^\/v1(\/|\?|$)/.test(url);
 
 /**
@@ -60,7 +60,10 @@ async function published(request: IncomingMessage, parts: RestParts): Promise<ob
   return answered(rpc, parts, message, () => parts.publish(message));
 }
 
-/** Nobody has to say who calls, as in Google's emulator; who does must have a token that production would take. */
+/**
+ * Nobody has to say who calls, as in Google's emulator; who does must have a token that production would take. A wrong one in a task would else show
+ * itself in production alone, at the task's time.
+ */
 function checkAccess(authorization: string | undefined, identity: Identity): void {
   if (authorization === undefined) return;
   const access = identity.accessOf(/^Bearer (.+)$/i.exec(authorization)?.[1] ?? '');

@@ -1,9 +1,11 @@
 import type { RequestListener } from 'node:http';
 import type { Server } from '@grpc/grpc-js';
 import { addService, type CallParts, readProtos, serviceOf, unary } from '../grpc.ts';
+import type { Part } from '../listed.ts';
 import { createIdentity, type Identity } from '../oidc.ts';
 import type { BacklogMessage } from './backlog.ts';
 import type { StaleAnswer } from './exactly-once.ts';
+import type { HistoryEvent } from './history.ts';
 import { publisherMethods } from './publisher-methods.ts';
 import { createRest } from './rest.ts';
 import type { SubscriptionSettings } from './settings.ts';
@@ -13,7 +15,7 @@ import { openStream, type PullStream, streamsEnded } from './streaming.ts';
 import { subscriberMethods } from './subscriber-methods.ts';
 import type { TopicSettings } from './topics.ts';
 
-export type { BacklogMessage, SubscriptionSettings, TopicSettings };
+export type { BacklogMessage, HistoryEvent, SubscriptionSettings, TopicSettings };
 
 export type PubsubEmulator = {
   register(server: Server): void;
@@ -24,8 +26,10 @@ export type PubsubEmulator = {
   subscriptions(): readonly SubscriptionSettings[];
   /** How many messages are without an ack, of one subscription or of all. */
   backlog(subscription?: string): number;
-  /** The messages of a subscription that are without an ack, in the order of publishing. */
-  messages(subscription: string): readonly BacklogMessage[];
+  /** The messages of a subscription that are without an ack, in the order of publishing; a part begins after a message id. */
+  messages(subscription: string, part?: Part<string>): readonly BacklogMessage[];
+  /** What happened to a message, or to all, oldest first; of the last 10,000 events since the start. */
+  history(messageId?: string): readonly HistoryEvent[];
   /** The subscription of each open StreamingPull. */
   openStreams(): readonly string[];
   /** Ends every open stream with UNAVAILABLE, as the service does now and then; clients open new ones. */
@@ -76,7 +80,8 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
       if (name !== undefined) return inspected(state, name).backlog.size();
       return [...subscriptions.values()].reduce((sum, { backlog }) => sum + backlog.size(), 0);
     },
-    messages: (name) => inspected(state, name).backlog.messages(),
+    messages: (name, part) => inspected(state, name).backlog.messages(part),
+    history: state.history.events,
     openStreams: () =>
       [...subscriptions].flatMap(([name, { calls }]) => [...calls].filter(({ kind }) => kind === 'stream').map(() => name)),
     endStreams() {

@@ -1,5 +1,6 @@
 import { type CallParts, notFound } from '../grpc.ts';
 import type { Identity } from '../oidc.ts';
+import { createHistory, type History } from './history.ts';
 import type { PubsubMessage } from './messages.ts';
 import { checkName } from './names.ts';
 import { createSerials } from './serials.ts';
@@ -14,6 +15,7 @@ export type PubsubState = {
   readonly topics: Topics;
   readonly subscriptions: ReadonlyMap<string, Subscription>;
   readonly snapshots: Snapshots;
+  readonly history: History;
   /** A use, which keeps the subscription from expiring. @throws NOT_FOUND */
   find(subscription: string): Subscription;
   subscribe(settings: SubscriptionSettings): void;
@@ -31,11 +33,12 @@ export function createState(parts: StateParts): PubsubState {
   const kind = 'pubsub/subscriptions';
   const subscriptions = new Map<string, Subscription>();
   const serials = createSerials(journal);
+  const history = createHistory(time);
   const deliver = (topic: string, message: PubsubMessage) => {
     for (const subscription of subscriptions.values()) subscription.offer(topic, message);
     snapshots.offer(topic, message);
   };
-  const topics = createTopics({ time, journal, serials, deliver });
+  const topics = createTopics({ time, journal, history, serials, deliver });
   const snapshots = createSnapshots(time, journal);
 
   const unsubscribe = (name: string) => {
@@ -49,6 +52,7 @@ export function createState(parts: StateParts): PubsubState {
     const { name } = initial;
     const subscription = createSubscription(initial, {
       ...parts,
+      history,
       serials,
       publishDead: (topic, { message }, attributes) => topics.forward(topic, { ...message, attributes }),
       topicRetention: topics.retention,
@@ -70,6 +74,7 @@ export function createState(parts: StateParts): PubsubState {
     topics,
     subscriptions,
     snapshots,
+    history,
     find(name) {
       const found = subscriptions.get(checkName('subscriptions', name));
       if (!found) throw noSubscription(name);
@@ -85,6 +90,7 @@ export function createState(parts: StateParts): PubsubState {
       }
       for (const { name } of topics.list()) topics.delete(name);
       snapshots.clear();
+      history.clear();
     },
     close() {
       for (const { close } of subscriptions.values()) close(streamsEnded);

@@ -6,6 +6,7 @@ import type { Time } from '../time.ts';
 import { type Backlog, createBacklog } from './backlog.ts';
 import { deadLetterAttributes } from './dead-letter.ts';
 import { parseFilter } from './filter.ts';
+import type { History } from './history.ts';
 import { idleTimer } from './idle.ts';
 import type { Item } from './items.ts';
 import type { PubsubMessage } from './messages.ts';
@@ -46,6 +47,7 @@ export type SubscriptionParts = {
   readonly time: Time;
   readonly faults: Faults;
   readonly journal: Journal;
+  readonly history: History;
   readonly serials: Serials;
   readonly identity: Identity;
   readonly keyBatch: number;
@@ -56,7 +58,7 @@ export type SubscriptionParts = {
 
 /** Reads its messages back from the journal. */
 export function createSubscription(initial: SubscriptionSettings, parts: SubscriptionParts): Subscription {
-  const { time, faults, journal, serials, keyBatch, publishDead, topicRetention, expired } = parts;
+  const { time, faults, journal, history, serials, keyBatch, publishDead, topicRetention, expired } = parts;
   const { name } = initial;
   let current = initial;
   const matches = parseFilter(initial.filter);
@@ -66,6 +68,7 @@ export function createSubscription(initial: SubscriptionSettings, parts: Subscri
     time,
     faults,
     journal,
+    history,
     nextAckId: serials.nextAckId,
     settings,
     retentionMs: () => longestMs(current.messageRetentionDuration, topicRetention(current.topic)),

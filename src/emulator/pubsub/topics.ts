@@ -1,6 +1,7 @@
 import { alreadyExists, invalidArgument, notFound, unimplemented } from '../grpc.ts';
 import type { Journal } from '../journal.ts';
 import type { Time } from '../time.ts';
+import type { History } from './history.ts';
 import { createMessageLog, type MessageLog } from './message-log.ts';
 import { checkPublish, type MessageContent, type PubsubMessage, timestampOf } from './messages.ts';
 import { checkName, projectOf } from './names.ts';
@@ -34,6 +35,7 @@ export type Topics = {
 export type TopicsParts = {
   readonly time: Time;
   readonly journal: Journal;
+  readonly history: History;
   readonly serials: Serials;
   readonly deliver: (topic: string, message: PubsubMessage) => void;
 };
@@ -41,7 +43,7 @@ export type TopicsParts = {
 type Topic = { readonly settings: TopicSettings; readonly log: MessageLog };
 
 /** Reads back what the journal holds. */
-export function createTopics({ time, journal, serials, deliver }: TopicsParts): Topics {
+export function createTopics({ time, journal, history, serials, deliver }: TopicsParts): Topics {
   const kind = 'pubsub/topics';
   const topics = new Map<string, Topic>();
   let lastPublishMs = 0;
@@ -72,6 +74,7 @@ export function createTopics({ time, journal, serials, deliver }: TopicsParts): 
       log.add(message);
       keepRetained(topic);
     }
+    history.note('published', messageId, settings.name);
     deliver(settings.name, message);
     return messageId;
   };

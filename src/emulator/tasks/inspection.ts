@@ -1,3 +1,4 @@
+import { insertSorted, type Part } from '../listed.ts';
 import type { Queues } from './queues.ts';
 import { bytesOf, type Task } from './task.ts';
 
@@ -23,27 +24,41 @@ export type PendingTask = {
 
 export type Inspection = {
   queues(): InspectedQueue[];
-  /** Tasks that have not succeeded yet, also those under way, of one queue or of all; the next to be due first. */
-  pending(queue?: string): PendingTask[];
+  /** Tasks that have not succeeded yet, also those under way, of one queue or of all; the next to be due first, then by name. */
+  pending(queue?: string, part?: Part<Pick<PendingTask, 'dueAtMs' | 'name'>>): PendingTask[];
   /** How many requests are under way. */
   dispatching(): number;
 };
+
+/** Fewer are found without sorting all. */
+const longPart = 1_000;
 
 export function inspect(queues: Queues): Inspection {
   const list = () =>
     [...queues.all()].map((queue): InspectedQueue => {
       const { name, state } = queue.message();
-      return { name, state, tasks: [...queue.tasks()].length, dispatching: queue.dispatching() };
+      return { name, state, tasks: queue.count(), dispatching: queue.dispatching() };
     });
   return {
     queues: list,
-    pending: (queue) =>
-      (queue === undefined ? [...queues.all()] : [queues.find(queue)])
-        .flatMap((each) => [...each.tasks()])
-        .sort((a, b) => a.dueAtMs - b.dueAtMs)
-        .map(pendingTask),
+    pending(queue, { after, limit = Number.POSITIVE_INFINITY } = {}) {
+      const found: Task[] = [];
+      for (const each of queue === undefined ? queues.all() : [queues.find(queue)])
+        for (const task of each.tasks()) {
+          if (after && byDue(task, after) <= 0) continue;
+          if (limit < longPart) insertSorted(found, task, limit, byDue);
+          else found.push(task);
+        }
+      return (limit < longPart ? found : found.sort(byDue).slice(0, limit)).map(pendingTask);
+    },
     dispatching: () => list().reduce((sum, { dispatching }) => sum + dispatching, 0),
   };
+}
+
+type Due = Pick<PendingTask, 'dueAtMs' | 'name'>;
+
+function byDue(left: Due, right: Due): number {
+  return left.dueAtMs - right.dueAtMs || (left.name < right.name ? -1 : Number(left.name > right.name));
 }
 
 function pendingTask({ name, target, dueAtMs, dispatchCount, responseCount }: Task): PendingTask {

@@ -2,6 +2,7 @@ import type { Faults } from '../faults.ts';
 import { alreadyExists, failedPrecondition, notFound, status } from '../grpc.ts';
 import type { Journal } from '../journal.ts';
 import type { Time } from '../time.ts';
+import type { AppEngine } from './app-engine.ts';
 import { callUserFunction, type Outcome, overloadOf, requestOf } from './dispatch.ts';
 import { toSeconds } from './instant.ts';
 import type { QueueName } from './names.ts';
@@ -20,7 +21,7 @@ export type QueueParts = {
   readonly time: Time;
   readonly faults: Faults;
   readonly journal: Journal;
-  readonly appEngineUrl: string | undefined;
+  readonly appEngine: AppEngine;
   readonly sender: Sender;
   readonly goneTasks: Tombstones;
 };
@@ -32,7 +33,7 @@ export const taskKind = 'tasks tasks';
 
 /** One queue: its tasks, each waiting for its instant, due, or being dispatched. */
 export function createQueue(queueName: QueueName, state: QueueState, parts: QueueParts) {
-  const { time, faults, journal, appEngineUrl, sender, goneTasks } = parts;
+  const { time, faults, journal, appEngine, sender, goneTasks } = parts;
   const { name } = queueName;
   const tasks = new Map<string, Task>();
   const due = new Set<Task>();
@@ -76,6 +77,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     }
   };
   const dispatch = (task: Task, calledAtMs?: number) => {
+    const appEngineUrl = appEngine.url();
     const request = requestOf(task, queueName, appEngineUrl);
     const attempt = { scheduledAtMs: task.dueAtMs, dispatchedAtMs: time.nowMs() };
     task.firstAttemptAtMs ??= attempt.dispatchedAtMs;
@@ -92,6 +94,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     const settled = sending().then((outcome) => {
       dispatching -= 1;
       if (stopped) return;
+      if (appEngineUrl !== undefined && 'appEngineHttpRequest' in task.target && isGone(outcome)) appEngine.leave(appEngineUrl);
       if (tasks.get(task.id) === task) record(task, attempt, outcome, calledAtMs);
       pump();
     });
@@ -133,6 +136,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     note,
     settings: () => state.settings,
     tasks: () => tasks.values(),
+    count: () => tasks.size,
     dispatching: () => dispatching,
     find,
     /** Refuses a name that is taken or was taken of late. */
@@ -172,6 +176,11 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       note();
       pump();
     },
+    /** An App Engine app takes tasks from now on: those that found none are due again. */
+    appEngineCame(): void {
+      for (const task of tasks.values())
+        if ('appEngineHttpRequest' in task.target && task.lastAttempt?.answer?.code === status.UNAVAILABLE) schedule(task, time.nowMs());
+    },
     /** Drops every task; what is being dispatched goes on and counts for nothing. */
     purge(): void {
       state.purgedAtMs = time.nowMs();
@@ -195,3 +204,6 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     }),
   };
 }
+
+/** Nobody listens there any more. */
+const isGone = (outcome: Outcome): boolean => outcome.kind === 'unreached' && outcome.reason.includes('ECONNREFUSED');

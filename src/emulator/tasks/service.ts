@@ -2,6 +2,7 @@ import type { Server, ServerUnaryCall } from '@grpc/grpc-js';
 import { addService, type CallParts, invalidArgument, readProtos, serviceOf, unary } from '../grpc.ts';
 import { createIdentity, type Identity } from '../oidc.ts';
 import { realTime } from '../time.ts';
+import { createAppEngine } from './app-engine.ts';
 import { type Inspection, inspect } from './inspection.ts';
 import { createQueueMethods } from './queue-methods.ts';
 import { createQueues } from './queues.ts';
@@ -14,6 +15,9 @@ export type { InspectedQueue, PendingTask } from './inspection.ts';
 
 export type TasksEmulator = Inspection & {
   register(server: Server): void;
+  /** A process takes App Engine tasks at this URL from now on; where the emulator was started with `appEngineUrl`, that one goes on to take them. */
+  serveAppEngine(url: string): void;
+  leaveAppEngine(url: string): void;
   /** As on a fresh start: no queue, no task, no name that is taken; what is being dispatched is broken off. */
   reset(): void;
   close(): void;
@@ -31,10 +35,11 @@ export type TasksOptions = CallParts & {
 const longestRpcMs = 30_000;
 
 /** google.cloud.tasks.v2.CloudTasks: queues, tasks, and the HTTP requests that tasks are. */
-export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, ...parts }: TasksOptions): TasksEmulator {
+export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, appEngineUrl, ...parts }: TasksOptions): TasksEmulator {
   const { time, journal } = parts;
+  const appEngine = createAppEngine(appEngineUrl);
   const sender = createSender({ time, identity: identity ?? createIdentity(time) });
-  const queues = createQueues({ ...parts, sender, tombstoneMs });
+  const queues = createQueues({ ...parts, appEngine, sender, tombstoneMs });
   const ids = createTaskIds(journal);
   const methods = { ...createQueueMethods(queues), ...createTaskMethods(queues, ids.next, time) };
   const handlers = Object.entries<(request: never) => unknown>(methods).map(([name, method]) => [
@@ -52,6 +57,11 @@ export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, ...part
         serviceOf(readProtos('@google-cloud/tasks', 'protos.json'), 'google.cloud.tasks.v2.CloudTasks'),
         Object.fromEntries(handlers),
       ),
+    serveAppEngine(url) {
+      appEngine.serve(url);
+      for (const queue of queues.all()) queue.appEngineCame();
+    },
+    leaveAppEngine: appEngine.leave,
     reset() {
       queues.reset();
       ids.reset();

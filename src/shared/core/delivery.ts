@@ -1,4 +1,4 @@
-import { type ErrorCode, errorCodeOf, failureOf, textOf } from './errors.ts';
+import { type ErrorCode, errorCodeOf, type Failure, failureOf, keptFailureOf, textOf } from './errors.ts';
 import { attribute, type Message } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
@@ -49,10 +49,17 @@ export type DeadLetterReason =
   | 'payloadMissing'
   | 'refused';
 
-/** A symbol of the registry, so that a verdict made by a second copy of this package is known too. */
+/** A symbol of the registry, so that a verdict made by a second copy of this package is known too. Its value is the failure behind the verdict, if any. */
 const brand = Symbol.for('pubsub-toolkit.verdict');
 
-const branded = (verdict: Verdict): Verdict => Object.freeze(Object.defineProperty(verdict, brand, { value: true }));
+const branded = (verdict: Verdict, failure?: Failure): Verdict =>
+  Object.freeze(Object.defineProperty(verdict, brand, { value: failure ?? true }));
+
+/** Why the handler failed whose error became this verdict. */
+export function failureBehind(verdict: Verdict): Failure | undefined {
+  const failure: unknown = Reflect.get(verdict, brand);
+  return typeof failure === 'object' ? (failure as Failure) : undefined;
+}
 
 /** One object a reason: most messages end in one of a few verdicts. */
 function each<Reason extends string>(make: (reason: Reason) => Verdict): (reason: Reason) => Verdict {
@@ -65,7 +72,7 @@ function each<Reason extends string>(make: (reason: Reason) => Verdict): (reason
 }
 
 /** A verdict for a handler to return: `return ack('processed')`. */
-export const ack = each<AckReason>((reason) => branded({ kind: 'ack', reason }));
+export const ack: (reason: AckReason) => Verdict = each<AckReason>((reason) => branded({ kind: 'ack', reason }));
 const nackAtOnce = each<NackReason>((reason) => branded({ kind: 'nack', reason }));
 /** Gives the delivery back without counting a failure: `return nack('inProgress', 5_000)`. */
 export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
@@ -109,7 +116,8 @@ export function verdictOfError(error: unknown): Verdict {
   const code = errorCodeOf(error);
   const reason = code && deadLetterReasons[code];
   if (reason) return deadLetter(reason, textOf(error));
-  return nack((code && nackReasons[code]) ?? 'failed');
+  const known = code && nackReasons[code];
+  return known ? nack(known) : branded({ kind: 'nack', reason: 'failed' }, keptFailureOf(error));
 }
 
 /** Makes a layer's delivery end in a verdict always: an error that it throws is logged and judged by its code. */

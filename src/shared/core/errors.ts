@@ -20,6 +20,7 @@ export const errorCodes = {
     about: 'Pub/Sub, Cloud Tasks or a sink did not answer in time, or answered an error that may pass.',
   },
   STREAM_CONTENDED: { fate: 'nack', about: 'Too many publishers number one stream at once; nothing was numbered.' },
+  NOT_FOUND: { fate: 'nack', about: 'A topic, subscription or queue is not there; the text says how it is made.' },
   INVALID_SETTINGS: { fate: 'exit', about: 'A setting is missing, unknown or out of range; found at start.' },
 } as const;
 
@@ -51,6 +52,22 @@ const quotedJson = /(?:\.{3})?".*(?= is not valid JSON$)/s;
 
 /** Text for logs; error messages of the toolkit hold no payload. */
 export const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error)).replace(quotedJson, '…');
+
+/** What is kept of the error of a run, never its text, which may quote a payload: class, code, and as `src/bill.ts:17` the user's line. Each may be empty. */
+export type Failure = { readonly name: string; readonly code: string; readonly place: string };
+
+/** A name or a code is one word; what is not may be data. */
+const wordOf = (value: unknown = ''): string => (typeof value !== 'object' && /^[\w.-]{1,64}$/.test(String(value)) ? String(value) : '');
+
+/** Of the first call in a stack that is neither Node's nor a package's: its folder, file and line. */
+const ownCall = /^ +at (?!.*(?:node:|[/\\]node_modules[/\\])).*?((?:[^\s()<>/\\]+[/\\])?[^\s()<>/\\]+:\d+):\d+\)?$/m;
+
+export function keptFailureOf(error: unknown): Failure {
+  const { name, code, message, stack } = Object(error);
+  // The text stands in front of the calls, and may look like one.
+  const calls = String(stack).split(`${message}\n`).slice(1).join('\n');
+  return { name: wordOf(name), code: wordOf(code), place: ownCall.exec(calls)?.[1] ?? '' };
+}
 
 /** Causes that are told of one error. */
 const mostCauses = 3;

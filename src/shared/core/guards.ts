@@ -13,6 +13,10 @@ const kinds = {
   log: { members: ['debug', 'info', 'warn', 'error'], from: 'a log with debug, info, warn and error, as pino or console' },
   deadLetters: { members: ['publish'], from: 'dead letters, as deadLetterTopic or rejectedDeadLetters makes them' },
   publisher: { members: ['publish'], from: 'a publisher, as pubsubPublisher makes it' },
+  pubsub: { members: ['getClientAsync_'], from: 'a PubSub client of @google-cloud/pubsub' },
+  firestore: { members: ['collection'], from: 'a Firestore client, as firestoreClient makes it' },
+  doneCache: { members: ['get', 'keep'], from: 'a fast tier, as redisDoneCache makes it' },
+  name: { members: ['trim'], from: 'a name' },
   subscription: { members: ['on', 'off', 'close', 'setOptions'], from: 'a Subscription of @google-cloud/pubsub' },
 } as const;
 
@@ -20,7 +24,7 @@ type Kind = keyof typeof kinds;
 
 const invalid = (message: string): ToolkitError => new ToolkitError('INVALID_SETTINGS', message);
 
-const nameOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value);
+export const nameOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value);
 
 /**
  * What types tell in TypeScript, for who writes plain JavaScript: a missing part would fail message by message.

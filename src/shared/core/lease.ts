@@ -140,18 +140,18 @@ export class Lease<R extends Leased> {
     this.#stopBeat();
     const sentAtMs = this.#parts.system.clock.monotonicMs();
     const lease = this;
-    let release = () => {};
-    this.#renewing = new Promise((resolve) => {
-      release = resolve;
-    });
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#renewing = promise;
     return {
       // The caller's write takes the next revision.
       record: { ...this.#record, rev: this.#nextRev() - 1 },
       version: this.#version,
       release(written) {
         lease.#renewing = undefined;
-        release();
-        if (written) lease.#written(written.record, { version: written.version, sentAtMs }, 'applied');
+        resolve();
+        // A renewal that has waited must not write in the name of another run, which would take it for its own write.
+        if (written && written.record.runId !== lease.#record.runId) lease.#givenAway(written.record);
+        else if (written) lease.#written(written.record, { version: written.version, sentAtMs }, 'applied');
         if (lease.#state === 'held') lease.#beatAfter(lease.#record.leaseMs / 3);
       },
     };
@@ -165,13 +165,14 @@ export class Lease<R extends Leased> {
     this.#stopDeadline?.();
   }
 
-  /** Writes on top of the last write of this run, which may be a renewal whose answer came late. */
-  async #settle(change: (record: R) => R, keepMs: number | 'forever', store: RecordStore<R> | undefined): Promise<LeaseEnd> {
+  /** Writes on top of the last write of this run, which may be a renewal whose answer came late; with `revives` also where the store has lost that. */
+  async #settle(change: (record: R) => R, keepMs: number | 'forever', store?: RecordStore<R>, revives = true): Promise<LeaseEnd> {
     const parts = store ? { ...this.#parts, store } : this.#parts;
     for (;;) {
       const next = change({ ...this.#record, rev: this.#nextRev() });
       const put = await settledPut(parts, this.#key, next, this.#version, keepMs);
       if (put.kind === 'applied') return this.#written(next, put, 'applied');
+      if (!put.current && !revives) return 'recordLost';
       const current = put.current ?? (await settledGet(parts, this.#key));
       if (!current) {
         const again = await settledPut(parts, this.#key, next, 'absent', keepMs);
@@ -201,24 +202,11 @@ export class Lease<R extends Leased> {
   }
 
   async #renew(): Promise<boolean> {
-    for (;;) {
-      const next = { ...this.#record, rev: this.#nextRev() };
-      const put = await settledPut(this.#parts, this.#key, next, this.#version, this.#keepMs);
-      if (put.kind === 'applied') {
-        this.#written(next, put, 'applied');
-        this.#watchDeadline();
-        return true;
-      }
-      // A record that the store has lost was not taken over: the end of the run writes it again and says so.
-      if (put.current === undefined) return true;
-      if (put.current.record.runId !== this.#record.runId) {
-        this.#taken();
-        return false;
-      }
-      // This run's own write, whose answer was lost.
-      this.#record = put.current.record;
-      this.#version = put.current.version;
-    }
+    // A record that the store has lost was not taken over: the end of the run writes it again and says so.
+    const end = await this.#settle((record) => record, this.#keepMs, undefined, false);
+    if (end === 'lost') this.#taken();
+    else if (end === 'applied') this.#watchDeadline();
+    return end !== 'lost';
   }
 
   #giveUp({ runMs, over }: Longest<R>): void {
@@ -226,6 +214,15 @@ export class Lease<R extends Leased> {
     this.#stopDeadline?.();
     this.#lose(`the run has taken longer than ${runMs} ms`);
     over(this.#record);
+  }
+
+  /** The caller's own write has given it up, or another run holds it. */
+  #givenAway({ runId }: R): void {
+    if (runId !== '') this.#taken();
+    else {
+      this.#state = 'ended';
+      this.#stopDeadline?.();
+    }
   }
 
   #taken(): void {

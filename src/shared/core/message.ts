@@ -23,7 +23,7 @@ export type OutgoingMessage = {
   readonly orderingKey?: string;
 };
 
-/** Attribute names (**wire**). */
+/** Names of the attributes that the toolkit gives to messages (**wire**). */
 export const attribute = {
   key: 'ptk-key',
   stream: 'ptk-stream',
@@ -32,6 +32,7 @@ export const attribute = {
   tombstone: 'ptk-tombstone',
   deliverAt: 'ptk-deliver-at',
   delayMs: 'ptk-delay-ms',
+  delayFrom: 'ptk-delay-from',
   delayId: 'ptk-delay-id',
   delayCount: 'ptk-delay-count',
   delayPasses: 'ptk-delay-passes',
@@ -41,9 +42,10 @@ export const attribute = {
   deadReason: 'ptk-dead-reason',
   deadDetail: 'ptk-dead-detail',
   deadSource: 'ptk-dead-source',
+  acceptedAt: 'ptk-accepted-at',
 } as const;
 
-/** Undefined: the message has none of its own. @throws KEY_MISSING where there must be one */
+/** Returns the key of a message, or `undefined` where it has none of its own. @throws KEY_MISSING where there must be one */
 export type KeyOf = (message: Message) => string | undefined;
 
 /** A key is put on the message's next hop as an attribute, and an attribute value holds 1,024 bytes (`docs/facts.md` A.3). */
@@ -177,6 +179,9 @@ export const fullTopicName = (topic: string, projectId: string): string =>
 
 /** Lower-case hex SHA-256 of the UTF-8 text (**wire**: document ids are made of it). */
 export const hash = (text: string): string => digest('sha256', text);
+
+/** By which a key is found in an index (**wire**): keys themselves may grow, and all be written at one end of it. */
+export const keyHashOf = (key: string): string => hash(key).slice(0, 16);
 
 /** Firestore's limit for a document id, in bytes (`docs/facts.md` B.8). */
 const documentIdBytes = 1_500;

@@ -14,7 +14,7 @@ export const latenessBoundsMs: readonly number[] = [
   ...[3_600_000, 7_200_000, 21_600_000, 43_200_000, 86_400_000],
 ];
 
-/** Every number that the toolkit gives out; attributes hold names and reasons, never a key or a payload. */
+/** Every metric of the toolkit; attributes hold names and reasons, never a key or a payload. */
 export const metrics = {
   'ptk.dedup.handled': { kind: 'counter', about: 'runs that ended, by `outcome`: processed, failed' },
   'ptk.dedup.duplicates': {
@@ -35,6 +35,7 @@ export const metrics = {
   'ptk.fifo.blocked': { kind: 'counter', about: 'streams that stopped, by `reason`: attempts (of a number), epoch (a newer one)' },
   'ptk.fifo.lease_lost': { kind: 'counter', about: 'numbers that were run, and whose stream another run had taken meanwhile' },
   'ptk.fifo.gaps': { kind: 'counter', about: 'how often a sweep found a stream waiting for a missing number' },
+  'ptk.fifo.stuck': { kind: 'counter', about: 'how often a sweep found a stream whose next number is tried for too long' },
   'ptk.fifo.skipped': { kind: 'counter', about: 'gaps that a sweep passed over, whose numbers no publisher had written down' },
   'ptk.delay.lateness': {
     kind: 'histogram',

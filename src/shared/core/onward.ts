@@ -6,8 +6,11 @@ import type { Log, Publisher } from './ports.ts';
 /** At the end of the key of what runs in place of another message (protocol 0.13). */
 const inPlace = /~[\da-f]{16}$/;
 
-/** The key that was stamped first stays; only what runs in place of another message must not be taken for that one by the next consumer either. */
-function keyOnward(stamped: string, key: string): string {
+/**
+ * The key that was stamped first stays; only what runs in place of another message must not be taken for that one by whoever comes next either.
+ * @param key by which its effects are known
+ */
+export function keyOnward(stamped: string, key: string): string {
   const [mark = ''] = inPlace.exec(key) ?? [];
   return stamped.endsWith(mark) ? stamped : fittingKey(`${stamped}${mark}`);
 }
@@ -27,8 +30,13 @@ export function onwardAttributes(attributes: Message['attributes']): Record<stri
 export function forwarded(message: Message, key: string, extra: Readonly<Record<string, string>> = {}): OutgoingMessage {
   const { attributes } = message;
   const origin: Record<string, string> = { [attribute.originId]: message.messageId };
-  if (message.publishTimeMs !== undefined) origin[attribute.originTime] = new Date(message.publishTimeMs).toISOString();
-  const stamp = { [attribute.key]: keyOnward(attributes[attribute.key] ?? key, key) };
+  const stamped = attributes[attribute.key] ?? key;
+  const stamp: Record<string, string> = { [attribute.key]: keyOnward(stamped, key) };
+  if (message.publishTimeMs !== undefined) {
+    const published = new Date(message.publishTimeMs).toISOString();
+    origin[attribute.originTime] = published;
+    if (stamp[attribute.key] !== stamped) stamp[attribute.acceptedAt] = published;
+  }
   return {
     data: message.data,
     attributes: { ...origin, ...onwardAttributes(attributes), ...stamp, ...extra },

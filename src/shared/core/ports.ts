@@ -61,7 +61,8 @@ export interface RecordStore<R extends Revised> {
   get(key: string): Promise<Stored<R> | undefined>;
   /**
    * Writes if the stored version is `expected` ('absent': nothing is stored, not even an expired record). Never partial. The
-   * loser is told what is stored, which is nothing if the record has gone since. Kept for at least `keepMs` from the write.
+   * loser is told what is stored: nothing if the record has gone since (eviction, failover), which the end of a run must tell from a take-over.
+   * Kept for at least `keepMs` from the write.
    * @throws STORE_UNAVAILABLE and then the write may have been applied, may be later, or never
    */
   put(key: string, record: R, expected: Version | 'absent', keepMs: number | 'forever'): Promise<PutResult<R>>;
@@ -80,7 +81,13 @@ export interface Publisher {
 export type TaskName = { readonly queue: string; readonly id: string };
 
 /** A task that calls the release handler with its body, or by itself posts it to the publish method of a topic. */
-export type Task = TaskName & { readonly scheduledForMs: number; readonly body: Uint8Array; readonly publishTo?: string };
+export type Task = TaskName & {
+  readonly scheduledForMs: number;
+  readonly body: Uint8Array;
+  readonly publishTo?: string;
+  /** The scheduler calls it where the name was taken, and this task was not made. */
+  readonly onTaken?: () => void;
+};
 
 export type QueueState = 'running' | 'paused' | 'disabled' | 'missing';
 

@@ -18,7 +18,7 @@ export type Draft = {
   readonly key?: string;
   /** Ms since 1970. A second call after an error with the same instant and the same `key` makes no second delayed message. */
   readonly deliverAtMs?: number;
-  /** Counted from this call on: a second call is due later than the first, and so makes another delayed message. */
+  /** Counted from when Pub/Sub takes the message, whatever the clock here says. A second call makes another delayed message. */
   readonly delayMs?: number;
 };
 
@@ -36,12 +36,20 @@ const ownAttributes = 85;
  * const message = stamped({ key: 'order-17', json: { id: 17 } }, system);
  * await publisher.publish('orders', [message]);
  */
-export function stamped(draft: WithBody<Draft>, { clock, randomId }: System): OutgoingMessage {
+export function stamped(draft: WithBody<Draft>, system: System): OutgoingMessage {
+  const nowMs = system.clock.nowMs();
+  const message = drafted(draft, system, nowMs);
+  const { [attribute.delayMs]: delay, [attribute.deliverAt]: deliverAt } = draft.attributes ?? {};
+  if (draft.delayMs === undefined && delay === undefined && !/^p/i.test(deliverAt ?? '')) return message;
+  return { ...message, attributes: { ...message.attributes, [attribute.delayFrom]: new Date(nowMs).toISOString() } };
+}
+
+/** The same for a message that is stored first, and published at some time later: its delay counts from now. */
+export function drafted(draft: WithBody<Draft>, { clock, randomId }: System, nowMs = clock.nowMs()): OutgoingMessage {
   const data = bodyOf(draft);
   const own = checkedAttributes(draft.attributes);
   const count = Object.keys(own).length;
   if (count > ownAttributes) throw malformed(`the message has ${count} attributes; at most ${ownAttributes} are allowed`);
-  const nowMs = clock.nowMs();
   const given = { ...own, ...dueAttributes(draft, nowMs) };
   const key = draft.key === undefined ? (given[attribute.key] ?? randomId()) : draft.key;
   if (typeof key !== 'string') throw malformed(`key is of type ${typeNameOf(key)}; it must be text`);
@@ -96,7 +104,7 @@ export function createPublisher(parts: {
 }
 
 /** Objects of other types show nothing in JSON (a `Map`, a promise), or not what they are (bytes). */
-const plainTypes = new Set(['Object', 'Array', 'Number', 'String', 'Boolean']);
+export const plainTypes = new Set(['Object', 'Array', 'Number', 'String', 'Boolean']);
 
 /**
  * The JSON of a value. A member that is `undefined` is left out; whatever else JSON would leave out or change untold is refused.

@@ -3,6 +3,7 @@ import type { Meter, RecordStore, Revised, Stored, System, Version } from './por
 import { jittered, pause, within } from './time.ts';
 
 export type StoreParts<R extends Revised> = { readonly store: RecordStore<R>; readonly system: System; readonly storeTimeoutMs: number };
+type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & { readonly store: Pick<RecordStore<R>, 'get'> };
 /** `sentAtMs`: monotonic, before the first try was sent. */
 export type Settled<R> = { readonly sentAtMs: number } & (
   | { readonly kind: 'applied'; readonly version: Version }
@@ -22,24 +23,52 @@ export async function settledPut<R extends Revised>(
   expected: Version | 'absent',
   keepMs: number | 'forever',
 ): Promise<Settled<R>> {
-  const { store, system, storeTimeoutMs } = parts;
+  const sentAtMs = parts.system.clock.monotonicMs();
+  const asked = patient(parts);
+  for (;;) {
+    const result = await asked('put', () => parts.store.put(key, record, expected, keepMs));
+    if (result !== none && 'version' in result) return { kind: 'applied', version: result.version, sentAtMs };
+    const current = result === none ? await answered(asked, parts.store, key) : result.conflict;
+    if (current && isWrite(record, current.record)) return { kind: 'applied', version: current.version, sentAtMs };
+    if ((current?.version ?? 'absent') !== expected) return { kind: 'lost', current, sentAtMs };
+  }
+}
+
+/**
+ * What is stored, of a store that may be away just now: callers come back to it together.
+ * @throws STORE_UNAVAILABLE once `storeTimeoutMs` is over
+ */
+export const patientGet = <R extends Revised>(parts: ReadingParts<R>, key: string): Promise<Stored<R> | undefined> =>
+  answered(patient(parts), parts.store, key);
+
+async function answered<R extends Revised>(asked: Asked, store: Pick<RecordStore<R>, 'get'>, key: string) {
+  for (;;) {
+    const current = await asked('get', () => store.get(key));
+    if (current !== none) return current;
+  }
+}
+
+const none = Symbol('no answer');
+type Asked = ReturnType<typeof patient>;
+
+/** Calls a store within one `storeTimeoutMs` in all. */
+function patient({ store, system, storeTimeoutMs }: { readonly store: object } & Omit<StoreParts<Revised>, 'store'>) {
   const { clock } = system;
-  const sentAtMs = clock.monotonicMs();
-  const untilMs = sentAtMs + storeTimeoutMs;
+  const untilMs = clock.monotonicMs() + storeTimeoutMs;
   let unclear: unknown;
   let leads = false;
   /** The answer, or `none` where the store gave an error that may pass and it is this call's turn to ask again. */
-  const asked = async <T>(what: string, call: () => Promise<T>): Promise<T | typeof none> => {
+  return async <T>(what: string, call: () => Promise<T>): Promise<T | typeof none> => {
     const leftMs = untilMs - clock.monotonicMs();
     if (leftMs <= 0 && leads) recoveryOf(store).left();
     if (leftMs <= 0) throw unclear ?? new ToolkitError('STORE_UNAVAILABLE', `the outcome of a put was open for ${storeTimeoutMs} ms`);
     try {
       const answer = await within(clock, leftMs, 'STORE_UNAVAILABLE', what, call());
-      recoveryUnderWay(store)?.answered();
+      recoveries.get(store)?.answered();
       return answer;
     } catch (error) {
       if (errorCodeOf(error) !== 'STORE_UNAVAILABLE') {
-        recoveryUnderWay(store)?.answered();
+        recoveries.get(store)?.answered();
         throw error;
       }
       unclear ??= error;
@@ -47,28 +76,33 @@ export async function settledPut<R extends Revised>(
       return none;
     }
   };
-  for (;;) {
-    const result = await asked('put', () => store.put(key, record, expected, keepMs));
-    if (result !== none && 'version' in result) return { kind: 'applied', version: result.version, sentAtMs };
-    let current = result === none ? none : result.conflict;
-    while (current === none) current = await asked('get', () => store.get(key));
-    if (current && isWrite(record, current.record)) return { kind: 'applied', version: current.version, sentAtMs };
-    if ((current?.version ?? 'absent') !== expected) return { kind: 'lost', current, sentAtMs };
-  }
 }
-
-const none = Symbol('no answer');
 
 /** Whether what is stored is this very write. */
 export const isWrite = ({ rev, runId, opId }: Revised, stored: Revised): boolean =>
   stored.rev === rev && stored.runId === runId && stored.opId === opId;
 
 /**
+ * Tries a write again that the store did not take, for the time of another lease.
+ * @returns the error, where it is not written then
+ */
+export async function writtenLater(system: System, leaseMs: number, write: () => Promise<unknown>): Promise<unknown> {
+  const untilMs = system.clock.monotonicMs() + leaseMs;
+  for (;;) {
+    await pause(system.clock, jittered(system, laterPauseMs));
+    const [{ reason: error }] = (await Promise.allSettled([write()])) as [PromiseRejectedResult];
+    if (errorCodeOf(error) !== 'STORE_UNAVAILABLE' || system.clock.monotonicMs() >= untilMs) return error;
+  }
+}
+
+const laterPauseMs = 500;
+
+/**
  * What is stored, within the time allowed.
  * @throws STORE_UNAVAILABLE
  */
 export const settledGet = <R extends Revised>(
-  { store, system, storeTimeoutMs }: Omit<StoreParts<R>, 'store'> & { readonly store: Pick<RecordStore<R>, 'get'> },
+  { store, system, storeTimeoutMs }: ReadingParts<R>,
   key: string,
 ): Promise<Stored<R> | undefined> => within(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'get', store.get(key));
 
@@ -78,10 +112,8 @@ const longestPauseMs = 2_000;
 const patienceMs = 5_000;
 
 type Recovery = ReturnType<typeof createRecovery>;
+/** Of stores that have failed. */
 const recoveries = new WeakMap<object, Recovery>();
-
-/** `undefined` for a store that has not failed. */
-const recoveryUnderWay = (store: object): Recovery | undefined => recoveries.get(store);
 
 /** The same one for all callers of a store. */
 function recoveryOf(store: object): Recovery {
@@ -92,7 +124,7 @@ function recoveryOf(store: object): Recovery {
 
 /** How callers return to a store that has refused them, or not answered: one of them asks again, after a pause that grows, and its answer lets the others go on. */
 function createRecovery() {
-  const waiting = new Set<() => void>();
+  let back = Promise.withResolvers<void>();
   let pauseMs = firstPauseMs;
   let isLed = false;
   return {
@@ -103,15 +135,8 @@ function createRecovery() {
      */
     async turn(system: System, leftMs: number, leads: boolean): Promise<boolean> {
       if (isLed && !leads) {
-        await new Promise<void>((resolve) => {
-          const goOn = () => {
-            waiting.delete(goOn);
-            cancel();
-            resolve();
-          };
-          const cancel = system.clock.after(jittered(system, Math.min(patienceMs, leftMs)), goOn);
-          waiting.add(goOn);
-        });
+        const waitMs = jittered(system, Math.min(patienceMs, leftMs));
+        await within(system.clock, waitMs, 'STORE_UNAVAILABLE', 'another caller', back.promise).catch(() => {});
         return false;
       }
       isLed = true;
@@ -123,7 +148,8 @@ function createRecovery() {
     answered() {
       isLed = false;
       pauseMs = firstPauseMs;
-      for (const goOn of waiting) goOn();
+      back.resolve();
+      back = Promise.withResolvers();
     },
     /** The one that the others wait for gives up. */
     left() {

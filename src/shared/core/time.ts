@@ -2,8 +2,8 @@ import { randomUUID } from 'node:crypto';
 import { ToolkitError } from './errors.ts';
 import type { Clock, System } from './ports.ts';
 
-/** Each process has a prefix of its own: a count behind it is as unique as another UUID, and costs less. */
-const processId = randomUUID();
+/** Each process has a prefix of its own, from its first id on: a count behind it is as unique as another UUID, and costs less. */
+let processId: string | undefined;
 let ids = 0;
 
 /** The machine's own time and chance. */
@@ -16,12 +16,32 @@ export const system: System = {
       return () => clearTimeout(timer);
     },
   },
-  randomId: () => `${processId}-${++ids}`,
+  randomId() {
+    processId ??= randomUUID();
+    return `${processId}-${++ids}`;
+  },
   random: () => Math.random(),
 };
 
-/** Cloud Functions ends a request after 60 s by default and freezes what still runs, so nothing new is begun for a request that is 30 s old. */
+/**
+ * Cloud Functions ends a request after 60 s by default and freezes what still runs, so nothing new is begun for a request that is 30 s old.
+ * Without that a long backlog had a number repeated each minute. A pull has no such end.
+ */
 export const requestRunMs = 30_000;
+
+/**
+ * The machine's own time and chance, but for the wall clock, which is the store's where that tells it: an instant that one machine writes and another
+ * compares must be of one clock.
+ */
+export function inTimeOf({ nowMs }: { readonly nowMs?: () => number }, system: System): System {
+  if (!nowMs) return system;
+  const { clock } = system;
+  return {
+    clock: { nowMs, monotonicMs: () => clock.monotonicMs(), after: (delayMs, run) => clock.after(delayMs, run) },
+    randomId: () => system.randomId(),
+    random: () => system.random(),
+  };
+}
 
 export const pause = (clock: Clock, delayMs: number): Promise<void> => new Promise((resolve) => void clock.after(delayMs, resolve));
 
@@ -43,16 +63,7 @@ export function within<T>(
     const cancel = clock.after(timeoutMs, () =>
       reject(new ToolkitError(code, `${what} gave no answer within ${Math.round(timeoutMs)} ms`)),
     );
-    work.then(
-      (value) => {
-        cancel();
-        resolve(value);
-      },
-      (error: unknown) => {
-        cancel();
-        reject(error);
-      },
-    );
+    Promise.resolve(work).finally(cancel).then(resolve, reject);
   });
 }
 
@@ -83,16 +94,14 @@ export function timed<S extends object>(store: S, clock: Clock, timeoutMs: numbe
         // A store of the user's may answer with a promise of another library.
         if (typeof Object(answer).then === 'function')
           return within(clock, timeoutMs, 'STORE_UNAVAILABLE', String(name), Promise.resolve(answer));
-        return isIterable(answer) ? eachWithin(clock, timeoutMs, String(name), answer) : answer;
+        const isList = Symbol.asyncIterator in Object(answer);
+        return isList ? eachWithin(clock, timeoutMs, String(name), answer as AsyncIterable<unknown>) : answer;
       };
     },
   });
 }
 
-const isIterable = (value: unknown): value is AsyncIterable<unknown> =>
-  typeof value === 'object' && value !== null && Symbol.asyncIterator in value;
-
-/** Works on all items, on up to `most` at a time; begins no more once `mayGoOn` says no. */
+/** Works on all items, on up to `most` at a time; begins no more once `mayGoOn` says no, or one has failed. @throws what the first one threw */
 export async function atOnce<T>(
   most: number,
   items: AsyncIterable<T>,
@@ -100,11 +109,16 @@ export async function atOnce<T>(
   mayGoOn: () => boolean,
 ): Promise<void> {
   const atWork = new Set<Promise<void>>();
+  const failures: unknown[] = [];
   for await (const item of items) {
-    if (!mayGoOn()) break;
-    const one = work(item).finally(() => atWork.delete(one));
+    if (failures.length > 0 || !mayGoOn()) break;
+    // Nobody may be waiting when it fails, but for the next item, and Node would end the process.
+    const one = work(item)
+      .catch((error: unknown) => void failures.push(error))
+      .finally(() => atWork.delete(one));
     atWork.add(one);
     if (atWork.size >= most) await Promise.race(atWork);
   }
   await Promise.all(atWork);
+  if (failures.length > 0) throw failures[0];
 }

@@ -1,3 +1,4 @@
+import type { Failure } from '../core/errors.ts';
 import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
@@ -20,11 +21,16 @@ export type DedupRecord = {
   readonly seqRef: SequenceRef | null;
   /** Of the delivery that ran last; empty where the work came with no message. */
   readonly messageId: string;
-  /** Of the message's first publication; its own id where it made no hop. */
+  /**
+   * Of the message's first publication; its own id where it made no hop. With `messageId` it tells what made a duplicate: the broker, the publisher
+   * or a hop.
+   */
   readonly originId: string;
   readonly firstSeenAtMs: number;
   /** What the run returned, as `results.ts` writes it; null where it is not kept. */
   readonly result: string | null;
+  /** Why a run of this key last failed; one from before `firstSeenAtMs` is of an earlier life of the key. */
+  readonly failure?: Failure & { readonly failedAtMs: number };
 };
 
 /** One delivery that asks for a key. */
@@ -101,7 +107,7 @@ export function decideInbox(current: Stored<DedupRecord> | undefined, claim: Cla
   if (nowMs >= writtenAtMs + record.ttlMs) return { kind: 'run', write: { ...running(claim, { rev: record.rev }, 1), state: 'done' } };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
   if (record.state !== 'done') {
-    const leftMs = record.state === 'running' ? writtenAtMs + record.leaseMs - nowMs : 0;
+    const leftMs = record.state === 'running' && record.runId !== claim.runId ? writtenAtMs + record.leaseMs - nowMs : 0;
     if (leftMs > 0) return { kind: 'busy', retryAfterMs: leftMs };
     return { kind: 'run', write: { ...running(claim, record, Math.max(record.attempts, 1)), state: 'done' } };
   }
@@ -115,17 +121,26 @@ export type AttemptDecision =
   | Exclude<InboxDecision, { kind: 'run' }>
   | Extract<ClaimDecision, { kind: 'exhausted' }>;
 
-/** Counts a run of an inbox, which leaves no record where it fails; with -1 takes one back that was none. */
-export function decideAttempt(current: Stored<DedupRecord> | undefined, claim: Claim, by: 1 | -1): AttemptDecision {
+/**
+ * What is written of a run of an inbox that is not done: 1 as it begins, since its copies wait for it then and are no attempts. At its end, which frees the
+ * key: why it failed, 0 where its message was given up, -1 where it was no run.
+ */
+export type Attempt = 1 | 0 | -1 | NonNullable<DedupRecord['failure']>;
+
+export function decideAttempt(current: Stored<DedupRecord> | undefined, claim: Claim, attempt: Attempt): AttemptDecision {
   const decision = decideInbox(current, claim);
   if (decision.kind !== 'run') return decision;
   const isOver = current !== undefined && current.nowMs >= current.writtenAtMs + current.record.ttlMs;
   const before = isOver ? undefined : current?.record;
   const attempts = before?.attempts ?? 0;
-  if (by === 1 && before && attempts >= claim.maxAttempts) return { kind: 'exhausted', record: before };
-  // Only what this very delivery has counted: whether it was is not known where the answer was lost.
-  const change = by === 1 || before?.runId === claim.runId ? by : 0;
-  return { kind: 'count', write: { ...decision.write, state: 'failed', attempts: Math.max(attempts + change, 0) } };
+  if (attempt === 1 && before && attempts >= claim.maxAttempts) return { kind: 'exhausted', record: before };
+  const why = typeof attempt === 'object' && { failure: attempt };
+  // Whether this very delivery was counted, or taken back, is not known where the answer was lost.
+  const isCounted = before?.runId === claim.runId;
+  const ended = isCounted && before.state === 'running' ? Number(attempt) : 0;
+  const change = why ? Number(claim.maxAttempts === 0 && !isCounted) : attempt === 1 ? 1 : ended;
+  const state = attempt === 1 ? 'running' : 'failed';
+  return { kind: 'count', write: { ...decision.write, state, attempts: Math.max(attempts + change, 0), ...why } };
 }
 
 /** @param before what the key's life so far leaves to this run; of a life that is over, the revision alone */
@@ -133,6 +148,7 @@ function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempt
   const { runId, key, seqRef, messageId, originId, leaseMs, ttlMs, seenAtMs } = claim;
   return {
     v: 1,
+    // The writer's clock gives the first revision: the store's would cost each key a round trip, or a script of its own.
     rev: before?.rev === undefined ? firstRev(seenAtMs) : before.rev + 1,
     state: 'running',
     runId,
@@ -147,6 +163,7 @@ function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempt
     originId,
     firstSeenAtMs: before?.firstSeenAtMs ?? seenAtMs,
     result: null,
+    ...(before?.failure && { failure: before.failure }),
   };
 }
 

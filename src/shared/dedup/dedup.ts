@@ -1,6 +1,6 @@
 import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
 import { ack, anySignal, lazyContext, nack, neverThrowing, telemetry, verdictOf, verdictOfError } from '../core/delivery.ts';
-import { errorCodeOf, failureOf, malformed, textOf } from '../core/errors.ts';
+import { errorCodeOf, failureOf, keptFailureOf, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import type { KeyOf, Message } from '../core/message.ts';
 import {
@@ -72,7 +72,7 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
   checkParts('createDedup', parts, { store: 'records', system: 'system', log: 'log' });
   const { system, log, consumer, replay, tombstones, shadow = false } = parts;
   const { maxResultBytes, maxRunMs, storeTimeoutMs: givenTimeoutMs, ...options } = readOptions(dedupOptions, parts.options);
-  const storeTimeoutMs = parts.onOutage === 'open' ? Math.min(givenTimeoutMs, openTimeoutMs) : givenTimeoutMs;
+  const storeTimeoutMs = shadow || parts.onOutage === 'open' ? Math.min(givenTimeoutMs, openTimeoutMs) : givenTimeoutMs;
   const watched = telemetry(parts);
   const { count } = watched;
   const outcomeParts: OutcomeParts = { consumer, telemetry: watched, maxResultBytes, replay, tombstones };
@@ -106,7 +106,7 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
       } catch (error) {
         count('ptk.dedup.handled', { outcome: 'failed' });
         log.warn({ ...about(delivery), ...failureOf(error) }, 'handler failed');
-        return { value: verdictOfError(error), state: 'failed', result: null };
+        return { value: verdictOfError(error), state: 'failed', result: null, failure: keptFailureOf(error) };
       }
     };
     /** At most once for a delivery, whether it holds its key or goes without. */

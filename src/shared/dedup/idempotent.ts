@@ -78,7 +78,7 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
       case 'escalated':
         throw new ToolkitError('OUTCOME_UNKNOWN', 'a run of this key died, and nobody could say whether it had its effects');
       case 'exhausted':
-        throw new ToolkitError('REFUSED', `${parts.options?.maxAttempts} runs of this key failed`);
+        throw new ToolkitError('REFUSED', `${options.maxAttempts} runs of this key failed`);
     }
   };
 }

@@ -1,15 +1,15 @@
 import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
 import { ack, nack, neverThrowing, telemetry, verdictOf } from '../core/delivery.ts';
-import { errorCodeOf, ToolkitError } from '../core/errors.ts';
+import { errorCodeOf, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { checkedKey, isTombstone } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Stored } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
-import { settledGet } from '../core/records.ts';
+import { patientGet, writtenLater } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
 import type { Outbox, OutboxDraft, Sent } from '../outbox/outbox.ts';
-import { type AttemptDecision, type DedupRecord, decideAttempt, decideInbox, effectKeyOf } from './decide.ts';
+import { type Attempt, type AttemptDecision, type DedupRecord, decideAttempt, decideInbox, effectKeyOf } from './decide.ts';
 import { claimedBy, createJoining, type Delivery, type KeyRules } from './dedup.ts';
 import { dedupOptions } from './options.ts';
 import { keptResult, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
@@ -26,7 +26,7 @@ export interface InboxStore<Transaction> {
   /**
    * One try of one transaction: reads the marker, runs the work, writes the marker that it returns (last) and commits. Where
    * the work returns nothing, nothing is written.
-   * @returns `contended` when another transaction won, be it at the commit or at a read of the work: nothing was written
+   * @returns `contended` when another transaction won, or a read of the work was broken off: nothing was written
    * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work or of a write that it made
    */
   transact(key: string, work: Work<Transaction>, keepMs: number): Promise<Transacted>;
@@ -118,7 +118,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
         if (found.ending) return found.ending;
         if (outcome !== 'contended') return outcome;
       } catch (error) {
-        const decision = decideInbox(await settledGet({ store, system, storeTimeoutMs }, documentId), claim);
+        const decision = decideInbox(await patientGet({ store, system, storeTimeoutMs }, documentId), claim);
         if (decision.kind === 'run' || decision.kind === 'busy') throw error;
         return decision;
       }
@@ -127,11 +127,11 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
     return 'contended';
   };
 
-  /** One more run, or with -1 one less; undefined: it may run. */
-  const count = async (delivery: Delivery, by: 1 | -1): Promise<Ending | undefined> => {
+  /** @returns what the marker says where nothing is to run */
+  const count = async (delivery: Delivery, attempt: Attempt): Promise<Ending | undefined> => {
     const found: Found = {};
     const work: Work<Transaction> = async (marker) => {
-      const decision = decideAttempt(marker, delivery.claim, by);
+      const decision = decideAttempt(marker, delivery.claim, attempt);
       if (decision.kind === 'count') return decision.write;
       found.ending = decision;
       return undefined;
@@ -174,17 +174,20 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
   };
 
   const deliver = async (handle: Handler<InboxContext<Transaction>>, delivery: Delivery): Promise<Verdict> => {
-    if (delivery.claim.maxAttempts === 0) return run(handle, delivery);
+    const isLimited = delivery.claim.maxAttempts > 0;
     try {
-      const ending = await count(delivery, 1);
+      const ending = isLimited ? await count(delivery, 1) : undefined;
       if (ending) return settled(ending, delivery);
       const verdict = await run(handle, delivery);
       // Given back by the handler's own verdict, or never begun: that is no failure.
-      if (verdict.kind === 'nack') await count(delivery, -1);
+      if (isLimited && verdict.kind !== 'ack') await count(delivery, verdict.kind === 'nack' ? -1 : 0);
       return verdict;
     } catch (error) {
-      // Nor is an outage of the store.
-      if (errorCodeOf(error) === 'STORE_UNAVAILABLE') await count(delivery, -1).catch(() => undefined);
+      // Nor is an outage of the store. What it has not answered may land yet, and be a dead letter's last attempt though nothing has run.
+      const isOutage = errorCodeOf(error) === 'STORE_UNAVAILABLE';
+      const takeBack = () => count(delivery, -1);
+      if (!isOutage) await count(delivery, { ...keptFailureOf(error), failedAtMs: system.clock.nowMs() }).catch(() => undefined);
+      else if (isLimited) await takeBack().catch(() => void writtenLater(system, options.leaseMs, takeBack));
       throw error;
     }
   };

@@ -23,6 +23,7 @@ export const dedupOptions = {
     about: 'After so many failed runs the message is dead-lettered; 0 leaves that to the subscription.',
   },
   maxRunMs: {
+    // A pull may extend a delivery for a day. With an hour here a handler that works on after its delivery was lost would run twice at once.
     default: 86_400_000,
     min: 1_000,
     max: 604_800_000,

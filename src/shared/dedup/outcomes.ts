@@ -1,6 +1,8 @@
 import { ack, deadLetter, nack, type Telemetry, type Verdict } from '../core/delivery.ts';
 import { attribute, type Message, type OutgoingMessage, type SequenceRef, traceIdOf } from '../core/message.ts';
+import { typeNameOf } from '../core/message-limits.ts';
 import { tombstoneLeft, tombstoneOf } from '../core/onward.ts';
+import { plainTypes } from '../core/publishing.ts';
 import { type Claim, type DedupRecord, duplicateKind, keptFingerprint } from './decide.ts';
 import type { Delivery } from './dedup.ts';
 import type { RunOutcome } from './run.ts';
@@ -47,9 +49,9 @@ function resultText(value: unknown): string | undefined {
   }
 }
 
-/** JSON makes `{}` of an error, a map or a set, which the next caller would take for the result. */
+/** JSON makes `{}` of an error, a map or an answer of `fetch`, which the next caller would take for the result. */
 function refuseEmptied(_name: string, value: unknown): unknown {
-  if (value instanceof Error || value instanceof Map || value instanceof Set || value instanceof Promise) throw new TypeError('no JSON');
+  if (typeof value === 'object' && value !== null && !plainTypes.has(typeNameOf(value))) throw new TypeError('no JSON');
   return value;
 }
 
@@ -87,9 +89,8 @@ export function verdictOfOutcome(parts: OutcomeParts, outcome: RunOutcome<Verdic
       parts.telemetry.count('ptk.dedup.conflicts');
       return deadLetter('conflict', evidence(parts, outcome.record, delivery), claim.key);
     case 'escalated':
-      return deadLetter('abandoned', evidence(parts, outcome.record, delivery), claim.key);
     case 'exhausted':
-      return deadLetter('attempts', evidence(parts, outcome.record, delivery), claim.key);
+      return deadLetter(outcome.kind === 'escalated' ? 'abandoned' : 'attempts', evidence(parts, outcome.record, delivery), claim.key);
   }
 }
 

@@ -4,12 +4,6 @@ import { type Content, type DedupRecord, formatFault, isReplaced, isSameContent 
 /** What an operator says of a dead letter: let its message run, or hold what is stored for the truth. */
 export type Redrive = 'accept-new' | 'keep-old';
 
-/**
- * When an operator let a message run that was too old to be told from those that ran (**wire**, RFC 3339): the same for each copy that is sent again of
- * one dead letter.
- */
-export const acceptedAt = 'ptk-accepted-at';
-
 export type RedriveDecision =
   /** Write this; then publish the message if it is to run. */
   | { readonly kind: 'write'; readonly write: DedupRecord; readonly runs: boolean }

@@ -1,13 +1,12 @@
 import type { LayerParts, Telemetry } from '../core/delivery.ts';
-import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
+import { errorCodeOf, type Failure, keptFailureOf, ToolkitError, textOf } from '../core/errors.ts';
+import { createLateClaims, type FreeClaim } from '../core/late-claims.ts';
 import { type ClaimedRecord, Lease, type LeaseEnd, type Longest } from '../core/lease.ts';
 import { encodeName, hash } from '../core/message.ts';
 import type { Options } from '../core/options.ts';
 import type { Stored } from '../core/ports.ts';
-import { type StoreParts, settledPut } from '../core/records.ts';
-import { jittered, pause } from '../core/time.ts';
+import { type StoreParts, settledPut, writtenLater } from '../core/records.ts';
 import { type Claim, type ClaimDecision, type Content, type DedupRecord, decideClaim, effectKeyOf, isSameContent } from './decide.ts';
-import { createLateClaims } from './late-claims.ts';
 import type { dedupOptions } from './options.ts';
 
 /** Whether a run may have effects that no store here shows, as a payment has. */
@@ -77,7 +76,12 @@ export function consumerScope(consumer: string): string {
 export type HeldKey = Pick<Lease<DedupRecord>, 'signal' | 'fence'>;
 
 /** How the work of a run ended: `released` gives the key back without counting an attempt. */
-export type WorkEnd<T> = { readonly value: T; readonly state: 'done' | 'failed' | 'released'; readonly result: string | null };
+export type WorkEnd<T> = {
+  readonly value: T;
+  readonly state: 'done' | 'failed' | 'released';
+  readonly result: string | null;
+  readonly failure?: Failure;
+};
 
 export type RunOutcome<T> =
   /** `isOutlived`: it did not succeed, and another run has taken its key. */
@@ -91,7 +95,10 @@ export type RunOutcome<T> =
 /** What became of a dead run with effects outside: `done` it had them, `runAgain` it had none, `escalate` it cannot be said. */
 export type Reconcile = (record: DedupRecord) => Promise<'done' | 'runAgain' | 'escalate'>;
 
-const retryPauseMs = 500;
+const freedClaim: FreeClaim<DedupRecord> = (record, runId) =>
+  record.state === 'running'
+    ? { record: { ...record, rev: record.rev + 1, runId, state: 'failed', attempts: record.attempts - 1 }, keepMs: record.ttlMs }
+    : undefined;
 
 /**
  * Does work under a key (protocol 1.3): writes a claim, does the work while the claim is renewed, and writes how it ended before it tells that.
@@ -106,7 +113,7 @@ export function createRunner<Asked extends DedupClaim, T>(
   work: (asked: Asked, held: HeldKey, effectKey: string) => Promise<WorkEnd<T>>,
 ): (asked: Asked) => Promise<RunOutcome<T>> {
   const { log, count } = parts.telemetry;
-  const late = createLateClaims(parts, log);
+  const late = createLateClaims(parts, log, freedClaim);
 
   const reconciled = async (record: DedupRecord) => {
     log.warn({ key: record.key, messageId: record.messageId, attempts: record.attempts }, 'a run with effects outside died');
@@ -117,19 +124,10 @@ export function createRunner<Asked extends DedupClaim, T>(
     return answer;
   };
 
-  /** The work is done, but the store did not take its end: the delivery is given back, and the write is tried for another lease, lest the message runs again. */
+  /** The work is done, but the store did not take its end: the delivery is given back, and its message must not run again for that. */
   const finishLater = async ({ key, leaseMs }: Claim, finish: () => Promise<LeaseEnd>): Promise<void> => {
-    const { system } = parts;
-    const untilMs = system.clock.monotonicMs() + leaseMs;
-    for (;;) {
-      await pause(system.clock, jittered(system, retryPauseMs));
-      try {
-        return void (await finish());
-      } catch (error) {
-        if (errorCodeOf(error) === 'STORE_UNAVAILABLE' && system.clock.monotonicMs() < untilMs) continue;
-        return log.error({ key, reason: textOf(error) }, 'the end of a run is not recorded: its message runs again');
-      }
-    }
+    const error = await writtenLater(parts.system, leaseMs, finish);
+    if (error) log.error({ key, reason: textOf(error) }, 'the end of a run is not recorded: its message runs again');
   };
 
   const longest: Longest<DedupRecord> = {
@@ -155,19 +153,21 @@ export function createRunner<Asked extends DedupClaim, T>(
     const { claim } = asked;
     const lease = new Lease(parts, log, claimed, longest);
     if (lease.isOver() && !(await renewed(lease, claimed, claim))) return { kind: 'leaseLost' };
-    const free = (attemptsBack: number) =>
-      lease
-        .end((record) => ({ ...record, state: 'failed', attempts: record.attempts - attemptsBack }), claim.ttlMs)
+    const free = (attemptsBack: number, why?: Failure) => {
+      const failure = why && { failure: { ...why, failedAtMs: parts.system.clock.nowMs() } };
+      return lease
+        .end((record) => ({ ...record, state: 'failed', attempts: record.attempts - attemptsBack, ...failure }), claim.ttlMs)
         .catch((error: unknown) => log.warn({ key: claim.key, reason: textOf(error) }, 'key not freed; its lease will end'));
+    };
     let ended: WorkEnd<T>;
     try {
       ended = await work(asked, lease, effectKeyOf(claimed.record));
     } catch (error) {
-      await free(0);
+      await free(0, keptFailureOf(error));
       return { kind: 'threw', error };
     }
     if (ended.state !== 'done') {
-      const freed = await free(ended.state === 'released' ? 1 : 0);
+      const freed = await free(ended.state === 'released' ? 1 : 0, ended.failure);
       return { kind: 'ended', ended, isOutlived: freed === 'lost' };
     }
     const { result } = ended;

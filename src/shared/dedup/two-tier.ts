@@ -1,4 +1,5 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
+import { checkParts } from '../core/guards.ts';
 import type { Log, PutResult, RecordStore, Stored, System } from '../core/ports.ts';
 import { within } from '../core/time.ts';
 import type { DedupRecord } from './decide.ts';
@@ -35,6 +36,7 @@ const warnEveryMs = 60_000;
  * @throws INVALID_SETTINGS
  */
 export function twoTierRecordStore<R extends DedupRecord = DedupRecord>(parts: TwoTierParts<R>): RecordStore<R> {
+  checkParts('twoTierRecordStore', parts, { fast: 'doneCache', truth: 'records', system: 'system', log: 'log' });
   const { fast, truth, log, fastTimeoutMs = 250 } = parts;
   const { clock } = parts.system;
   if (!Number.isInteger(fastTimeoutMs) || fastTimeoutMs < 1 || fastTimeoutMs > 10_000)

@@ -1,16 +1,26 @@
 import { instantOf, type When } from '../core/due.ts';
-import { malformed, ToolkitError } from '../core/errors.ts';
+import { errorCodeOf, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import { attribute, sequenceRefOf } from '../core/message.ts';
+import { attribute, hash, sequenceRefOf } from '../core/message.ts';
 import { checkedText } from '../core/message-limits.ts';
 import { readOptions } from '../core/options.ts';
 import type { Calendar, Recurrence, Stored } from '../core/ports.ts';
 import { type Draft, stamped, type WithBody } from '../core/publishing.ts';
 import { isReadable } from '../core/records.ts';
-import { timed } from '../core/time.ts';
-import { type Targets, targetOf, withoutInstructions } from './attributes.ts';
-import { type CallDecision, decideAbandon, decideCancel, decideReschedule, neverScheduled, queueFor } from './decide.ts';
-import { armEntry, armScheduled, type DelayServices, deleteReplaced, getEntry, publishOwed, putEntry, scheduleEntry } from './entries.ts';
+import { pause, timed } from '../core/time.ts';
+import { contentOf, type Targets, targetOf, withoutInstructions } from './attributes.ts';
+import { becameDeadLetter, type CallDecision, decideAbandon, decideCancel, decideReschedule, neverScheduled, queueFor } from './decide.ts';
+import {
+  armEntry,
+  armScheduled,
+  type DelayRequest,
+  type DelayServices,
+  deleteReplaced,
+  getEntry,
+  publishOwed,
+  putEntry,
+  scheduleEntry,
+} from './entries.ts';
 import { type DelayRecord, type DelayState, ledgerKeyOf, pagesOf, readable } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
@@ -24,7 +34,7 @@ export type DelayedDraft = Omit<Draft, 'deliverAtMs' | 'delayMs'> & {
 
 /**
  * When, and under which id: the same id again replaces what is pending. A recurrence begins at its first occurrence from now, or with
- * `everyMs` at the time given.
+ * `everyMs` at the time given. One that is there already keeps its times, so a service may schedule it at each start.
  */
 export type Schedule = { readonly id?: string } & (
   | When
@@ -33,7 +43,10 @@ export type Schedule = { readonly id?: string } & (
 );
 
 /** What is delayed under an id; `messageId` is that of what was published last. */
-export type Delayed = Pick<DelayRecord, 'id' | 'state' | 'generation' | 'dueAtMs' | 'target' | 'key' | 'recurrence' | 'messageId'>;
+export type Delayed = Pick<DelayRecord, 'id' | 'state' | 'generation' | 'dueAtMs' | 'target' | 'key' | 'recurrence' | 'messageId'> & {
+  /** What has `fired` could not be published, and became a dead letter. */
+  readonly isDeadLetter?: true;
+};
 
 /** `cancelled`: it is never published, and never was. `tooLate`: it was published, or will be; of a recurrence that was the last occurrence. */
 export type Cancelled = { readonly outcome: 'cancelled' | 'tooLate' };
@@ -41,6 +54,7 @@ export type Rescheduled =
   | { readonly outcome: 'rescheduled'; readonly dueAtMs: number; readonly generation: number }
   | { readonly outcome: 'tooLate' | 'cancelled' | 'unknown' };
 
+/** What is delayed under ids. */
 export type Delays = {
   /**
    * Resolves once the entry and its task exist. After an error the message may be scheduled all the same: the same id again replaces it, and one without
@@ -105,6 +119,16 @@ export function createDelays(parts: DelaysParts): Delays {
     return { outcome: 'cancelled' };
   };
 
+  /** Cancels what no call will name again: one try now, and where the ledger does not answer more of them, for a minute, behind the caller's back. */
+  const abandon = async (id: string, pauseMs = 500): Promise<void> => {
+    try {
+      await cancel(id, decideAbandon);
+    } catch (error) {
+      if (pauseMs < 60_000) void pause(system.clock, pauseMs).then(() => abandon(id, pauseMs * 2));
+      else log.warn({ delayId: id, reason: textOf(error) }, 'a message that could not be scheduled is not cancelled either, and may come');
+    }
+  };
+
   return {
     cancel: (id) => cancel(id),
 
@@ -118,17 +142,19 @@ export function createDelays(parts: DelaysParts): Delays {
       const times = timesOf(schedule, nowMs, calendar);
       if (sequenceRefOf(message) && times.recurrence)
         throw malformed(`${attribute.stream} is set, and a number of a stream comes once; the recurrence would repeat it`);
-      const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId() };
+      // A key that is made for this call alone does not make it another message.
+      const content = hash(JSON.stringify([own.key, contentOf(message)]));
+      const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId(), content };
       const request = { ...times, id, message, target, key: message.attributes[attribute.key] ?? '', instr };
-      const scheduled = await scheduleEntry(entryParts, request, nowMs, stored);
       try {
+        const scheduled = await scheduleEntry(entryParts, request, nowMs, stored);
         await armScheduled(entryParts, scheduled);
+        return delayedOf(scheduled.record);
       } catch (error) {
         // The next call makes another id, and a repair would then make the tasks of both.
-        if (schedule.id === undefined) await cancel(id, decideAbandon).catch(() => {});
+        if (schedule.id === undefined && errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') await abandon(id);
         throw error;
       }
-      return delayedOf(scheduled.record);
     },
 
     async reschedule(id, at) {
@@ -170,16 +196,17 @@ export function createDelays(parts: DelaysParts): Delays {
   };
 }
 
-function timesOf(schedule: Schedule, nowMs: number, calendar: Calendar): { dueAtMs: number; recurrence: Recurrence | null } {
+function timesOf(schedule: Schedule, nowMs: number, calendar: Calendar): Pick<DelayRequest, 'dueAtMs' | 'beginsAtMs' | 'recurrence'> {
   if (!('everyMs' in schedule) && !('cron' in schedule)) return { dueAtMs: instantOf(schedule, nowMs), recurrence: null };
   const recurrence: Recurrence =
     'everyMs' in schedule ? { everyMs: schedule.everyMs } : { cron: schedule.cron, timeZone: schedule.timeZone ?? 'UTC' };
   const first = calendar.next(recurrence, nowMs, nowMs);
   if (first === undefined) throw malformed(`the recurrence ${JSON.stringify(recurrence)} never comes`);
-  const dueAtMs = 'everyMs' in schedule && schedule.at !== undefined ? instantOf({ at: schedule.at }, nowMs) : first;
-  return { dueAtMs, recurrence };
+  const beginsAtMs = 'everyMs' in schedule && schedule.at !== undefined ? instantOf({ at: schedule.at }, nowMs) : undefined;
+  return { dueAtMs: beginsAtMs ?? first, beginsAtMs, recurrence };
 }
 
-function delayedOf({ id, state, generation, dueAtMs, target, key, recurrence, messageId }: DelayRecord): Delayed {
-  return { id, state, generation, dueAtMs, target, key, recurrence, messageId };
+function delayedOf(record: DelayRecord): Delayed {
+  const { id, state, generation, dueAtMs, target, key, recurrence, messageId } = record;
+  return { id, state, generation, dueAtMs, target, key, recurrence, messageId, ...(becameDeadLetter(record) && { isDeadLetter: true }) };
 }

@@ -2,11 +2,16 @@ import { type DeadLetter, verdictOfError } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import { attribute, type Message, type OutgoingMessage } from '../core/message.ts';
 import { publishTombstone, tombstoneLeft } from '../core/onward.ts';
-import type { Log, Publisher } from '../core/ports.ts';
+import type { Log, Publisher, Stored } from '../core/ports.ts';
 import { released, withoutInstructions } from './attributes.ts';
+import { fired } from './decide.ts';
+import { getEntry, putEntry } from './entries.ts';
+import type { DelayRecord } from './ledger.ts';
 import { unpack } from './payloads.ts';
 import type { ReadTask, Released, ReleaseParts } from './release.ts';
-import { armNextHop } from './tasks.ts';
+import { armNextHop, isTaskId, type LedgerRef } from './tasks.ts';
+
+type StoredParts = ReleaseParts & { readonly storeTimeoutMs: number };
 
 /** Why a message can never be published; any other error is thrown as it came. */
 export function finalVerdictOf(error: unknown): DeadLetter {
@@ -50,16 +55,22 @@ export async function deadLettered(parts: ReleaseParts, task: ReadTask, error: u
 const followedAfterMs = 60_000;
 
 /**
- * Ends the last attempt of a queue that then drops the task. A message without an entry in the ledger becomes a dead letter. One with an entry is tried for
- * ever, as is one whose dead letter cannot be stored: the same task is made again, under the name of a further hop.
+ * Ends the last attempt of a queue that then drops the task. A message without an id becomes a dead letter. One with an id is tried for ever, as is one
+ * whose dead letter cannot be stored: the same task is made again, under the name of a further hop.
  * @param isBusy another dispatch is at it
  */
-export async function lastAttempt(parts: ReleaseParts, task: ReadTask, error: unknown, isBusy: boolean): Promise<Released> {
+export async function lastAttempt(parts: StoredParts, task: ReadTask, error: unknown, isBusy: boolean): Promise<Released> {
   const { body } = task;
   let reason = textOf(error);
-  if (!body?.ledger) {
+  if (!body?.ledger || (isTaskId(body.ledger.id) && !isBusy)) {
     try {
-      return await exhausted(parts, task, reason, isBusy);
+      const entry = body?.ledger && (await currentEntry(parts, body.ledger));
+      // Where the entry is gone or over, a letter or a number may be what could not be stored: that is still to be done.
+      if (!body?.ledger || entry) {
+        const end = await exhausted(parts, task, reason, isBusy);
+        if (entry) await putEntry(parts, fired(entry.record, ''), entry.version);
+        return end;
+      }
     } catch (failure) {
       if (!body) throw failure;
       reason = textOf(failure);
@@ -70,6 +81,14 @@ export async function lastAttempt(parts: ReleaseParts, task: ReadTask, error: un
   // The text is the one after many attempts of one task: an alert goes by it.
   log.error({ task: task.id, attempt: task.attempt, hop, reason }, 'still not released');
   return { kind: 'hop', hop };
+}
+
+/** The entry that a task is for, while its message waits for this very task. */
+async function currentEntry(parts: StoredParts, { id, incarnation, generation }: LedgerRef): Promise<Stored<DelayRecord> | undefined> {
+  const entry = await getEntry(parts, id);
+  const { record } = entry ?? {};
+  const isCurrent = record?.incarnation === incarnation && record.generation === generation;
+  return isCurrent && (record.state === 'pending' || record.state === 'releasing') ? entry : undefined;
 }
 
 async function exhausted(parts: ReleaseParts, task: ReadTask, reason: string, isBusy: boolean): Promise<Released> {

@@ -1,6 +1,6 @@
 import { dueOf } from '../core/due.ts';
 import { checkedKey, hash, type Message, shardOf } from '../core/message.ts';
-import type { Stored } from '../core/ports.ts';
+import type { Recurrence, Stored } from '../core/ports.ts';
 import { type DelayRecord, type Instruction, type OwedNumber, readable, type Wanted } from './ledger.ts';
 import { type LedgerRef, nextHop, queueOf } from './tasks.ts';
 
@@ -41,7 +41,7 @@ export function planDelay(
   return { kind: 'task', ...due, scheduledForMs: nextHop(fromMs, due.dueAtMs) };
 }
 
-/** The same for a redelivery and a publisher's retry, and another one for a second delay of the same message: as their tasks are. */
+/** The same for a redelivery, a publisher's retry and a correction, and another one for a second delay of the same message: as their tasks are. */
 export const instructionKey = (key: string, instruction: string, delayCount: string): string =>
   hash(JSON.stringify([key, instruction, delayCount]));
 
@@ -51,28 +51,75 @@ export const queueFor = ({ id, queue }: Pick<DelayRecord, 'id' | 'queue'>, queue
 
 export type ScheduleDecision =
   | { readonly kind: 'write'; readonly record: DelayRecord }
-  /** This very instruction was taken before. */
+  /** This very message was taken before, or what its publisher tried again. */
   | { readonly kind: 'same'; readonly record: DelayRecord }
   /** A later one has come before it. */
   | { readonly kind: 'superseded'; readonly record: DelayRecord };
 
-/** Keys of earlier instructions that an entry remembers. */
-const seenKeys = 16;
+/** Earlier instructions that an entry remembers. */
+const mostSeen = 16;
 
 /** What an instruction does to what is stored under its id: of two the later one counts, in whatever order they are processed. */
 export function decideSchedule(current: Stored<DelayRecord> | undefined, wanted: Wanted): ScheduleDecision {
   if (!current) return { kind: 'write', record: created(wanted) };
   const record = readable(current);
   const { instr } = wanted;
-  if (instr.key === record.instr.key) return { kind: 'same', record };
-  if (record.seen.includes(instr.key)) return { kind: 'superseded', record };
-  // A call has read what it replaces, so it is later, though the clock may show the same ms.
   if (instr.messageId === '') {
+    // The entry shows, or has shown, this very call: the answer to its write was lost.
+    if (instr.key === record.instr.key) return { kind: 'same', record };
+    if (record.seen.includes(instr.key)) return { kind: 'superseded', record };
+    // A call has read what it replaces, so it is later, though the clock may show the same ms.
     const publishTimeMs = Math.max(instr.publishTimeMs, record.instr.publishTimeMs);
-    return { kind: 'write', record: replaced(record, { ...wanted, instr: { ...instr, publishTimeMs } }) };
+    const later = { ...wanted, instr: { ...instr, publishTimeMs } };
+    if (isRetry(record, later, isSameCall(record, wanted))) return { kind: 'same', record };
+    if (!goesOn(record, wanted)) return { kind: 'write', record: replaced(record, later) };
+    // The write brings a new task: the one that was there may have been purged.
+    if (record.state === 'pending') return { kind: 'write', record: replaced(record, { ...later, dueAtMs: record.dueAtMs }) };
+    // This occurrence is on its way, and may be tried for long.
+    const isUnchanged = record.target === wanted.target && record.instr.content === instr.content;
+    return isUnchanged ? { kind: 'same', record } : { kind: 'write', record: replaced(record, later) };
   }
-  if (!isLater(instr, record.instr)) return { kind: 'superseded', record };
-  return { kind: 'write', record: replaced(record, wanted) };
+  if (!isLater(instr, record.instr)) return { kind: isSame(instr, record.instr) ? 'same' : 'superseded', record };
+  return isRetry(record, wanted, isSame(instr, record.instr))
+    ? { kind: 'same', record }
+    : { kind: 'write', record: replaced(record, wanted) };
+}
+
+const timesOf = (recurrence: Recurrence): string =>
+  'everyMs' in recurrence ? String(recurrence.everyMs) : `${recurrence.cron} in ${recurrence.timeZone}`;
+
+/**
+ * Whether a call asks for the recurrence that is there. It keeps its rhythm then: a service that schedules it at each of its starts would put the next
+ * occurrence off each time.
+ */
+function goesOn({ state, recurrence, dueAtMs }: DelayRecord, { recurrence: wanted, beginsAtMs, instr }: Wanted): boolean {
+  if ((state !== 'pending' && state !== 'releasing') || !recurrence || !wanted || timesOf(recurrence) !== timesOf(wanted)) return false;
+  if (beginsAtMs === undefined || !('everyMs' in wanted)) return true;
+  return beginsAtMs === dueAtMs || (beginsAtMs <= instr.publishTimeMs && (dueAtMs - beginsAtMs) % wanted.everyMs === 0);
+}
+
+const isSame = (a: Instruction, b: Instruction): boolean =>
+  a.key === b.key && (a.content === b.content || a.content === undefined || b.content === undefined);
+
+/** Of a call that got no answer and is made again; a message without a key of its own gets another one each time. */
+const isSameCall = ({ key, target, instr }: DelayRecord, wanted: Wanted): boolean =>
+  key === wanted.key && target === wanted.target && instr.content !== undefined && instr.content === wanted.instr.content;
+
+/** Whether the message could not be published: then nothing went out. */
+export const becameDeadLetter = ({ state, messageId }: Pick<DelayRecord, 'state' | 'messageId'>): boolean =>
+  state === 'fired' && messageId === '';
+
+/** A client of Pub/Sub publishes again for so long while it gets no answer (`docs/facts.md` A.2). */
+const retriedMs = 600_000;
+
+/**
+ * Whether a later message is the one that went out, published again. One that names the same instant, when that is over, can mean nothing else; a delay
+ * counts anew from each publish, so there the time between the two decides. What still waits is simply replaced by its copy.
+ */
+function isRetry(record: DelayRecord, { instr, dueAtMs }: Wanted, isSameMessage: boolean): boolean {
+  const { state, instr: sent, recurrence } = record;
+  if (!isSameMessage || recurrence || (state !== 'releasing' && state !== 'fired') || becameDeadLetter(record)) return false;
+  return dueAtMs < instr.publishTimeMs || instr.publishTimeMs < sent.publishTimeMs + retriedMs;
 }
 
 /** The service's clock decides, and of two messages of one instant their ids, which are decimal numbers. A message that is published after a call has a later instant. */
@@ -95,7 +142,7 @@ const begun = {
   leaseMs: 0,
 } as const;
 
-export const created = ({ packed, ...wanted }: Wanted): DelayRecord => ({
+export const created = ({ packed, beginsAtMs: _, ...wanted }: Wanted): DelayRecord => ({
   ...begun,
   ...wanted,
   ...packed,
@@ -116,8 +163,14 @@ export const replaced = (record: DelayRecord, wanted: Wanted): DelayRecord =>
     messageId: record.messageId,
   });
 
-const seenBy = ({ seen, instr }: DelayRecord): readonly string[] =>
-  [...seen.filter((key) => key !== instr.key), instr.key].slice(-seenKeys);
+const seenBy = ({ seen, instr }: DelayRecord): readonly string[] => {
+  const own = instr.messageId === '' ? instr.key : (instr.content ?? instr.key);
+  return [...seen.filter((one) => one !== own), own].slice(-mostSeen);
+};
+
+/** Whether an entry has held this message before: then its number was published, or is owed. Of a message of version 0.1.0 the key alone is known. */
+export const hasSeen = ({ seen }: DelayRecord, { key, content = key }: Instruction): boolean =>
+  seen.includes(content) || seen.includes(key);
 
 /** A message that is not published any more still owes its number to the stream. */
 function owedBy({ owed, state, seqRef, target, key }: DelayRecord, reason: string): readonly OwedNumber[] {

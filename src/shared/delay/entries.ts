@@ -2,13 +2,14 @@ import { textOf } from '../core/errors.ts';
 import { type OutgoingMessage, sequenceRefOf, shardOf } from '../core/message.ts';
 import { publishTombstone, tombstoneFor } from '../core/onward.ts';
 import type { Options } from '../core/options.ts';
-import type { Log, PayloadStore, Publisher, Scheduler, Stored, System, Version } from '../core/ports.ts';
+import type { Log, PayloadStore, Publisher, RecordStore, Scheduler, Stored, System, Task, Version } from '../core/ports.ts';
 import { type Settled, settledGet, settledPut } from '../core/records.ts';
-import { decideSchedule, queueFor, rearmed } from './decide.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import { decideSchedule, fired, queueFor, rearmed } from './decide.ts';
 import { type DelayLedger, type DelayRecord, keepMsOf, ledgerKeyOf, type OwedNumber, packedOf, type Wanted } from './ledger.ts';
 import type { delayOptions } from './options.ts';
 import { keepMsUntil, pack } from './payloads.ts';
-import { arm, hopsOf, ledgerTaskId, nextHop, queueOf } from './tasks.ts';
+import { arm, hopsOf, isTaskId, ledgerTaskId, nextHop, queueOf, releaseRecordOf } from './tasks.ts';
 
 /** What everything is given that works on the ledger. */
 export type DelayServices = {
@@ -29,6 +30,8 @@ export type EntryParts = Omit<DelayServices, 'payloads' | 'scheduler' | 'options
   readonly payloads?: PayloadStore | undefined;
   readonly scheduler: Pick<Scheduler, 'schedule' | 'remove'>;
   readonly storeTimeoutMs: number;
+  /** Where releases remember what they published without an entry. */
+  readonly store?: RecordStore<DedupRecord>;
 };
 type StoreParts = Pick<EntryParts, 'ledger' | 'system' | 'storeTimeoutMs'>;
 
@@ -41,12 +44,12 @@ export const putEntry = (parts: StoreParts, record: DelayRecord, expected: Versi
   settledPut({ ...parts, store: parts.ledger }, ledgerKeyOf(record.id), record, expected, keepMsOf(record));
 
 /** What a message or a call asks for. */
-export type DelayRequest = Pick<DelayRecord, 'id' | 'dueAtMs' | 'target' | 'key' | 'recurrence' | 'instr'> & {
+export type DelayRequest = Pick<Wanted, 'id' | 'dueAtMs' | 'beginsAtMs' | 'target' | 'key' | 'recurrence' | 'instr'> & {
   readonly message: OutgoingMessage;
 };
 
 type Scheduled =
-  | { readonly kind: 'written'; readonly record: DelayRecord; readonly before: DelayRecord | undefined }
+  | { readonly kind: 'written'; readonly record: DelayRecord; readonly version: Version; readonly before: DelayRecord | undefined }
   | { readonly kind: 'same' | 'superseded'; readonly record: DelayRecord; readonly stored: Stored<DelayRecord> };
 
 /**
@@ -60,10 +63,27 @@ export async function scheduleEntry(
   nowMs: number,
   current?: Stored<DelayRecord>,
 ): Promise<Scheduled> {
-  const { system, queues, payloads } = parts;
+  const wanted = await wantedOf(parts, { message, ...request }, nowMs);
+  for (let stored = current; ; ) {
+    const decision = decideSchedule(stored, wanted);
+    if (stored && decision.kind !== 'write') return { ...decision, stored };
+    const before = stored?.record;
+    const record = await withoutOlderOwed(parts, decision.record, before);
+    const put = await putEntry(parts, record, stored?.version ?? 'absent');
+    if (put.kind === 'applied') return { kind: 'written', record, version: put.version, before };
+    stored = put.current;
+  }
+}
+
+/** What a request makes of its entry, whatever stands there. @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE */
+export async function wantedOf(
+  { system, queues, payloads }: Pick<EntryParts, 'system' | 'queues' | 'payloads'>,
+  { message, ...request }: DelayRequest,
+  nowMs: number,
+): Promise<Wanted> {
   const { id, dueAtMs, instr } = request;
   const packed = await pack(payloads, message, [id, instr.messageId || instr.key], keepMsUntil(dueAtMs, nowMs));
-  const wanted: Wanted = {
+  return {
     ...request,
     seqRef: sequenceRefOf(message) ?? null,
     queue: queueOf(id, queues),
@@ -72,18 +92,17 @@ export async function scheduleEntry(
     incarnation: system.randomId(),
     opId: system.randomId(),
   };
-  for (let stored = current; ; ) {
-    const decision = decideSchedule(stored, wanted);
-    if (stored && decision.kind !== 'write') return { ...decision, stored };
-    const before = stored?.record;
-    // Numbers that were owed before are owed for good: they are given back first, or an entry that is replaced again and again would grow by them.
-    const older = decision.record.owed.filter((number) => before?.owed.includes(number));
-    await publishOwed(parts, older);
-    const record = { ...decision.record, owed: decision.record.owed.filter((number) => !older.includes(number)) };
-    const put = await putEntry(parts, record, stored?.version ?? 'absent');
-    if (put.kind === 'applied') return { kind: 'written', record, before };
-    stored = put.current;
-  }
+}
+
+/** Numbers that were owed before are owed for good: they are given back first, or an entry that is replaced again and again would grow by them. */
+export async function withoutOlderOwed(
+  parts: Pick<EntryParts, 'publisher' | 'log'>,
+  record: DelayRecord,
+  before: DelayRecord | undefined,
+): Promise<DelayRecord> {
+  const older = record.owed.filter((number) => before?.owed.includes(number));
+  await publishOwed(parts, older);
+  return { ...record, owed: record.owed.filter((number) => !older.includes(number)) };
 }
 
 /**
@@ -101,21 +120,46 @@ export async function armScheduled(parts: EntryParts, scheduled: Scheduled): Pro
   await publishOwed(parts, record.owed);
 }
 
+/**
+ * The same for a message without an id. The first task of its entry has the name that it has without a ledger. Where that is taken, the message, or what it
+ * corrects, was scheduled before, by a version or with a setting that made no entry: that task goes away, unless it has begun to publish since.
+ */
+export async function armUnnamed(parts: EntryParts, scheduled: Scheduled): Promise<void> {
+  const { store, scheduler, log } = parts;
+  const { record } = scheduled;
+  const { id, queue, instr } = record;
+  if (record.generation > 1) return armScheduled(parts, scheduled);
+  if (scheduled.kind === 'written') {
+    let isTaken = false;
+    const onTaken = () => {
+      isTaken = true;
+    };
+    await armEntry(scheduler, record, { id, onTaken });
+    if (!isTaken) return;
+    const run = store && (await settledGet({ ...parts, store }, releaseRecordOf(id)));
+    if (run && run.record.firstSeenAtMs >= instr.publishTimeMs) {
+      await putEntry(parts, fired(record, id), scheduled.version);
+      return;
+    }
+  }
+  await armScheduled(parts, scheduled);
+  await scheduler
+    .remove({ queue, id })
+    // An account that may delete no tasks is no reason to stop.
+    .catch((error: unknown) => log.warn({ task: id, reason: textOf(error) }, 'an older task was not taken away; its message may come too'));
+}
+
 /** Makes the first task of an entry's generation. */
-export function armEntry(scheduler: Pick<Scheduler, 'schedule'>, record: DelayRecord): Promise<void> {
+export function armEntry(
+  scheduler: Pick<Scheduler, 'schedule'>,
+  record: DelayRecord,
+  named?: Partial<Pick<Task, 'id' | 'onTaken'>>,
+): Promise<void> {
   const { id, incarnation, generation, dueAtMs, armedAtMs, target, key, queue } = record;
-  return arm(scheduler, [queue], {
-    ...packedOf(record),
-    v: 1,
-    source: '',
-    key,
-    instruction: '',
-    hop: 1,
-    dueAtMs,
-    scheduledForMs: nextHop(armedAtMs, dueAtMs),
-    target,
-    ledger: { id, incarnation, generation },
-  });
+  const ledger = { id, incarnation, generation };
+  const scheduledForMs = nextHop(armedAtMs, dueAtMs);
+  const body = { ...packedOf(record), v: 1, source: '', key, instruction: '', hop: 1, dueAtMs, scheduledForMs, target, ledger } as const;
+  return arm(scheduler, [queue], body, named);
 }
 
 /**
@@ -146,7 +190,8 @@ export function taskNamesOf(record: DelayRecord, nowMs: number): { queue: string
   // The hop that waits now, and the next one, as the queue's clock may be ahead.
   const last = Math.min(hopsOf(armedAtMs, dueAtMs), hopsOf(armedAtMs, nowMs) + 1);
   const first = Math.max(1, last - mostLiveHops + 1);
-  return Array.from({ length: last - first + 1 }, (_, index) => ({ queue, id: ledgerTaskId(record, first + index) }));
+  const names = Array.from({ length: last - first + 1 }, (_, index) => ({ queue, id: ledgerTaskId(record, first + index) }));
+  return record.generation === 1 && isTaskId(record.id) ? [{ queue, id: record.id }, ...names] : names;
 }
 
 /**

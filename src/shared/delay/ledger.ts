@@ -13,8 +13,10 @@ export type Instruction = {
   readonly publishTimeMs: number;
   /** Empty where a call scheduled it. */
   readonly messageId: string;
-  /** Every copy of one instruction has the same key. */
+  /** Of a message: the same where its key, its due time and how often it was delayed are. */
   readonly key: string;
+  /** Digest of what the message says. Version 0.1.0 wrote none, and any content is taken for that of its entries. */
+  readonly content?: string;
 };
 
 /** A number whose message was replaced or cancelled, and which its stream still waits for. */
@@ -43,7 +45,7 @@ export type DelayRecord = Revised & {
   readonly payload: PayloadRef | null;
   readonly seqRef: SequenceRef | null;
   readonly instr: Instruction;
-  /** Keys of earlier instructions, sixteen at most. */
+  /** Earlier instructions, sixteen at most: of a message its content, of a call its key. */
   readonly seen: readonly string[];
   readonly opId: string;
   readonly leaseMs: number;
@@ -52,7 +54,7 @@ export type DelayRecord = Revised & {
   readonly shard: number;
   readonly recurrence: Recurrence | null;
   readonly owed: readonly OwedNumber[];
-  /** The id of the message that was published last. */
+  /** The id of the message that was published last; empty where that became a dead letter. */
   readonly messageId: string | null;
 };
 
@@ -79,6 +81,8 @@ export function readable(stored: Stored<DelayRecord>): DelayRecord {
 /** What is to be delayed under an id, and what is made for it once. */
 export type Wanted = Pick<DelayRecord, 'id' | 'dueAtMs' | 'target' | 'key' | 'seqRef' | 'instr' | 'queue' | 'shard' | 'recurrence'> & {
   readonly packed: Packed;
+  /** Of a recurrence: the time that its caller named for the first occurrence. */
+  readonly beginsAtMs?: number | undefined;
   readonly incarnation: string;
   readonly opId: string;
 };

@@ -5,12 +5,14 @@ import { attribute, dedupKeyOf, fullTopicName, type Message, type OutgoingMessag
 import { refuseUnpublishable } from '../core/message-limits.ts';
 import { forwarded } from '../core/onward.ts';
 import { readOptions } from '../core/options.ts';
-import type { PayloadStore, Scheduler } from '../core/ports.ts';
+import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
-import { allowedTarget, countIn, delayCountOf, released, type Targets, targetOf, withoutInstructions } from './attributes.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import { createIdempotent } from '../dedup/idempotent.ts';
+import { allowedTarget, contentOf, countIn, delayCountOf, released, type Targets, targetOf, withoutInstructions } from './attributes.ts';
 import { finalVerdictOf, giveNumberBack } from './dead-letters.ts';
-import { instructionKey, numberOf, planDelay } from './decide.ts';
-import { armScheduled, type DelayRequest, type DelayServices, type EntryParts, publishOwed, scheduleEntry } from './entries.ts';
+import { hasSeen, instructionKey, numberOf, planDelay } from './decide.ts';
+import { armScheduled, armUnnamed, type DelayRequest, type DelayServices, type EntryParts, publishOwed, scheduleEntry } from './entries.ts';
 import type { DelayLedger } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepMsUntil, pack, timedPayloads } from './payloads.ts';
@@ -21,15 +23,23 @@ export type DelayParts = Targets &
     readonly scheduler: Pick<Scheduler, 'schedule' | 'remove'>;
     /** Where messages with a `ptk-delay-id` are known by it; without a ledger such a message is a dead letter. */
     readonly ledger?: DelayLedger;
-    /** Every delayed message gets an entry in the ledger, under the name of its task where it has no id: then a lost task can be made again. */
+    /**
+     * Whether every delayed message gets an entry in the ledger, under the name of its task where it has no id; `true` unless said otherwise. Of a
+     * message without one nothing is known but that name: it cannot be corrected, and is gone with its task.
+     */
     readonly ledgerAll?: boolean;
     /** For messages that a task cannot carry; without it they are dead letters. */
     readonly payloads?: PayloadStore;
+    /** Remembers which messages that were due too soon for a task went out. Without it, and without entries, such a message goes out with each delivery. */
+    readonly store?: RecordStore<DedupRecord>;
     /** The task publishes by itself, and no release handler is asked: one hop, no ids, nothing larger than a task. */
     readonly handlerless?: boolean;
     /** The full name of a subscription's topic, where it can be found out: a message whose target is the topic that it came from stays there. */
     readonly topicOf?: (subscription: string) => Promise<string | undefined>;
   };
+
+/** Pub/Sub keeps a message for 31 days at most (`docs/facts.md` A.5), and may deliver it again for as long. */
+const ttlSeconds = 32 * 86_400;
 
 /** The longest that one task may wait (`docs/facts.md` C.4). */
 const furthestTaskMs = 720 * 3_600_000;
@@ -43,26 +53,39 @@ const furthestTaskMs = 720 * 3_600_000;
 export function createDelay(parts: DelayParts): VerdictHandler {
   checkParts('createDelay', parts, { scheduler: 'scheduler', publisher: 'publisher', system: 'system', log: 'log' });
   const { publisher, scheduler, queues, ledger, system, log } = parts;
-  const { defaultMs, holdMs, storeTimeoutMs } = readOptions(delayOptions, parts.options);
+  const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const { clock } = system;
   const payloads = parts.payloads && timedPayloads(parts.payloads, system, storeTimeoutMs);
   const entryParts = parts.handlerless || !ledger ? undefined : { ...parts, ledger, payloads, storeTimeoutMs };
-  const ledgerAll = entryParts !== undefined && parts.ledgerAll === true;
+  const once =
+    parts.store &&
+    createIdempotent({ consumer: 'ptk-delay', store: parts.store, system, log, options: { leaseMs, storeTimeoutMs, ttlSeconds } });
+  const ledgerAll = entryParts !== undefined && parts.ledgerAll !== false;
 
   const deliver = async (message: Message): Promise<Verdict> => {
     const key = dedupKeyOf(message);
     const target = targetOf(message, parts);
     const delayId = message.attributes[attribute.delayId];
     if (delayId !== undefined && !entryParts) throw malformed(`${attribute.delayId} is set, and there is no ledger here`);
-    const rules = { defaultMs: await defaultFor(message, target), holdMs: ledgerAll ? 0 : holdMs, isLedgered: delayId !== undefined };
-    const plan = planDelay(message, clock.nowMs(), rules);
+    // Without a store only the ledger can tell whether a message went out.
+    const rules = {
+      defaultMs: await defaultFor(message, target),
+      holdMs: ledgerAll && !once ? 0 : holdMs,
+      isLedgered: delayId !== undefined,
+    };
+    const plan = planDelay({ ...message, publishTimeMs: firstPublishedMs(message) }, clock.nowMs(), rules);
     const outgoing = withoutInstructions(forwarded(message, key));
     if (plan.kind === 'now') return publishNow(message, outgoing, target);
     const delayCount = delayCountOf(message);
     refuseUnpublishable(released(outgoing));
     if (plan.kind === 'hold') {
-      await pause(clock, plan.forMs);
-      await publisher.publish(target, [released(outgoing)]);
+      const due = pause(clock, plan.forMs);
+      const send = async () => {
+        await due;
+        await publisher.publish(target, [released(outgoing)]);
+      };
+      // Ids of messages begin anew with an emulator, though not in the same ms.
+      await (once ? once(`${message.subscription}/${message.messageId}@${message.publishTimeMs}`, send) : send());
       return ack('processed');
     }
     const { dueAtMs, scheduledForMs } = plan;
@@ -73,7 +96,8 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     const id = delayId ?? (ledgerAll ? taskId(identity) : undefined);
     if (entryParts && id !== undefined) {
       const request = { id, dueAtMs, target, key, recurrence: null, message: outgoing };
-      return scheduleById(entryParts, message, request, instructionKey(key, instruction, delayCount));
+      const armTask = delayId === undefined ? armUnnamed : armScheduled;
+      return scheduleById(entryParts, message, request, instructionKey(key, instruction, delayCount), armTask);
     }
     if (parts.handlerless) return schedulePublish(message, taskId(identity), dueAtMs, target, released(outgoing));
     const packed = await pack(payloads, outgoing, [source, key, instruction, delayCount], keepMsUntil(dueAtMs, clock.nowMs()));
@@ -83,6 +107,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     return ack('scheduled');
   };
 
+  // The topic is asked for, and no list of topics is a setting: it would have to be kept in step by hand, and be wrong one day.
   const isThere = async ({ subscription }: Message, target: string): Promise<boolean> =>
     (await parts.topicOf?.(subscription)) === fullTopic(target, subscription);
 
@@ -141,33 +166,42 @@ export function createDelay(parts: DelayParts): VerdictHandler {
 
 /**
  * Schedules a message under an id (protocol 5.3): the entry first, and then its task. Of two messages of one id the one that was published later counts.
- * @param instructionKey the same for every copy of the message
+ * @param instructionKey the same for every copy of the message, and for a correction of what it says
  */
-async function scheduleById(parts: EntryParts, message: Message, request: Omit<DelayRequest, 'instr'>, instructionKey: string) {
+async function scheduleById(
+  parts: EntryParts,
+  message: Message,
+  request: Omit<DelayRequest, 'instr'>,
+  instructionKey: string,
+  armTask: typeof armScheduled,
+) {
   const nowMs = parts.system.clock.nowMs();
-  const instr = { publishTimeMs: firstPublishedMs(message) ?? nowMs, messageId: message.messageId, key: instructionKey };
+  const content = contentOf(request.message);
+  const instr = { publishTimeMs: firstPublishedMs(message) ?? nowMs, messageId: message.messageId, key: instructionKey, content };
   const scheduled = await scheduleEntry(parts, { ...request, instr }, nowMs);
   const { kind, record } = scheduled;
   if (kind !== 'superseded' && record.state === 'pending') {
-    await armScheduled(parts, scheduled);
+    await armTask(parts, scheduled);
     return ack('scheduled');
   }
   const { target, key } = request;
   const seqRef = sequenceRefOf(message);
-  // The number of an instruction that was seen before is published, or owed by its entry.
-  if (kind === 'superseded' && seqRef && !record.seen.includes(instructionKey) && numberOf(record) !== numberOf({ target, seqRef }))
+  if (kind === 'superseded' && seqRef && !hasSeen(record, instr) && numberOf(record) !== numberOf({ target, seqRef }))
     await publishOwed(parts, [{ target, key, seqRef, reason: 'superseded' }]);
   return ack('superseded');
 }
 
 /**
  * When a message was published first. One that comes again from the dead letters of this subscription is no later instruction than it was at first:
- * Pub/Sub wrote down when that was, and `pubsub-toolkit redrive` leaves it there.
+ * Pub/Sub wrote down when that was, and `pubsub-toolkit redrive` leaves it there. In a dead letter of the delay function it is the origin, unless the
+ * message was delayed before: then that is older than this instruction.
  */
 function firstPublishedMs({ attributes, publishTimeMs, subscription }: Message): number | undefined {
-  const { CloudPubSubDeadLetterSourceSubscription: source = subscription, CloudPubSubDeadLetterSourceTopicPublishTime: first = '' } =
+  const isLetter = attributes[attribute.deadSource] === subscription && attributes[attribute.delayCount] === undefined;
+  const origin = isLetter ? attributes[attribute.originTime] : undefined;
+  const { CloudPubSubDeadLetterSourceSubscription: source = subscription, CloudPubSubDeadLetterSourceTopicPublishTime: first = origin } =
     attributes;
-  const firstMs = Date.parse(first);
+  const firstMs = Date.parse(first ?? '');
   const isOwn = source === subscription || subscription.endsWith(`/subscriptions/${source}`);
   return isOwn && firstMs > 0 && !(publishTimeMs !== undefined && publishTimeMs < firstMs) ? firstMs : publishTimeMs;
 }

@@ -11,6 +11,7 @@ export const delayOptions = {
   holdMs: {
     default: 250,
     min: 0,
+    // A push that waits holds a place in the function.
     max: 5_000,
     env: 'DELAY_HOLD_MS',
     about: 'A message that is due so soon after it was published waits in the function, unacked: a task would take longer.',
@@ -28,7 +29,7 @@ export const delayOptions = {
     max: 1_000,
     env: 'DELAY_MAX_ATTEMPTS',
     about:
-      "After so many dispatches the message is dead-lettered, or has another task where the ledger knows it; no more than the queue's own limit, which drops the task. 0: the queue has none.",
+      'After so many dispatches the message is dead-lettered, or has another task where it has an id; 0: never. The queue itself needs no limit: it would drop the task, also after attempts that reached no release.',
   },
   storeTimeoutMs: storeTimeout('DELAY_STORE_TIMEOUT_MS'),
 } satisfies OptionTable;

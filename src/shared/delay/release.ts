@@ -4,16 +4,17 @@ import { checkParts } from '../core/guards.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { Calendar, DeadLetters, Meter, PayloadRef, RecordStore, Stored, Version } from '../core/ports.ts';
+import { createRoom } from '../core/room.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
 import { released } from './attributes.ts';
 import { deadLettered, lastAttempt } from './dead-letters.ts';
-import { decideRelease, fired, freed, keyAtRelease, queueFor, recurring } from './decide.ts';
+import { awaitsTask, decideRelease, fired, freed, keyAtRelease, queueFor, recurring } from './decide.ts';
 import { armEntry, type DelayServices, getEntry, publishOwed, putEntry, rearm } from './entries.ts';
 import { type DelayRecord, packedOf } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads, unpack } from './payloads.ts';
-import { armNextHop, type LedgerRef, readTask, type TaskBody } from './tasks.ts';
+import { armNextHop, type LedgerRef, readTask, releaseConsumer, type TaskBody } from './tasks.ts';
 
 export type ReleaseParts = DelayServices & {
   readonly finalTopic: string;
@@ -49,10 +50,11 @@ export type Released =
   /** Another dispatch releases the message. */
   | { readonly kind: 'busy' };
 
-/** A release keeps its dedup keys under this name. */
-const consumer = 'ptk-release';
 /** Dedup keys outlive their tasks, which may be dispatched again for 31 days. */
 const ttlSeconds = 32 * 86_400;
+
+/** Two payloads of the largest message. One takes several times its bytes while it is read and published. */
+const mostPayloadBytes = 20_000_000;
 
 /** The parts with what one release needs beside them. */
 type Releasing = ReleaseParts & {
@@ -84,7 +86,7 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
     payloads: timedPayloads(parts.payloads, system, storeTimeoutMs),
     leaseMs,
     storeTimeoutMs,
-    once: createIdempotent({ ...parts, consumer, options: { leaseMs, storeTimeoutMs, ttlSeconds } }),
+    once: createIdempotent({ ...parts, consumer: releaseConsumer, options: { leaseMs, storeTimeoutMs, ttlSeconds } }),
     published(dueAtMs) {
       const latenessMs = Math.max(system.clock.nowMs() - dueAtMs, 0);
       meter?.record('ptk.delay.lateness', {}, latenessMs);
@@ -92,16 +94,22 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
     },
   };
 
+  const room = createRoom(mostPayloadBytes);
+
   return async ({ body: text, ...dispatched }) => {
     const task: ReadTask = { ...dispatched, text, ...readTask(text) };
+    const payloadBytes = task.body && 'payload' in task.body ? task.body.payload.bytes : 0;
+    const leave = await new Promise<() => void>((begin) => room.enter(payloadBytes, begin));
     try {
       return await (task.body?.ledger ? releaseEntry(releasing, task, task.body, task.body.ledger) : releaseTask(releasing, task));
     } catch (error) {
       const code = errorCodeOf(error);
       const isBusy = code === 'IN_PROGRESS' || code === 'LEASE_LOST';
-      if (maxAttempts > 0 && task.attempt >= maxAttempts) return lastAttempt(releasing, task, error, isBusy);
+      if (maxAttempts > 0 && task.attempt >= maxAttempts) return await lastAttempt(releasing, task, error, isBusy);
       if (isBusy) return { kind: 'busy' };
       throw error;
+    } finally {
+      leave();
     }
   };
 }
@@ -143,8 +151,10 @@ const removePayload = ({ payloads, log }: Releasing, payload: PayloadRef): Promi
  * the entry, or a call has cancelled or replaced it: then the loop decides afresh, on what is stored by then.
  */
 async function releaseEntry(parts: Releasing, task: ReadTask, body: TaskBody, ref: LedgerRef): Promise<Released> {
-  const { scheduler, queues, system, leaseMs } = parts;
+  const { scheduler, system, leaseMs } = parts;
   const dispatched = { ...ref, hasMoreHops: body.scheduledForMs < body.dueAtMs, runId: system.randomId(), leaseMs };
+  // The entry is read before it is claimed, a call more than a claim on a version that the task carries: where it was cancelled, replaced or
+  // published the task ends without a write, and a task that is retried for days finds what is true then.
   for (let current = await getEntry(parts, ref.id); ; ) {
     const decision = decideRelease(current, dispatched);
     switch (decision.kind) {
@@ -162,14 +172,13 @@ async function releaseEntry(parts: Releasing, task: ReadTask, body: TaskBody, re
       case 'rearm':
         await armEntry(scheduler, decision.record);
         return { kind: 'ended' };
-      case 'hop': {
-        const { queue } = decision.record;
-        if (queues.includes(queue)) return { kind: 'hop', hop: await armNextHop(scheduler, [queue], body) };
-        // A repair looks for the tasks of an entry in the queue that the entry tells, so the entry moves with them.
+      case 'hop':
+        // Version 0.1.0 has made the next hop under this generation, and that one is being released.
+        if (current && !awaitsTask(current, 0)) throw new ToolkitError('IN_PROGRESS', 'another dispatch is at it');
+        // A generation for each hop: so a repair finds the task by the entry, however long the hops of another version are.
         if (current && (await rearm(parts, current))) return { kind: 'hop', hop: 1 };
         current = await getEntry(parts, ref.id);
         break;
-      }
       case 'claim': {
         const { record } = decision;
         const put = await putEntry(parts, record, current?.version ?? 'absent');

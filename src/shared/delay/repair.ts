@@ -1,13 +1,17 @@
 import { errorCodeOf, textOf } from '../core/errors.ts';
 import { readOptions } from '../core/options.ts';
-import type { QueueState } from '../core/ports.ts';
+import type { PayloadStore, QueueState } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
 import { awaitsTask } from './decide.ts';
 import { type DelayServices, getEntry, rearm, taskNamesOf } from './entries.ts';
 import { type DelayState, type Listed, pagesOf, readable } from './ledger.ts';
 import { delayOptions } from './options.ts';
+import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
 
-export type RepairParts = Pick<DelayServices, 'ledger' | 'scheduler' | 'queues' | 'system' | 'options'>;
+export type RepairParts = Pick<DelayServices, 'ledger' | 'scheduler' | 'queues' | 'system' | 'options'> & {
+  /** Keeps the payloads of entries that get a task again for as long as that task may be tried. */
+  readonly payloads?: PayloadStore;
+};
 
 export type Repaired = {
   readonly queues: readonly { readonly queue: string; readonly state: QueueState }[];
@@ -41,13 +45,22 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const entryParts = { ...parts, storeTimeoutMs };
   const ledger = timed(parts.ledger, system.clock, storeTimeoutMs);
+  const payloads = parts.payloads && timedPayloads(parts.payloads, system, storeTimeoutMs);
 
   const repaired = async ({ stored }: Listed): Promise<'rearmed' | 'overdue' | 'tooNew' | undefined> => {
     const { id, dueAtMs } = readable(stored);
     for (const name of taskNamesOf(stored.record, stored.nowMs))
       if (await scheduler.exists(name)) return dueAtMs < stored.nowMs - graceMs ? 'overdue' : undefined;
     // A task that was gone a moment ago may have done its work since: then the write is refused.
-    if (awaitsTask(stored, graceMs)) return (await rearm(entryParts, stored)) ? 'rearmed' : undefined;
+    if (awaitsTask(stored, graceMs)) {
+      const { payload } = stored.record;
+      if (payload && payloads)
+        await keepLonger(payloads, payload, keepMsUntil(dueAtMs, stored.nowMs)).catch((error: unknown) => {
+          // The release makes a dead letter of what has no payload any more.
+          if (errorCodeOf(error) !== 'PAYLOAD_MISSING') throw error;
+        });
+      return (await rearm(entryParts, stored)) ? 'rearmed' : undefined;
+    }
     // An entry that was listed may have been published or replaced since.
     return (await getEntry(entryParts, id))?.version === stored.version ? 'tooNew' : undefined;
   };
@@ -67,7 +80,8 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
         failure = textOf(error);
       }
     };
-    for (const state of ['pending', 'releasing'] satisfies DelayState[])
+    // In this order an entry is met once, though the task that it gets here may be dispatched at once.
+    for (const state of ['releasing', 'pending'] satisfies DelayState[])
       for await (const page of pagesOf(ledger, state)) await Promise.all(page.map(count));
     return { queues: states, ...counts, ...(failure !== undefined && { failure }) };
   };

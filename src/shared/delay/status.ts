@@ -1,11 +1,13 @@
-import { textOf } from '../core/errors.ts';
+import { errorCodeOf, textOf } from '../core/errors.ts';
 import { hash } from '../core/message.ts';
 import { latenessBoundsMs } from '../core/metrics.ts';
 import { readOptions } from '../core/options.ts';
-import type { Log, QueueState, Scheduler, System } from '../core/ports.ts';
+import type { Log, QueueState, Scheduler, Stored, System } from '../core/ports.ts';
+import { isReadable } from '../core/records.ts';
 import { timed, within } from '../core/time.ts';
-import type { DelayServices } from './entries.ts';
-import type { DelayState } from './ledger.ts';
+import { awaitsTask } from './decide.ts';
+import { type DelayServices, taskNamesOf } from './entries.ts';
+import type { DelayLedger, DelayRecord, DelayState } from './ledger.ts';
 import { delayOptions } from './options.ts';
 
 /**
@@ -141,7 +143,8 @@ export function createLateness({ store, system, log }: LatenessParts): Lateness 
 
 export type DelayStatusParts = Pick<DelayServices, 'ledger' | 'queues' | 'system' | 'options'> & {
   readonly lateness: LatenessStore;
-  readonly scheduler: Pick<Scheduler, 'stateOf'>;
+  /** With `exists` the status also tells of tasks that are missing. */
+  readonly scheduler: Pick<Scheduler, 'stateOf'> & Partial<Pick<Scheduler, 'exists'>>;
 };
 
 export type DelayStatus = {
@@ -149,22 +152,48 @@ export type DelayStatus = {
   /** Entries by state; `overdue`: those that are pending or releasing though they were due more than a minute ago. */
   readonly ledger: Readonly<Record<DelayState | 'overdue', number>>;
   /**
+   * Of some of the pending entries, of all due times: for how many a task was looked for, and how many have none, as after their queue was purged. They do
+   * not come without a repair. Entries that were written in the last minute are not `missing`: their task may be under way.
+   */
+  readonly tasks?: { readonly lookedFor: number; readonly missing: number };
+  /**
    * How late the messages were that App Engine published in the hours from `fromMs` on: upper bounds of their buckets, `Infinity` above a day;
    * null where there is no message.
    */
-  readonly lateness: {
-    readonly fromMs: number;
-    readonly count: number;
-    readonly p50Ms: number | null;
-    readonly p99Ms: number | null;
-    readonly highestMs: number | null;
-  };
+  readonly lateness: Readonly<{ fromMs: number; count: number } & Record<'p50Ms' | 'p99Ms' | 'highestMs', number | null>>;
 };
 
 /** A queue that is so little behind is not reported. */
 const graceMs = 60_000;
-/** No entry need be there: this one is asked for the store's clock alone. */
-const anyKey = hash('status');
+
+const dayMs = 24 * hourMs;
+/** So far ahead a status looks for tasks, of so many entries each. */
+const samplesAheadMs = [0, hourMs, dayMs, 7 * dayMs, 30 * dayMs, 180 * dayMs];
+const sampleSize = 10;
+
+const nothingIfDown = (error: unknown): undefined => {
+  if (errorCodeOf(error) !== 'SERVICE_UNAVAILABLE') throw error;
+};
+
+/**
+ * Looks for the tasks of some entries. A queue that is purged loses all that it holds, so a few of each due time tell; all of them would take a call each.
+ * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
+ */
+async function sampledTasks(ledger: DelayLedger, exists: Scheduler['exists'], nowMs: number): Promise<DelayStatus['tasks']> {
+  // The first sample begins with what is overdue.
+  const pages = samplesAheadMs.map((aheadMs) =>
+    ledger.inState('pending', sampleSize, aheadMs === 0 ? undefined : { dueAtMs: nowMs + aheadMs, key: '0' }),
+  );
+  const entries = new Map((await Promise.all(pages)).flat().map((entry) => [entry.key, entry.stored]));
+  const isMissing = async ([key, stored]: [string, Stored<DelayRecord>]) => {
+    for (const name of taskNamesOf(stored.record, stored.nowMs)) if (await exists(name)) return false;
+    // One that was there a moment ago may have done its work since.
+    return awaitsTask(stored, graceMs) && (await ledger.get(key))?.version === stored.version;
+  };
+  const sampled = [...entries].filter(([, { record }]) => isReadable(record));
+  const missing = (await Promise.all(sampled.map(isMissing))).filter((isGone) => isGone);
+  return { lookedFor: sampled.length, missing: missing.length };
+}
 
 /**
  * Tells whether delayed messages are published, and how late they were. Changes nothing.
@@ -179,12 +208,13 @@ export function createDelayStatus(parts: DelayStatusParts): (hours: number) => P
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const ledger = timed(parts.ledger, system.clock, storeTimeoutMs);
   const lateness = timed(parts.lateness, system.clock, storeTimeoutMs);
+  const exists = scheduler.exists?.bind(scheduler);
 
   return async (hours) => {
     // The clock of the machine that asks may be wrong by more than the grace.
-    const { nowMs } = await ledger.look(anyKey);
+    const { nowMs } = await ledger.look(hash('status'));
     const fromMs = hourOf(nowMs - hours * hourMs);
-    const [states, pending, releasing, fired, cancelled, latePending, lateReleasing, histograms] = await Promise.all([
+    const [states, pending, releasing, fired, cancelled, latePending, lateReleasing, histograms, tasks] = await Promise.all([
       Promise.all(queues.map(async (queue) => ({ queue, state: await scheduler.stateOf(queue) }))),
       ledger.count('pending'),
       ledger.count('releasing'),
@@ -193,17 +223,20 @@ export function createDelayStatus(parts: DelayStatusParts): (hours: number) => P
       ledger.count('pending', nowMs - graceMs),
       ledger.count('releasing', nowMs - graceMs),
       lateness.since(fromMs),
+      // Who may see a queue may not see its tasks: then the rest is told all the same.
+      exists && sampledTasks(ledger, exists, nowMs).catch(nothingIfDown),
     ]);
     const all = merged(histograms);
     const highest = (percent: number) => quantileMs(all, percent) ?? null;
     return {
       queues: states,
       ledger: { pending, releasing, fired, cancelled, overdue: latePending + lateReleasing },
+      ...(tasks && { tasks }),
       lateness: { fromMs, count: countOf(all), p50Ms: highest(50), p99Ms: highest(99), highestMs: highest(100) },
     };
   };
 }
 
-/** Whether every queue dispatches and nothing is overdue. */
-export const isOnTime = ({ queues, ledger }: DelayStatus): boolean =>
-  queues.every(({ state }) => state === 'running') && ledger.overdue === 0;
+/** Whether every queue dispatches, nothing is overdue, and no task is missing. */
+export const isOnTime = ({ queues, ledger, tasks }: DelayStatus): boolean =>
+  queues.every(({ state }) => state === 'running') && ledger.overdue === 0 && !tasks?.missing;

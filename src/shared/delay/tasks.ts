@@ -1,6 +1,7 @@
 import { errorCodeOf, malformed, ToolkitError } from '../core/errors.ts';
-import { hash, type OutgoingMessage } from '../core/message.ts';
-import type { Scheduler } from '../core/ports.ts';
+import { documentId, hash, type OutgoingMessage } from '../core/message.ts';
+import type { Scheduler, Task } from '../core/ports.ts';
+import { consumerScope } from '../dedup/run.ts';
 import { delayCountOf } from './attributes.ts';
 import { checkedHead, isText, type Packed } from './payloads.ts';
 
@@ -30,20 +31,33 @@ export type TaskIdentity = Pick<TaskBody, 'source' | 'key' | 'instruction' | 'ho
 export const taskId = ({ source, key, instruction, delayCount, hop }: TaskIdentity): string =>
   hash(JSON.stringify([source, key, instruction, delayCount, hop]));
 
+/** A release remembers by this name what it published without an entry. */
+export const releaseConsumer = 'ptk-release';
+export const releaseRecordOf = (id: string): string => documentId(consumerScope(releaseConsumer), hash(id));
+
+/** Whether an entry may be that of a message without an id of its own: then it has the id of the task that the message has without a ledger. */
+export const isTaskId = (id: string): boolean => /^[0-9a-f]{64}$/.test(id);
+
 /** The task of an entry of the ledger: each generation and each hop has a name of its own. */
 export const ledgerTaskId = ({ incarnation, generation }: Omit<LedgerRef, 'id'>, hop: number): string =>
   hash(JSON.stringify([incarnation, generation, hop]));
 
-/** A task lives 31 days, and a paused queue eats into them; a longer wait is made of hops (`docs/facts.md` C.4). */
-export const hopMs = 25 * 86_400_000;
+const dayMs = 86_400_000;
+/** A longer wait is made of hops. A task lives 31 days from when it was made (`docs/facts.md` C.4), so its queue may stand still for the other 13. */
+export const hopMs = 18 * dayMs;
+/** Version 0.1.0 made hops of this length. Their tasks have names by their count, under which they still wait. */
+const countedHopMs = 25 * dayMs;
 
 /** When the next task of a chain fires; computed from the one before and never from a clock. */
 export const nextHop = (scheduledForMs: number, dueAtMs: number): number => Math.min(dueAtMs, scheduledForMs + hopMs);
 
-/** How many tasks a wait is made of. */
-export const hopsOf = (fromMs: number, dueAtMs: number): number => Math.max(1, Math.ceil((dueAtMs - fromMs) / hopMs));
+/**
+ * The highest hop that an entry's task can have after so long a wait under one generation. An entry has a new generation with each hop, so the task is its
+ * first one; only version 0.1.0 made more.
+ */
+export const hopsOf = (fromMs: number, toMs: number): number => Math.max(1, Math.ceil((toMs - fromMs) / countedHopMs));
 
-/** Where a task goes: the queue with the highest digest. A queue that is added takes over its share, and moves no other. */
+/** Where a task goes: the queue with the highest digest. One that is added takes its share and moves no other; a remainder would move nearly all. */
 export function queueOf(identity: string, queues: readonly string[]): string {
   if (queues.length === 1) return queues[0] ?? '';
   const ranked = queues.map((queue) => [hash(`${queue} ${identity}`), queue] as const).sort(([a], [b]) => (a < b ? 1 : -1));
@@ -51,10 +65,15 @@ export function queueOf(identity: string, queues: readonly string[]): string {
 }
 
 /** Makes the task of a body: one, however often it is made. */
-export function arm(scheduler: Pick<Scheduler, 'schedule'>, queues: readonly string[], body: TaskBody): Promise<void> {
+export function arm(
+  scheduler: Pick<Scheduler, 'schedule'>,
+  queues: readonly string[],
+  body: TaskBody,
+  named: Partial<Pick<Task, 'id' | 'onTaken'>> = {},
+): Promise<void> {
   const delayCount = 'message' in body ? delayCountOf(body.message) : (body.delayCount ?? '0');
   const id = body.ledger ? ledgerTaskId(body.ledger, body.hop) : taskId({ ...body, delayCount });
-  return scheduler.schedule({ queue: queueOf(id, queues), id, scheduledForMs: body.scheduledForMs, body: encodeTask(body) });
+  return scheduler.schedule({ queue: queueOf(id, queues), id, scheduledForMs: body.scheduledForMs, body: encodeTask(body), ...named });
 }
 
 /** Makes the task of the next hop, and tells which one that is. */

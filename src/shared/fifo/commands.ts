@@ -1,10 +1,12 @@
+import { textOf } from '../core/errors.ts';
+import type { Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Stored, System, Version } from '../core/ports.ts';
 import { isReadable, settledGet, settledPut } from '../core/records.ts';
-import { timed } from '../core/time.ts';
+import { atOnce, timed } from '../core/time.ts';
 import type { Blocked, Cursor } from './cursor.ts';
-import { cursorKeyOf, cursorOf, freshCursor, inEpoch, placedAt, replayedFrom, resumed, skippedNext } from './cursor.ts';
-import { heldMs } from './decide.ts';
+import { cursorKeyOf, cursorOf, freshCursor, inEpoch, placedAt, released, replayedFrom, resumed, skippedNext } from './cursor.ts';
+import { heldMs, triedMs } from './decide.ts';
 import { fifoOptions } from './options.ts';
 import type { FifoStore, Place } from './store.ts';
 import type { Sweep } from './sweep.ts';
@@ -18,11 +20,14 @@ export type FifoCommandParts = {
   readonly deadLetters: DeadLetters;
   /** Runs what a command has made possible, in this process; without it that waits for the next sweep of the consumer, which is due at once. */
   readonly sweep?: (stream: string) => Promise<Sweep>;
+  /** Has a parked message delivered once more, so that its consumer runs it at once; where that fails, the next sweep does. */
+  readonly bring?: (message: Message) => Promise<void>;
   readonly options?: Partial<Options<typeof fifoOptions>>;
 };
 
 /** Where a consumer stands in a stream. */
 export type StreamStatus = {
+  readonly consumer: string;
   readonly stream: string;
   /** `unknown`: it has no cursor there. `waiting`: messages are parked, and the next number is not among them. */
   readonly state: 'unknown' | 'idle' | 'held' | 'blocked' | 'diverted' | 'waiting';
@@ -32,15 +37,20 @@ export type StreamStatus = {
   readonly attempts: number;
   /** How long its holder may still hold it. */
   readonly heldMs: number;
+  /** For how long the next number has been tried: its handler runs, or fails again and again. */
+  readonly triedMs: number;
   readonly blocked: Blocked | null;
   readonly skipped: number;
   readonly parked: number;
   readonly lowestParked: { readonly epoch: number; readonly seq: number; readonly parkedAtMs: number } | null;
 };
 
+/** Numbers that went to a lane, and stay there unless they are sent back. */
+export type InLane = { readonly topic: string; readonly from: number; readonly to: number };
+
 /** What an operator's command did; `refused` has changed nothing. */
 export type CommandOutcome =
-  | { readonly kind: 'done'; readonly status: StreamStatus }
+  | { readonly kind: 'done'; readonly status: StreamStatus; readonly inLane?: InLane }
   | { readonly kind: 'refused'; readonly reason: string };
 
 /** `force` takes a stream from the process that holds it: its handler's commit is refused then, and its effect may have happened. */
@@ -48,11 +58,17 @@ export type Forced = { readonly force?: boolean };
 
 export type FifoCommands = {
   status(stream: string): Promise<StreamStatus>;
-  /** The streams that stand still, or go to a lane. */
+  /**
+   * The streams that stand still, or go to a lane: also those whose next number has not come, or is not done, for longer than `gapTimeoutMs` while others
+   * wait behind it.
+   */
   blocked(): Promise<readonly StreamStatus[]>;
   /** Passes over the next number; its message, if it is parked, is a dead letter, and so is one that comes later. */
   skip(stream: string, seq: number, how?: Forced): Promise<CommandOutcome>;
-  /** Lets a blocked or diverted stream go on with the number at which it stopped. */
+  /**
+   * Lets a blocked stream go on with the number at which it stopped, and a diverted one behind those that went to its lane, which it tells. `replay`
+   * from the first of them, in place of this, has them handled here once they are sent back.
+   */
   resume(stream: string, how?: Forced): Promise<CommandOutcome>;
   /**
    * Sets the position: behind number `to` of an epoch; by default before the first one of the epoch that waits in the park. What is passed over is a dead
@@ -65,8 +81,13 @@ export type FifoCommands = {
 
 /** Streams whose parked messages are counted at a time. */
 const streamsAtOnce = 50;
+/** A sweep puts a stream off for an hour at most. */
+const aheadMs = 3_600_000;
 /** A command that dies holds its stream for so long. */
 const commandLeaseMs = 10_000;
+
+/** What a command writes, once the stream is claimed; what it adds to `unpark` leaves the park in the same commit. */
+type Next = (claimed: Cursor, writeId: string, unpark: Place[]) => Cursor | Promise<Cursor>;
 
 const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason });
 
@@ -77,7 +98,7 @@ const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason }
  */
 export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
   const { consumer, system, log, deadLetters } = parts;
-  const { storeTimeoutMs } = readOptions(fifoOptions, parts.options);
+  const { storeTimeoutMs, gapTimeoutMs } = readOptions(fifoOptions, parts.options);
   const { clock } = system;
   const store = timed(parts.store, clock, storeTimeoutMs);
   const storeParts = { store, system, storeTimeoutMs };
@@ -91,29 +112,48 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const idle = waits ? 'waiting' : 'idle';
     const state = !current ? 'unknown' : blocked ? (blocked.lane === undefined ? 'blocked' : 'diverted') : held > 0 ? 'held' : idle;
     const lowestParked = lowest ? { epoch: lowest.epoch, seq: lowest.seq, parkedAtMs: lowest.parkedAtMs } : null;
-    return { stream, state, last, epoch, round, attempts, heldMs: held, blocked, skipped: cursor.skipped.length, parked, lowestParked };
+    const times = { heldMs: held, triedMs: current ? triedMs(current) : 0 };
+    const skipped = cursor.skipped.length;
+    return { consumer, stream, state, last, epoch, round, attempts, ...times, blocked, skipped, parked, lowestParked };
   };
 
-  /** What waits is looked at by the next sweep, wherever that runs. */
+  /** What can run now runs here, or is delivered again; else the next sweep looks at it, wherever that runs. */
   const wake = async (stream: string): Promise<void> => {
-    if (parts.sweep) await parts.sweep(stream);
+    if (parts.sweep) return void (await parts.sweep(stream));
     const lowest = await store.lowest(consumer, stream);
-    if (lowest && !parts.sweep) await store.postpone(lowest, clock.nowMs());
+    if (!lowest) return;
+    await store.postpone(lowest, clock.nowMs());
+    const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), lowest);
+    const isNext = cursor?.record.epoch === lowest.epoch && cursor.record.last + 1 === lowest.seq;
+    if (parked && isNext)
+      await parts.bring?.(parked).catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'left to the next sweep'));
+  };
+
+  /** Streams with parked messages that nobody has stopped, and whose next number is missing or not done for too long. */
+  const stuck = async (): Promise<StreamStatus[]> => {
+    const found: StreamStatus[] = [];
+    const look = async ({ stream }: Pick<Place, 'stream'>): Promise<void> => {
+      const status = await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream)));
+      const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
+      const isMissing = status.state === 'waiting' && waitsMs >= gapTimeoutMs;
+      if (!status.blocked && (isMissing || (waitsMs > 0 && status.triedMs >= gapTimeoutMs))) found.push(status);
+    };
+    // Also those that a sweep has looked at just now, which puts them off.
+    await atOnce(streamsAtOnce, store.due(consumer, clock.nowMs() + aheadMs), look, () => true);
+    return found;
   };
 
   const change = async (
     stream: string,
     force: boolean | undefined,
-    plan: (cursor: Cursor | undefined, unpark: Place[]) => Promise<((cursor: Cursor, writeId: string) => Cursor) | string>,
+    plan: (cursor: Cursor | undefined) => Next | string,
   ): Promise<CommandOutcome> => {
     const key = cursorKeyOf(consumer, stream);
     const current = await settledGet(storeParts, key);
     const before = current && cursorOf(current.record, `of stream ${stream}`);
     const left = heldMs(current);
     if (left > 0 && !force) return refused(`stream ${stream} is held for up to ${left} ms more; force takes it from its holder`);
-    /** What the write takes out of the park. */
-    const unpark: Place[] = [];
-    const next = await plan(before, unpark);
+    const next = plan(before);
     if (typeof next === 'string') return refused(next);
     const writeId = system.randomId();
     const changed = refused(`stream ${stream} was changed by another process; try again`);
@@ -125,7 +165,20 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       if (claimed.kind === 'lost') return changed;
       expected = claimed.version;
     }
-    const write = { ...next(held, writeId), rev: held.rev + 1 };
+    /** What the write takes out of the park. */
+    const unpark: Place[] = [];
+    const rev = held.rev + 1;
+    let write: Cursor;
+    try {
+      write = { ...(await next(held, writeId, unpark)), rev };
+    } catch (error) {
+      // Who parked meanwhile because the stream was held is looked for as after a command.
+      const freed = settledPut(storeParts, key, { ...released(held), rev }, expected, 'forever').then(() => wake(stream));
+      await freed.catch((reason: unknown) =>
+        log.warn({ stream, reason: textOf(reason) }, 'a command gave its stream up, and did not tell'),
+      );
+      throw error;
+    }
     const written = await settledPut({ ...storeParts, store: store.beside({ unpark }) }, key, write, expected, 'forever');
     if (written.kind === 'lost') return changed;
     log.info({ consumer, stream, last: write.last, epoch: write.epoch, round: write.round }, 'stream changed by an operator');
@@ -145,32 +198,42 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
         const some = found.slice(from, from + streamsAtOnce);
         streams.push(...(await Promise.all(some.map(({ stream, cursor }) => statusOf(stream, cursor)))));
       }
-      return streams;
+      return [...streams, ...(await stuck())];
     },
 
     skip: (stream, seq, { force } = {}) =>
-      change(stream, force, async (cursor, unpark) => {
+      change(stream, force, (cursor) => {
         if (!cursor) return `stream ${stream} has no cursor of consumer ${consumer}; reset gives it one`;
         if (cursor.last + 1 !== seq) return `number ${seq} of stream ${stream} is not the next one, which is ${cursor.last + 1}`;
         const place = { consumer, stream, epoch: cursor.epoch, seq };
-        const { parked } = await store.look(cursorKeyOf(consumer, stream), place);
-        // What is parked from here on is found by the sweep, under a number that was skipped.
-        if (!parked) return skippedNext;
-        // Before the cursor moves: a letter too many is better than one too few.
-        const detail = `number ${seq} was skipped by an operator`;
-        await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
-        unpark.push(place);
-        return skippedNext;
+        return async (claimed, writeId, unpark) => {
+          const { parked } = await store.look(cursorKeyOf(consumer, stream), place);
+          // What is parked from here on is found by the sweep, under a number that was skipped.
+          if (!parked) return skippedNext(claimed, writeId);
+          // While the stream is claimed, so that nobody runs it; before the cursor moves, since a letter too many is better than one too few.
+          const detail = `number ${seq} was skipped by an operator`;
+          await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
+          unpark.push(place);
+          return skippedNext(claimed, writeId);
+        };
       }),
 
-    resume: (stream, { force } = {}) =>
-      change(stream, force, async (cursor) => (cursor ? resumed : `stream ${stream} has no cursor of consumer ${consumer}`)),
+    async resume(stream, { force } = {}) {
+      let inLane: InLane | undefined;
+      const outcome = await change(stream, force, (cursor) => {
+        if (!cursor) return `stream ${stream} has no cursor of consumer ${consumer}`;
+        const { blocked, last } = cursor;
+        if (blocked?.lane !== undefined && blocked.seq <= last) inLane = { topic: blocked.lane, from: blocked.seq, to: last };
+        return resumed;
+      });
+      return outcome.kind === 'done' && inLane ? { ...outcome, inLane } : outcome;
+    },
 
     async reset(stream, { epoch: asked, to: given, force }) {
       const to = given ?? 0;
       if (!Number.isSafeInteger(to) || to < 0) return refused(`to is ${to}; it must be a number from 0`);
       const lowest = await store.lowest(consumer, stream);
-      return await change(stream, force, async (cursor) => {
+      return await change(stream, force, (cursor) => {
         const epoch = asked ?? cursor?.blocked?.epoch ?? Math.max(lowest?.epoch ?? 0, cursor?.epoch ?? 0);
         if (epoch === 0) return `stream ${stream} has neither a cursor nor parked messages, so its epoch must be given`;
         if (cursor && epoch < cursor.epoch) return `epoch ${epoch} of stream ${stream} is over; it has ${cursor.epoch}`;
@@ -184,7 +247,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     },
 
     async replay(stream, from, { force } = {}) {
-      return await change(stream, force, async (cursor) => {
+      return await change(stream, force, (cursor) => {
         if (!cursor) return `stream ${stream} has no cursor of consumer ${consumer}`;
         if (!Number.isSafeInteger(from) || from < 1 || from > cursor.last + 1)
           return `from is ${from}; it must be a number from 1 to ${cursor.last + 1}, the next one of stream ${stream}`;

@@ -1,4 +1,4 @@
-import { ToolkitError } from '../core/errors.ts';
+import { type Failure, ToolkitError } from '../core/errors.ts';
 import { attribute, documentId, encodeName } from '../core/message.ts';
 import { refuseUnreadable } from '../core/records.ts';
 
@@ -8,6 +8,8 @@ export type Blocked = {
   /** `epoch`: numbers of a newer epoch came, so the publisher's counter was made anew. */
   readonly reason: 'attempts' | 'epoch';
   readonly sinceMs: number;
+  /** Of its last run, where that failed by an error. */
+  readonly failure?: Failure;
   readonly lane?: string;
   /** The newer one. */
   readonly epoch?: number;
@@ -39,6 +41,8 @@ export type Cursor = {
   readonly by: number;
   /** Number whose handler may have begun. */
   readonly started: number;
+  /** Since when that number is tried. It counts for `seq` alone: an earlier version moves the cursor and leaves this as it was. */
+  readonly tried?: { readonly seq: number; readonly sinceMs: number };
   readonly leaseMs: number;
   /** Take-overs and failures of the number at the head. */
   readonly attempts: number;
@@ -56,6 +60,7 @@ export const cursorKeyOf = (consumer: string, stream: string): string =>
   documentId(encodeName(consumer, 'the consumer'), encodeName(stream, attribute.stream));
 
 const mostSkipped = 1_000;
+/** Each commit writes them, so they are not 64: for older numbers the instant of numbering tells a copy from a number used again. */
 const mostRecent = 20;
 
 /** A consumer's position before its first number. */
@@ -128,8 +133,14 @@ export const moved = (cursor: Cursor, last: number, recent: readonly Recent[]): 
   recent: remembered(cursor.recent, recent).slice(-mostRecent),
 });
 
+/** The number at the head is tried from now on, or was before. */
+export const tried = (cursor: Cursor, nowMs: number): Pick<Cursor, 'started' | 'tried'> => {
+  const seq = cursor.last + 1;
+  return { started: seq, tried: cursor.tried?.seq === seq ? cursor.tried : { seq, sinceMs: nowMs } };
+};
+
 /** Held on, for the number that follows. */
-export const keptFor = (cursor: Cursor, by: number): Cursor => ({ ...cursor, by, started: cursor.last + 1 });
+export const keptFor = (cursor: Cursor, by: number, nowMs: number): Cursor => ({ ...cursor, by, ...tried(cursor, nowMs) });
 
 /** Where it was, and the stream free for the next try. */
 export const released = (cursor: Cursor): Cursor => (cursor.runId === '' ? cursor : freed(cursor, cursor.runId));
@@ -138,9 +149,9 @@ export const released = (cursor: Cursor): Cursor => (cursor.runId === '' ? curso
 export const failed = (cursor: Cursor): Cursor => ({ ...released(cursor), attempts: cursor.attempts + 1 });
 
 /** The stream stands still at the number that follows. */
-export const stopped = (cursor: Cursor, sinceMs: number): Cursor => ({
+export const stopped = (cursor: Cursor, why: Pick<Blocked, 'sinceMs' | 'failure'>): Cursor => ({
   ...failed(cursor),
-  blocked: { seq: cursor.last + 1, reason: 'attempts', sinceMs },
+  blocked: { seq: cursor.last + 1, reason: 'attempts', ...why },
 });
 
 /** Numbers of a newer epoch wait until an operator has said what becomes of this one. */
@@ -159,17 +170,28 @@ export const inEpoch = (cursor: Cursor, writeId: string, epoch: number, start: n
   round: cursor.round,
 });
 
-/** One number on, without its message. */
-export const skippedNext = (cursor: Cursor, writeId: string): Cursor => ({
-  ...freed(cursor, writeId),
-  rev: cursor.rev + 1,
-  last: cursor.last + 1,
-  attempts: 0,
-  blocked: null,
-  skipped: [...cursor.skipped, cursor.last + 1].slice(-mostSkipped),
-});
+/**
+ * One number on, without its message; a stream that goes to a lane still does. Of more than it can remember, the consumer takes the first ones for numbers
+ * before its start, and none for done.
+ */
+export function skippedNext(cursor: Cursor, writeId: string): Cursor {
+  const skipped = [...cursor.skipped, cursor.last + 1];
+  const [forgotten = 0] = skipped.splice(0, skipped.length - mostSkipped);
+  return {
+    ...freed(cursor, writeId),
+    rev: cursor.rev + 1,
+    last: cursor.last + 1,
+    start: Math.max(cursor.start, forgotten + 1),
+    attempts: 0,
+    blocked: isDiverted(cursor) ? cursor.blocked : null,
+    skipped,
+  };
+}
 
-/** Goes on where it stood. */
+/** Whether the numbers of a stream go to a lane. */
+export const isDiverted = ({ blocked }: Pick<Cursor, 'blocked'>): boolean => blocked?.lane !== undefined;
+
+/** Goes on where it stood; a stream that was diverted behind what went to its lane. */
 export const resumed = (cursor: Cursor, writeId: string): Cursor => ({
   ...freed(cursor, writeId),
   rev: cursor.rev + 1,

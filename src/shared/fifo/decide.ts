@@ -1,10 +1,10 @@
-import { attribute, hash, type Message, type SequenceRef } from '../core/message.ts';
+import { attribute, keyHashOf, type Message, type SequenceRef } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, type Recent } from './cursor.ts';
+import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, isDiverted, type Recent, tried } from './cursor.ts';
 import type { Place } from './store.ts';
 
 /** One try to take a stream: by which run, for how long, and on behalf of which delivery (0: of none). */
-export type Taking = Pick<Cursor, 'runId' | 'leaseMs' | 'by'>;
+export type Taking = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & { readonly nowMs?: number };
 
 /** What arrives: a number, and how its message is told from another one of that number. */
 export type Arrival = Pick<SequenceRef, 'epoch' | 'sequence'> & {
@@ -31,15 +31,13 @@ export type FifoDecision =
 /** Where a consumer starts in a stream that it has not seen. */
 export type StartAt = number | 'firstSeen';
 
-const keyDigits = 16;
-
 export function arrivalOf({ attributes }: Pick<Message, 'attributes'>, { epoch, seq }: Pick<Place, 'epoch' | 'seq'>): Arrival {
   const key = attributes[attribute.key];
   const originMs = Date.parse(attributes[attribute.originTime] ?? '');
   return {
     epoch,
     sequence: seq,
-    key: key === undefined ? '' : hash(key).slice(0, keyDigits),
+    key: key === undefined ? '' : keyHashOf(key),
     originMs: Number.isNaN(originMs) ? undefined : originMs,
     isTombstone: attributes[attribute.tombstone] !== undefined,
   };
@@ -56,6 +54,17 @@ export const isUsedUp = (attempts: number, maxAttempts: number): boolean => maxA
 export const heldMs = (current: Stored<Cursor> | undefined): number =>
   current?.record.runId ? Math.max(current.writtenAtMs + current.record.leaseMs - current.nowMs, 0) : 0;
 
+/** Pub/Sub brings a message that was given back again after 600 s at the latest; a number whose handler has begun is missing only long after that. */
+const longestRetryMs = 1_800_000;
+
+/** Whether the next number has come and failed, so that its message is on its way again. */
+export const isUnderWay = ({ attempts, started, last }: Cursor, waitingMs: number): boolean =>
+  (attempts > 0 || started > last) && waitingMs < longestRetryMs;
+
+/** For how long the number at the head has been tried: its handler runs, or fails again and again. */
+export const triedMs = ({ record, nowMs }: Stored<Cursor>): number =>
+  record.tried?.seq === record.last + 1 ? Math.max(nowMs - record.tried.sinceMs, 0) : 0;
+
 /**
  * `decideSequence(await store.get(id), arrival, taking, 1)` decides by delta = number − last: 1 is the head and is processed, above 1 is early, below 1 is old (protocol 4.2). A message of another
  * epoch has no delta: its publisher's counter was made anew.
@@ -70,12 +79,15 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   if (arrival.epoch < cursor.epoch) return decideOldEpoch(cursor, arrival);
   const delta = arrival.sequence - cursor.last;
   if (delta < 1) return decideOld(cursor, arrival);
-  if (cursor.blocked && cursor.blocked.lane === undefined) return { kind: 'blocked' };
+  // Where the publisher's counter was made anew, the last numbers of the old one are still handled.
+  if (cursor.blocked?.reason === 'attempts' && !isDiverted(cursor)) return { kind: 'blocked' };
   if (delta > 1) return { kind: 'early', delta };
   const retryAfterMs = heldMs(current);
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
   const outlived = cursor.runId !== '' && cursor.started === arrival.sequence ? 1 : 0;
-  const write = { ...cursor, rev: cursor.rev + 1, ...taking, started: arrival.sequence, attempts: cursor.attempts + outlived };
+  const { nowMs, ...holder } = taking;
+  const begun = nowMs === undefined ? { started: arrival.sequence } : tried(cursor, nowMs);
+  const write = { ...cursor, rev: cursor.rev + 1, ...holder, ...begun, attempts: cursor.attempts + outlived };
   return { kind: 'process', write };
 }
 

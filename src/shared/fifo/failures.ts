@@ -1,5 +1,5 @@
-import { ack, type DeadLetter, nack, type Verdict } from '../core/delivery.ts';
-import { errorCodeOf, textOf } from '../core/errors.ts';
+import { ack, type DeadLetter, failureBehind, nack, type Verdict } from '../core/delivery.ts';
+import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { keyOrIdOf } from '../core/message.ts';
 import { forwarded } from '../core/onward.ts';
 import { type Cursor, failed, released, stopped } from './cursor.ts';
@@ -39,20 +39,20 @@ export function createFailures({ clock, telemetry, deadLetters, maxAttempts, onP
       }),
     );
 
-  const usedUp = (item: Item, head: HeadState): Promise<Passes | Stops> | Stops => {
+  const usedUp = (item: Item, head: HeadState, failure?: Failure): Promise<Passes | Stops> | Stops => {
     const { stream, epoch, seq } = item.place;
     if (onPoison === 'deadLetter')
       return bury(item, head, { kind: 'deadLetter', reason: 'attempts', detail: `${maxAttempts} runs of number ${seq} failed` });
-    const sinceMs = clock.nowMs();
+    const why = { sinceMs: clock.nowMs(), ...(failure && { failure }) };
     count('ptk.fifo.blocked', { reason: 'attempts' });
     const fields = { stream, epoch, seq, messageId: item.message.messageId, attempts: maxAttempts };
     if (onPoison === 'block') {
       log.error(fields, 'stream blocked');
-      return stops(ack('parked'), (cursor) => stopped(cursor, sinceMs), true);
+      return stops(ack('parked'), (cursor) => stopped(cursor, why), true);
     }
     const { divert: lane } = onPoison;
     log.error({ ...fields, lane: lane.topic }, 'stream diverted');
-    return toLane(item, { blocked: { seq, reason: 'attempts', sinceMs, lane: lane.topic } }, lane);
+    return toLane(item, { blocked: { seq, reason: 'attempts', ...why, lane: lane.topic } }, lane);
   };
 
   return {
@@ -68,7 +68,7 @@ export function createFailures({ clock, telemetry, deadLetters, maxAttempts, onP
     afterRun(item: Item, head: HeadState, verdict: Exclude<Verdict, { kind: 'ack' }>): Promise<Passes | Stops> | Stops {
       if (verdict.kind === 'deadLetter') return bury(item, head, verdict);
       if (verdict.reason !== 'failed') return stops(verdict, released);
-      return isUsedUp(head.attempts + 1, maxAttempts) ? usedUp(item, head) : stops(verdict, failed);
+      return isUsedUp(head.attempts + 1, maxAttempts) ? usedUp(item, head, failureBehind(verdict)) : stops(verdict, failed);
     },
   };
 }

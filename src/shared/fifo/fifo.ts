@@ -7,11 +7,11 @@ import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
 import { cursorKeyOf } from './cursor.ts';
-import { arrivalOf, earlyRetryMs, isReused } from './decide.ts';
+import { arrivalOf, earlyRetryMs, heldMs, isReused } from './decide.ts';
 import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
 import { createRun, type Run } from './run.ts';
 import { type ParkReason, parkedFor } from './store.ts';
-import { createSweep, type Sweep } from './sweep.ts';
+import { clearPassed, createSweep, type Sweep } from './sweep.ts';
 import { createGoOn, createTakeTurn, type TurnTaken } from './turn.ts';
 import { createLocalDeliveries, type LocalDelivery } from './waiting.ts';
 
@@ -95,16 +95,26 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
 
   /**
    * Parks the message, and then looks at the cursor once more: the run before it may have ended in between. That run looks in the other order, at the
-   * park after it has moved the cursor, so one of the two sees the other.
+   * park after it has moved the cursor, so one of the two sees the other. Where nobody runs the stream and the number at its head is parked, this delivery
+   * runs that: a backlog would else wait for sweeps, and grow where they are short.
+   *
+   * @param delta how far the number was ahead at the first look
    */
-  const parkOrTake = async ({ place, message }: LocalDelivery, reason: ParkReason): Promise<TurnTaken | 'parked'> => {
+  const parkOrTake = async (delivery: LocalDelivery, reason: ParkReason, delta: number): Promise<TurnTaken | 'parked'> => {
+    const { place, message } = delivery;
     const there = await store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs));
     if (there && isReused(arrivalOf(there, place), arrivalOf(message, place)))
       return { kind: 'lost', reason: 'sequenceReused', detail: `another message waits under number ${place.seq}` };
-    const taken = await take(place, message, place.seq);
+    const head = { ...place, seq: place.seq - delta + 1 };
+    const { cursor, parked } = await store.look(cursorKeyOf(consumer, place.stream), head);
+    const taken = await take(place, message, place.seq, { cursor, isParked: true });
     if (!reasonToPark(taken)) return taken;
     watched.count('ptk.fifo.parked', { reason });
-    return 'parked';
+    if (taken.kind !== 'early' || taken.delta !== delta || !parked || heldMs(cursor) > 0) return 'parked';
+    const first = await take(head, parked, place.seq, { cursor, isParked: true });
+    if (first.kind !== 'turn') return 'parked';
+    delivery.verdict = ack('parked');
+    return first;
   };
 
   return (runOf, alone) => {
@@ -115,7 +125,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
       const reason = taken !== 'answered' && reasonToPark(taken);
       if (reason && early === 'park') {
         try {
-          taken = await parkOrTake(delivery, reason);
+          taken = await parkOrTake(delivery, reason, typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1);
         } catch (error) {
           if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
           watched.count('ptk.fifo.not_parked');
@@ -130,8 +140,8 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
         case 'old':
         case 'lost':
           delivery.verdict = taken.kind === 'old' ? ack('old') : deadLetter(taken.reason, taken.detail);
-          // A process that parked a copy and died may have left it behind. Where the number was given to two messages, the parked one is the other.
-          if (taken.kind === 'old') await store.unpark(delivery.place);
+          // A process that parked a copy and died may have left it behind. What cannot be looked at is left to the sweep.
+          if (taken.kind === 'old') await clearPassed(layer, delivery.place).catch(() => {});
           void goOn(delivery);
           return await delivery.answer;
         case 'early':

@@ -1,11 +1,11 @@
-import { type Handler, telemetry, verdictOf, verdictOfError } from '../core/delivery.ts';
-import { errorCodeOf, ToolkitError } from '../core/errors.ts';
+import { type Handler, nack, telemetry, verdictOf, verdictOfError } from '../core/delivery.ts';
+import { errorCodeOf, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import type { LeaseLock } from '../core/lease.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import { isWrite, settledGet } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
-import { decideInbox, effectKeyOf } from '../dedup/decide.ts';
+import { decideAttempt, decideInbox, effectKeyOf } from '../dedup/decide.ts';
 import { claimedBy, type KeyRules } from '../dedup/dedup.ts';
 import { contentionPauseMs, contentionTries, createInbox, type InboxContext, type InboxStore, sendingOf } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
@@ -46,15 +46,19 @@ export function createInboxFifo<Transaction>(
   checkParts('createInboxFifo', parts, { ...fifoNeeds, inbox: 'inbox' });
   const { consumer, outbox } = parts;
   const { maxResultBytes, ...options } = readOptions(dedupOptions, parts.dedup);
-  const claimOf = createClaims(parts, options);
+  // The runs of a number are counted by its stream.
+  const claimOf = createClaims(parts, { ...options, maxAttempts: 0 });
   const outcomeParts: OutcomeParts = { consumer, telemetry: telemetry(parts), maxResultBytes };
   const withRun = fifoWith(parts);
   const alone = createInbox({ ...parts, store: parts.inbox, options: parts.dedup ?? {} });
 
-  const once = (handle: Handler<InboxContext<Transaction>>, step: Step<Transaction>): Handler => {
-    return async (message, context) => {
+  const once =
+    (handle: Handler<InboxContext<Transaction>>): Once<Transaction> =>
+    (step, failed) =>
+    async (message, context) => {
       const { documentId, keyHash, claim } = claimOf(claimedBy(message, parts), context.round);
-      const decision = decideInbox(await step.marker(documentId), claim);
+      const marker = await step.marker(documentId);
+      const decision = decideInbox(marker, claim);
       if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
       // Of this very run it cannot be: that would have moved the cursor too.
       if (decision.kind === 'committed') throw new Error(`the record ${documentId} is of this run, and the cursor is not`);
@@ -62,35 +66,42 @@ export function createInboxFifo<Transaction>(
       const idempotencyKey = effectKeyOf(decision.write);
       const { send, write } = sendingOf({ consumer, ...(outbox && { outbox }) }, step.transaction, idempotencyKey);
       const own = { ...context, idempotencyKey, transaction: step.transaction, send };
-      const verdict = verdictOf(await handle(message, own));
-      if (verdict.kind !== 'ack') return verdict;
-      await write();
-      step.mark(documentId, decision.write, claim.ttlMs);
-      return verdict;
+      try {
+        const verdict = verdictOf(await handle(message, own));
+        if (verdict.kind !== 'ack') return verdict;
+        await write();
+        step.mark(documentId, decision.write, claim.ttlMs);
+        if (!step.isStale()) step.keep();
+        return verdict;
+      } catch (error) {
+        const attempt = decideAttempt(marker, claim, { ...keptFailureOf(error), failedAtMs: parts.system.clock.nowMs() });
+        if (attempt.kind === 'count') failed.mark(documentId, attempt.write, claim.ttlMs);
+        if (!step.isStale()) failed.keep();
+        throw error;
+      }
     };
-  };
 
-  return (handle) =>
-    withRun(
-      (layer) =>
-        createRunBy(
-          layer,
-          createInboxCommit(layer, parts.transactions, (step) => once(handle, step)),
-        ),
-      alone(handle),
-    );
+  return (handle) => withRun((layer) => createRunBy(layer, createInboxCommit(layer, parts.transactions, once(handle))), alone(handle));
 }
+
+/** The user's handler for one number, which runs unless its message is done already. It keeps `step` where it has succeeded, and else `failed`. */
+type Once<Transaction> = (step: Step<Transaction>, failed: Step<Transaction>) => Handler;
+
+/** What a handler says by what was not so is void: neither its failure nor its dead letter counts. */
+const unlessStale =
+  <Transaction>(step: Step<Transaction>, handle: Handler): Handler =>
+  async (message, context) => {
+    const [end] = await Promise.allSettled([handle(message, context)]);
+    if (step.isStale()) return nack('inProgress');
+    if (end.status === 'rejected') throw end.reason;
+    return end.value;
+  };
 
 /**
  * One transaction for each group: what its handlers write, the records of their messages and the cursor are committed together or not at all. It is
  * tried again where another transaction won. The answer of a commit may be lost, so the cursor is read after each: it says whether this one is there.
  */
-function createInboxCommit<Transaction>(
-  layer: FifoLayer,
-  transactions: FifoTransactions<Transaction>,
-  /** The user's handler for one number: it runs unless its message is done already, and its record is written with what it writes. */
-  once: (step: Step<Transaction>) => Handler,
-): Commit {
+function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTransactions<Transaction>, once: Once<Transaction>): Commit {
   const perform = createPerform(layer);
   const pauseAfterLoss = () => pause(layer.clock, jittered(layer.system, contentionPauseMs));
 
@@ -103,11 +114,9 @@ function createInboxCommit<Transaction>(
       const work = async (steps: Steps<Transaction>): Promise<CursorWrite> => {
         const performed = await performGroup(group, async (item, head) => {
           const step = steps.begin();
-          const end = await perform(once(step), item, head, group.begin(item));
-          // It has read what an earlier number of this transaction is to write.
-          if (step.isStale()) return undefined;
-          if (end.kind === 'passes') step.keep();
-          return end;
+          const handler = unlessStale(step, once(step, steps.begin()));
+          const end = await perform(handler, item, head, group.begin(item));
+          return step.isStale() ? undefined : end;
         });
         const { end, change, unpark, park } = await planCommit(layer, group, performed);
         const lock = await lease.lock();

@@ -43,14 +43,14 @@ export const fifoOptions = {
     max: 1_000,
     env: 'FIFO_MAX_ATTEMPTS',
     about:
-      'How often the number at the head may fail, or take its process down, before its stream is blocked; waiting counts for nothing. 0: no limit.',
+      'How often the number at the head may fail, or take its process down, before its stream is blocked. Waiting does not count. 0: no limit.',
   },
   sweepAfterMs: {
     default: 60_000,
     min: 1_000,
     max: 3_600_000,
     env: 'FIFO_SWEEP_AFTER_MS',
-    about: 'How long after a message was parked, or looked at, a sweep looks whether it was forgotten.',
+    about: 'How long after a message was parked, or looked at, a sweep checks whether its process forgot it.',
   },
   gapTimeoutMs: {
     default: 300_000,
@@ -90,7 +90,7 @@ export type FifoParts = LayerParts & {
 export type Gaps = {
   /** The outbox, where a publisher has written its numbers down. */
   readonly ledger: {
-    find(stream: string, epoch: number, seq: number): Promise<Pick<Entry, 'state' | 'topic' | 'message'> | undefined>;
+    find(stream: string, epoch: number, seq: number): Promise<Pick<Entry, 'state' | 'topic' | 'message' | 'dueAtMs'> | undefined>;
   };
   /** Publishes a number again whose entry still holds its message. */
   readonly publisher: Publisher;

@@ -3,6 +3,7 @@ import { ack, anySignal, lazyContext, nack, verdictOf, verdictOfError } from '..
 import { errorCodeOf, failureOf, ToolkitError, textOf } from '../core/errors.ts';
 import type { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
+import { writtenLater } from '../core/records.ts';
 import { type Blocked, type Cursor, failed, keptFor, moved, released } from './cursor.ts';
 import { arrivalOf, isUsedUp, recentOf } from './decide.ts';
 import { createFailures } from './failures.ts';
@@ -123,10 +124,11 @@ export async function planCommit({ clock, sweepAfterMs }: FifoLayer, group: Grou
   const recent = passed.flatMap(({ item: { message, place } }) => recentOf(arrivalOf(message, place)) ?? []);
   const change = (held: Cursor): Cursor => {
     const behind = last ? { ...moved(held, last.item.place.seq, recent), blocked: last.blocked } : held;
-    return isHeld ? keptFor(behind, guard.place.seq) : released(stops ? stops.change(behind) : behind);
+    return isHeld ? keptFor(behind, guard.place.seq, clock.nowMs()) : released(stops ? stops.change(behind) : behind);
   };
   const park = stops?.parks && next ? parkedFor(next.place, next.message, 'blocked', clock.nowMs(), sweepAfterMs) : undefined;
   const end: GroupEnd = { passed, stops, guard, isHeld };
+  // The store deletes parked messages of any format: to look first would cost a read for each number.
   return { end, change, unpark: passed.map(({ item }) => item.place), park };
 }
 
@@ -232,7 +234,9 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
       if (reason === 'leaseLost') telemetry.count('ptk.fifo.lease_lost');
       // Nothing of the group is known to be written. A write of a handler that was refused is a failure of its number.
       if (reason === 'leaseLost' || reason === 'storeUnavailable') await lease.drop();
-      else await lease.end(reason === 'failed' ? failed : released, 'forever').catch(() => lease.drop());
+      // A stream that nobody gave free would count the run as one that took its process down.
+      if (reason === 'storeUnavailable') void writtenLater(layer.system, layer.leaseMs, () => lease.end(released, 'forever'));
+      else if (reason !== 'leaseLost') await lease.end(reason === 'failed' ? failed : released, 'forever').catch(() => lease.drop());
       giveBack(items.slice(0, begun), verdict);
       giveBack(items.slice(begun), nack('inProgress'));
       return { last: place, guard, count, stop: verdict };

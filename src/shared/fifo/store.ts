@@ -19,6 +19,12 @@ export type Parked = Place & {
   readonly message: Message;
 };
 
+export type Seen = {
+  readonly cursor: Stored<Cursor> | undefined;
+  readonly parked: Message | undefined;
+  readonly parkedVersion?: Version | undefined;
+};
+
 /** Cursors, and beside them the messages that wait for their turn. */
 export interface FifoStore extends RecordStore<Cursor> {
   /**
@@ -27,17 +33,17 @@ export interface FifoStore extends RecordStore<Cursor> {
    * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE
    */
   park(parked: Parked): Promise<Message | undefined>;
-  /** Removes a message whose number is done; one that is not there is fine. */
-  unpark(place: Place): Promise<void>;
-  /** One snapshot: the cursor, and what is parked at the place. */
-  look(cursorKey: string, place: Place): Promise<{ readonly cursor: Stored<Cursor> | undefined; readonly parked: Message | undefined }>;
+  /** Removes a message whose number is done; one that is not there is fine. With `seen` only if nobody has written or parked it since. */
+  unpark(place: Place, seen?: Version): Promise<void>;
+  /** One snapshot: the cursor, and what is parked at the place, with its version for `unpark`. */
+  look(cursorKey: string, place: Place): Promise<Seen>;
   /** What is parked from a place on, without a gap, in order of number; of one epoch, at most `limit`. */
   ahead(place: Place, limit: number): Promise<readonly Message[]>;
   /** The store of cursors; each `put` also applies these changes to the parked messages, in the same commit. */
   beside(change: { readonly unpark: readonly Place[]; readonly park?: Parked }): RecordStore<Cursor>;
   /**
    * The streams that a sweep is to look at, after the one given, each by its lowest parked message where that is due: however many a stream has, it
-   * hides no other and costs no more than a page of reads.
+   * hides no other and costs no more reads. Where none is given, all, from whichever on: sweeps that are cut off and remember nothing so reach each.
    */
   due(consumer: string, nowMs: number, after?: string): AsyncIterable<Place & Pick<Parked, 'dueAtMs' | 'v'>>;
   /** The lowest parked number of a stream. */
@@ -83,7 +89,7 @@ export type Step<Transaction> = {
   /** The dedup record of a message, read in the transaction. */
   marker(documentId: string): Promise<Stored<DedupRecord> | undefined>;
   mark(documentId: string, record: DedupRecord, keepMs: number): void;
-  /** It has read what an earlier step is to write, so it goes by what is no more: it belongs into the next transaction. */
+  /** It has read what an earlier step is to write, or a read was broken off: it went by what is not so, and belongs into the next transaction. */
   isStale(): boolean;
   keep(): void;
 };
@@ -92,7 +98,7 @@ export type Step<Transaction> = {
 export interface FifoTransactions<Transaction> {
   /**
    * One try of one transaction: does the work, writes what the kept steps wrote and then the cursor, and commits. The cursor is not read in it: a process that dies would leave it locked for a minute.
-   * @returns `contended` when another transaction won: nothing was written
+   * @returns `contended` when another transaction won, or a read was broken off: nothing was written
    * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work, or of a write that was refused
    */
   transact(cursorKey: string, work: (steps: Steps<Transaction>) => Promise<CursorWrite>): Promise<'committed' | 'contended'>;

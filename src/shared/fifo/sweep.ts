@@ -1,11 +1,13 @@
 import { ack, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
-import type { Stored, SweepPlaces } from '../core/ports.ts';
-import { type Formatted, refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
-import { atOnce, requestRunMs, within } from '../core/time.ts';
-import { type Cursor, cursorKeyOf, cursorOf, skippedNext } from './cursor.ts';
-import { heldMs } from './decide.ts';
-import type { FifoLayer, Gaps } from './options.ts';
+import type { SweepPlaces } from '../core/ports.ts';
+import { type Formatted, refuseUnreadable } from '../core/records.ts';
+import { atOnce, requestRunMs } from '../core/time.ts';
+import { cursorKeyOf } from './cursor.ts';
+import { arrivalOf, decideSequence } from './decide.ts';
+import { createCloseGap, missingMs, tellIfStuck } from './gaps.ts';
+import type { FifoLayer } from './options.ts';
+import type { Turn } from './run.ts';
 import type { Place } from './store.ts';
 import type { GoOn, TakeTurn } from './turn.ts';
 import type { Guard } from './waiting.ts';
@@ -15,7 +17,7 @@ export type Sweep = { readonly run: number; readonly removed: number; readonly g
 
 /** Streams that one sweep looks at at a time. */
 const streamsAtOnce = 16;
-/** A stream whose handler goes on for longer is left to itself, and the sweep goes on. */
+/** The sweep does not wait for a handler that takes longer. */
 const streamMs = 60_000;
 
 type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
@@ -27,13 +29,21 @@ type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
  * @returns the sweep, of all streams that are due or of one
  */
 export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stream?: string, places?: SweepPlaces) => Promise<Sweep> {
-  const { consumer, store, clock, deadLetters, gapTimeoutMs, sweepAfterMs } = layer;
+  const { consumer, store, clock, gapTimeoutMs, sweepAfterMs } = layer;
   const { log, count } = layer.telemetry;
   const closeGap = createCloseGap(layer);
   /** Where the last sweep was when its platform cut it off: the next one goes on behind that stream. */
-  let from = '';
+  let from: string | undefined;
 
   const sweepStream = async (stream: string, found: Found, bounds: Pick<Guard, 'context' | 'mayGoOn'>): Promise<void> => {
+    /** On behalf of no delivery: Pub/Sub will not bring a swept message again. Resolves to whether the stream may go on. */
+    const run = async (place: Place, turn?: Turn): Promise<boolean> => {
+      const answers: Verdict[] = [];
+      const settle = (verdict: Verdict) => void answers.push(verdict);
+      const count = await goOn({ ...bounds, place: { ...place, seq: 0 }, verdict: ack('parked'), settle }, turn);
+      found.run += count;
+      return answers.at(-1)?.kind !== 'nack';
+    };
     while (bounds.mayGoOn()) {
       const lowest = await store.lowest(consumer, stream);
       if (!lowest) return;
@@ -43,25 +53,28 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stre
       if (!parked) return;
       const taken = await take(place, parked, 0, { cursor, isParked: true });
       switch (taken.kind) {
-        case 'turn': {
-          const guard = guardOfNone(place, bounds);
-          found.run += await goOn(guard, taken.turn);
-          if (guard.isHeldUp()) return;
-          continue;
-        }
-        case 'lost':
-          await deadLetters.publish(parked, { kind: 'deadLetter', reason: taken.reason, detail: taken.detail });
-          await store.unpark(place);
-          found.removed += 1;
-          continue;
+        case 'turn':
+          if (await run(place, taken.turn)) continue;
+          return;
         case 'old':
-          await store.unpark(place);
-          found.removed += 1;
-          continue;
+        case 'lost': {
+          // What the cursor has passed over may be thousands of messages, for which the next number does not wait.
+          const beside = run({ ...place, epoch: cursor?.record.epoch ?? place.epoch });
+          try {
+            for (let passed: Place | undefined = place; passed && bounds.mayGoOn(); passed = await store.lowest(consumer, stream)) {
+              if (!(await clearPassed(layer, passed))) break;
+              found.removed += 1;
+            }
+          } finally {
+            await beside;
+          }
+          if (await beside) continue;
+          return;
+        }
         case 'early': {
           found.gaps += 1;
           const waitingMs = missingMs(cursor, clock.nowMs() - parkedAtMs);
-          if (waitingMs < gapTimeoutMs) return;
+          if (waitingMs < gapTimeoutMs) return tellIfStuck(layer, stream, cursor);
           count('ptk.fifo.gaps');
           if (await closeGap({ ...place, seq: place.seq - taken.delta + 1 }, place.seq, waitingMs)) continue;
           return;
@@ -72,14 +85,17 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stre
           log.error({ stream, epoch: place.epoch, ...cursor?.record.blocked }, 'stream blocked');
           return;
         default:
-          return;
+          return tellIfStuck(layer, stream, cursor);
       }
     }
   };
 
   return async (only, places) => {
     const found = { run: 0, removed: 0, gaps: 0, blocked: 0 };
-    const { signal, inPlace } = places ?? unlimited();
+    const { signal, inPlace }: SweepPlaces = places ?? {
+      signal: new AbortController().signal,
+      inPlace: async (work) => void (await work()),
+    };
     // Without a transport's places a request waits for the sweep, and ends it.
     const untilMs = places ? Number.POSITIVE_INFINITY : clock.monotonicMs() + requestRunMs;
     const mayGoOn = () => clock.monotonicMs() < untilMs && !signal.aborted;
@@ -99,112 +115,39 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stre
         refuseUnreadable(lowest, 'the lowest parked message');
         // Before it is run: a stream that takes this process down must not keep the next sweep from the others.
         await store.postpone(lowest, clock.nowMs() + sweepAfterMs);
-        await within(clock, streamMs, 'SERVICE_UNAVAILABLE', 'the run of what was forgotten', sweepStream(stream, found, bounds));
+        await sweepStream(stream, found, bounds);
         isLeft ||= isTurnOver();
       } catch (error) {
         log.error({ stream, reason: textOf(error) }, 'stream not swept');
       }
     };
+    /** Resolves once the sweep may go on to another stream. A handler that takes longer keeps its place until it ends. */
+    const lookOrLeave = (lowest: Place & Formatted): Promise<void> =>
+      new Promise((resolve, reject) => {
+        inPlace(() => look(lowest).finally(clock.after(streamMs, resolve))).then(resolve, reject);
+      });
     do {
       // The streams before `from` come in the next round.
-      isLeft = from !== '';
+      isLeft = from !== undefined;
       const due = store.due(consumer, clock.nowMs(), from);
-      await atOnce(streamsAtOnce, due, (lowest) => inPlace(() => look(lowest)), mayGoOn);
-      if (mayGoOn()) from = '';
+      await atOnce(streamsAtOnce, due, lookOrLeave, mayGoOn);
+      if (mayGoOn()) from = undefined;
     } while (isLeft && mayGoOn());
     return found;
   };
 }
 
-/** For a sweep that no transport bounds. */
-const unlimited = (): SweepPlaces => ({
-  signal: new AbortController().signal,
-  async inPlace(work) {
-    await work();
-  },
-});
-
-/** A guard without a delivery: Pub/Sub will not bring a swept message again. */
-function guardOfNone(place: Place, bounds: Pick<Guard, 'context' | 'mayGoOn'>): Guard & { isHeldUp(): boolean } {
-  let answered: Verdict | undefined;
-  return {
-    ...bounds,
-    place: { ...place, seq: 0 },
-    verdict: ack('parked'),
-    settle(verdict) {
-      answered = verdict;
-    },
-    isHeldUp: () => answered?.kind === 'nack',
-  };
-}
-
 /**
- * How long the next number has not come: from when its turn came, since those behind it may have waited for others before. One that was passed
- * over belongs to the same gap.
+ * Clears the park of a message whose number is over; one that was never handled is a dead letter. An operator may have the number handled again at any
+ * time, and then a message waits there for it: so only what was seen beside the cursor goes.
+ * @returns whether there was one
  */
-export function missingMs(current: Stored<Cursor> | undefined, parkedForMs: number): number {
-  if (!current || current.record.skipped?.at(-1) === current.record.last) return parkedForMs;
-  return Math.min(parkedForMs, current.nowMs - current.writtenAtMs);
-}
-
-/**
- * Whether a number is published again: once it is missing for the time given, then for twice as long, and so on. It may be on its way behind a
- * backlog, which a copy each minute to all subscriptions would feed. Two looks follow each of these instants: the first may fail.
- */
-function isDueAgain(waitingMs: number, { gapTimeoutMs, sweepAfterMs }: Pick<FifoLayer, 'gapTimeoutMs' | 'sweepAfterMs'>): boolean {
-  const firstMs = Math.max(gapTimeoutMs, sweepAfterMs);
-  return waitingMs - firstMs * 2 ** Math.floor(Math.log2(waitingMs / firstMs)) < 2 * sweepAfterMs;
-}
-
-/** As many of a gap are looked up in one sweep. */
-const numbersAtOnce = 100;
-
-/**
- * Looks missing numbers up, publishes again what can be, and passes over what was never written down (protocol 4.10).
- * @returns whether the stream may go on now
- */
-export function createCloseGap(layer: FifoLayer): (first: Place, before: number, waitingMs: number) => Promise<boolean> {
-  const { consumer, gaps, telemetry } = layer;
-  const { log, count } = telemetry;
-
-  const skip = async ({ stream, epoch, seq }: Place): Promise<boolean> => {
-    const key = cursorKeyOf(consumer, stream);
-    const current = await settledGet(layer, key);
-    // Without a cursor it is not known where the consumer stands: an operator has to say.
-    if (!current) return false;
-    const cursor = cursorOf(current.record, `of stream ${stream}`);
-    if (cursor.epoch !== epoch || cursor.last + 1 !== seq || cursor.blocked || heldMs(current) > 0) return false;
-    const put = await settledPut(layer, key, skippedNext(cursor, layer.system.randomId()), current.version, 'forever');
-    return put.kind === 'applied';
-  };
-
-  const lookUp = async ({ ledger, publisher, onMissing }: Gaps, place: Place, waitingMs: number): Promise<string> => {
-    const entry = await ledger.find(place.stream, place.epoch, place.seq);
-    if (!entry) return onMissing === 'skip' && (await skip(place)) ? 'skipped' : 'unknown';
-    // Its tombstone has not come, and may never: a topic with a schema refuses that too.
-    if (entry.state === 'dead') return (await skip(place)) ? 'skipped' : 'dead';
-    if (entry.state !== 'published') return entry.state;
-    if (!entry.message || !isDueAgain(waitingMs, layer)) return 'published';
-    await publisher.publish(entry.topic, [entry.message]);
-    return 'published again';
-  };
-
-  return async (first, before, waitingMs) => {
-    const found: Record<string, number> = {};
-    const to = Math.min(before, first.seq + numbersAtOnce);
-    for (let seq = first.seq; gaps && seq < to; seq++) {
-      const fate = await lookUp(gaps, { ...first, seq }, waitingMs).catch((error: unknown) => {
-        log.warn({ stream: first.stream, seq, reason: textOf(error) }, 'missing number not looked up');
-        return 'not looked up';
-      });
-      found[fate] = (found[fate] ?? 0) + 1;
-    }
-    const { stream, epoch } = first;
-    log.error(
-      { stream, epoch, seq: first.seq, missing: before - first.seq, waitingMs, ...found },
-      'a stream waits for a number that has not come',
-    );
-    if (found.skipped) count('ptk.fifo.skipped');
-    return found.skipped === before - first.seq;
-  };
+export async function clearPassed({ consumer, store, deadLetters, startAt }: FifoLayer, place: Place): Promise<boolean> {
+  const { cursor, parked, parkedVersion } = await store.look(cursorKeyOf(consumer, place.stream), place);
+  if (!parked) return false;
+  const decision = decideSequence(cursor, arrivalOf(parked, place), { runId: '', leaseMs: 0, by: 0 }, startAt);
+  if (decision.kind !== 'old' && decision.kind !== 'lost') return false;
+  if (decision.kind === 'lost') await deadLetters.publish(parked, { ...decision, kind: 'deadLetter' });
+  await store.unpark(place, parkedVersion);
+  return true;
 }

@@ -1,11 +1,12 @@
 import { nack, type Verdict, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, textOf } from '../core/errors.ts';
+import { createLateClaims } from '../core/late-claims.ts';
 import { Lease } from '../core/lease.ts';
 import type { Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { pause } from '../core/time.ts';
-import { type Cursor, cursorKeyOf, freshCursor } from './cursor.ts';
+import { type Cursor, cursorKeyOf, freshCursor, released } from './cursor.ts';
 import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision } from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import type { Run, Turn } from './run.ts';
@@ -28,6 +29,9 @@ export type TakeTurn = (
 export function createTakeTurn(layer: FifoLayer): TakeTurn {
   const { consumer, store, system, clock, log, telemetry, leaseMs, startAt, sweepAfterMs } = layer;
   const follows = layer.onNewEpoch === 'follow';
+  const late = createLateClaims<Cursor>(layer, log, (cursor, writeId) =>
+    cursor.runId === '' ? undefined : { record: { ...released({ ...cursor, runId: writeId }), rev: cursor.rev + 1 }, keepMs: 'forever' },
+  );
 
   /**
    * A consumer that starts at the first number that it sees waits a while and takes the lowest that has come: the first to arrive need not be the first
@@ -64,14 +68,20 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
 
   return async (place, message, by, seen) => {
     const key = cursorKeyOf(consumer, place.stream);
-    const taking = { runId: system.randomId(), leaseMs, by };
+    const taking = { runId: system.randomId(), leaseMs, by, nowMs: clock.nowMs() };
     let current = seen ? seen.cursor : await settledGet(layer, key);
     for (;;) {
+      // A run that never began holds nothing, and is no attempt.
+      if (current?.record.runId && late.has(key, current.record.runId)) current = { ...current, record: { ...current.record, runId: '' } };
       const decision = decideSequence(current, arrivalOf(message, place), taking, startAt);
       switch (decision.kind) {
         case 'process': {
           const cursor = decision.write;
-          const put = await settledPut(layer, key, cursor, current?.version ?? 'absent', 'forever');
+          const expected = current?.version ?? 'absent';
+          const put = await settledPut(layer, key, cursor, expected, 'forever').catch((error: unknown) => {
+            if (errorCodeOf(error) === 'STORE_UNAVAILABLE') late.forsake(key, cursor, expected);
+            throw error;
+          });
           if (put.kind === 'applied') {
             const lease = new Lease<Cursor>(layer, log, { ...put, key, record: cursor, keepMs: 'forever' });
             return { kind: 'turn', turn: { place, message, lease, cursor, isParked: seen?.isParked ?? false } };

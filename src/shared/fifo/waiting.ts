@@ -1,6 +1,7 @@
 import { type Context, nack, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
+import { sizeOf } from '../core/message-limits.ts';
 import type { Clock } from '../core/ports.ts';
 import { requestRunMs } from '../core/time.ts';
 import type { FifoLayer } from './options.ts';
@@ -41,7 +42,12 @@ export type LocalDeliveries = ReturnType<typeof createLocalDeliveries>;
 const pollMs = 250;
 
 type Entered = LocalDelivery & { state: 'looking' | 'waiting' | 'taken'; isWoken: boolean; wakeUp: () => void };
-type Stream = { readonly deliveries: Set<Entered>; runs: number };
+type Stream = { readonly deliveries: Set<Entered>; runs: number; aheadBytes: number };
+
+/** What all runs of a process together have read ahead from the park: a function has 512 MB by default. */
+const mostAheadBytes = 64_000_000;
+/** What a parked message takes at most; how much it does take is known once it is read. */
+const mostParkedBytes = 1_048_576;
 
 /**
  * The deliveries of this process, by stream. A run takes the next number from here, so that messages that come together go neither through the park
@@ -51,7 +57,7 @@ export function createLocalDeliveries(clock: Clock) {
   const streams = new Map<string, Stream>();
   let waiting = 0;
   const streamOf = (name: string): Stream => {
-    const known = streams.get(name) ?? { deliveries: new Set<Entered>(), runs: 0 };
+    const known = streams.get(name) ?? { deliveries: new Set<Entered>(), runs: 0, aheadBytes: 0 };
     streams.set(name, known);
     return known;
   };
@@ -77,7 +83,7 @@ export function createLocalDeliveries(clock: Clock) {
     /** Called before the cursor is read, so that a change after the read wakes the delivery. */
     enter(place: Place, message: Message, context: Context): LocalDelivery {
       const stream = streamOf(place.stream);
-      let answer: (verdict: Verdict) => void = () => {};
+      const { promise: answer, resolve } = Promise.withResolvers<Verdict>();
       const requestEndsAtMs = context.places === undefined ? clock.monotonicMs() + requestRunMs : Number.POSITIVE_INFINITY;
       const delivery: Entered = {
         place,
@@ -85,14 +91,12 @@ export function createLocalDeliveries(clock: Clock) {
         context,
         mayGoOn: () => clock.monotonicMs() < requestEndsAtMs && !context.signal.aborted,
         verdict: nack('inProgress'),
-        answer: new Promise((resolve) => {
-          answer = resolve;
-        }),
+        answer,
         state: 'looking',
         isWoken: false,
         wakeUp: () => {},
         settle(verdict) {
-          answer(verdict);
+          resolve(verdict);
           delivery.state = 'taken';
           delivery.wakeUp();
         },
@@ -138,6 +142,20 @@ export function createLocalDeliveries(clock: Clock) {
       }
       return undefined;
     },
+    /** Whether a delivery of the number is here, so that a run may yet take it. */
+    has: ({ stream, epoch, seq }: Place): boolean =>
+      [...(streams.get(stream)?.deliveries ?? [])].some(({ place }) => place.seq === seq && place.epoch === epoch),
+    /** For a run, in place of what it has read before; fewer than are wanted where they might take more memory than is left. */
+    async readAhead(name: string, wanted: number, read: (limit: number) => Promise<readonly Message[]>): Promise<readonly Message[]> {
+      const stream = streamOf(name);
+      stream.aheadBytes = 0;
+      const takenBytes = [...streams.values()].reduce((bytes, { runs, aheadBytes }) => bytes + (runs > 0 ? aheadBytes : 0), 0);
+      const limit = Math.max(Math.min(wanted, Math.floor((mostAheadBytes - takenBytes) / mostParkedBytes)), 1);
+      stream.aheadBytes = limit * mostParkedBytes;
+      const messages = await read(limit);
+      stream.aheadBytes = messages.reduce((bytes, message) => bytes + sizeOf(message), 0);
+      return messages;
+    },
     /** Has the deliveries up to this number look at the cursor again. */
     wake(stream: string, upTo: number): void {
       for (const delivery of streams.get(stream)?.deliveries ?? []) {
@@ -161,15 +179,18 @@ export function createLocalDeliveries(clock: Clock) {
   };
 }
 
-/** Parked messages that are read at once. */
+/** Parked messages that are read at once: first few, and then up to twice as many as the read before has found. So what is read in vain stays little. */
+const readFirst = 4;
 const readAtOnce = 50;
 
 /**
  * The numbers that follow one that runs. The park is read ahead while handlers run.
- * @param mayBeParked only then the park is read, until a number is not there: a stream that never waits costs no query
+ * @param mayBeParked only then the park is read, until a number is not there: a stream that never waits costs no query, and what a run
+ *   does not know of is found by the look after it
  */
 export function createFollowing({ store, deliveries, log }: FifoLayer, mayBeParked: boolean) {
-  let isOpen = mayBeParked;
+  /** So many at the next read; none once a number was not there. */
+  let wanted = mayBeParked ? readFirst : 0;
   let from = 0;
   let reading: Promise<readonly Message[]> | undefined;
   let known: readonly Message[] = [];
@@ -177,7 +198,7 @@ export function createFollowing({ store, deliveries, log }: FifoLayer, mayBePark
     if (reading && from === place.seq) return reading;
     from = place.seq;
     known = [];
-    reading = store.ahead(place, readAtOnce);
+    reading = deliveries.readAhead(place.stream, wanted, (limit) => store.ahead(place, limit));
     // `next` awaits it, and logs the error.
     reading.catch(() => {});
     return reading;
@@ -191,18 +212,18 @@ export function createFollowing({ store, deliveries, log }: FifoLayer, mayBePark
       log.warn({ stream: place.stream, reason: textOf(error) }, 'not looked ahead');
     }
     reading = undefined;
-    isOpen = known.length > 0;
+    wanted = Math.min(2 * known.length, readAtOnce);
     return known[0];
   };
   return {
     prefetch(place: Place): void {
-      if (isOpen && !known[place.seq - from]) void read(place);
+      if (wanted > 0 && !known[place.seq - from] && !deliveries.has(place)) void read(place);
     },
     /** The message of a number: from a delivery that waits here, or from the park if the guard may go on; `undefined` where neither has it. */
     async next(place: Place, guard: Guard): Promise<Item | undefined> {
       const delivery = deliveries.take(place);
       if (delivery) return { place, message: delivery.message, delivery };
-      if (!isOpen || !guard.mayGoOn()) return undefined;
+      if (wanted === 0 || !guard.mayGoOn()) return undefined;
       const message = await parked(place);
       return message && { place, message, delivery: undefined };
     },

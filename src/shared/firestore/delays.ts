@@ -1,5 +1,5 @@
 import type { Firestore } from '@google-cloud/firestore';
-import { documentId, encodeName, shards } from '../core/message.ts';
+import { documentId, encodeName, keyHashOf, shards } from '../core/message.ts';
 import type { Clock } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DelayLedger, DelayRecord, DelayState } from '../delay/ledger.ts';
@@ -9,6 +9,11 @@ import { firestoreRecordStore, guarded, storedOf } from './records.ts';
 
 /** A document's id as a query names it, written out: a client takes no `FieldPath` of a second copy of its package. */
 const idField = '__name__';
+
+export const withKeyHash = (record: DelayRecord): DelayRecord & { readonly keyHash: string } => ({
+  ...record,
+  keyHash: keyHashOf(record.key),
+});
 
 const everyShard = Array.from({ length: shards }, (_, shard) => shard);
 
@@ -21,8 +26,10 @@ const everyShard = Array.from({ length: shards }, (_, shard) => shard);
 export function firestoreDelayLedger(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DelayLedger {
   const collection = db.collection(`${prefix}ptk-delays`);
   const inOrder = (state: DelayState) => collection.where('state', '==', state).where('shard', 'in', everyShard).orderBy('dueAt');
+  const records = firestoreRecordStore<DelayRecord>(db, clock, collection.path, undefined, true);
   return {
-    ...firestoreRecordStore<DelayRecord>(db, clock, collection.path, undefined, true),
+    get: records.get,
+    put: (key, record, ...how) => records.put(key, withKeyHash(record), ...how),
     look: (key) =>
       guarded(async () => {
         const snapshot = await collection.doc(key).get();

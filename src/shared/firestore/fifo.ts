@@ -1,4 +1,4 @@
-import type { DocumentData, Firestore, Timestamp } from '@google-cloud/firestore';
+import type { DocumentData, Firestore } from '@google-cloud/firestore';
 import { ToolkitError } from '../core/errors.ts';
 import { documentId, encodeName, hash, type Message, shardOf } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
@@ -6,9 +6,18 @@ import type { Clock } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
 import type { FifoStore, Parked, Place } from '../fifo/store.ts';
-import { attributesOf, fieldsOf, firestoreRecordStore, guarded, storedAttributes, storedOf, unlessConflict } from './records.ts';
+import {
+  attributesOf,
+  fieldsOf,
+  firestoreRecordStore,
+  guarded,
+  storedAttributes,
+  storedOf,
+  unchangedSince,
+  unlessConflict,
+} from './records.ts';
 
-/** Messages read at once to learn which streams are due: of one stream no more than these. */
+/** Messages read at once to learn which streams are due. */
 const duePage = 20;
 
 /**
@@ -33,52 +42,70 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
     ...cursors,
     beside,
     async park(parked) {
+      const document = documentOf(parked);
       const fields = parkedFields(parked, clock);
-      if (await unlessConflict(() => documentOf(parked).create(fields))) return undefined;
-      const there = (await guarded(() => documentOf(parked).get())).data();
-      return there && messageOf(there);
+      for (;;) {
+        if (await unlessConflict(() => document.create(fields))) return undefined;
+        const there = storedOf<DocumentData>(await guarded(() => document.get()));
+        const message = there && messageOf(there.record);
+        // This copy needs it too, so it gets another version than the one that somebody may be about to remove.
+        const again = () => document.update({ dueAt: new Date(there?.record.dueAtMs + 1) }, unchangedSince(db, there?.version ?? ''));
+        if (message && (await unlessConflict(again))) return message;
+      }
     },
-    unpark: (place) => guarded(async () => void (await documentOf(place).delete())),
+    async unpark(place, seen) {
+      if (seen === undefined) await guarded(() => documentOf(place).delete());
+      else await unlessConflict(() => documentOf(place).delete(unchangedSince(db, seen)));
+    },
     async look(cursorKey, place) {
       const [cursor, parked] = await guarded(() => db.getAll(db.collection(collection).doc(cursorKey), documentOf(place)));
-      const fields = parked?.data();
-      return { cursor: cursor && storedOf<Cursor>(cursor), parked: fields && messageOf(fields) };
+      const there = parked && storedOf<DocumentData>(parked);
+      return { cursor: cursor && storedOf<Cursor>(cursor), parked: there && messageOf(there.record), parkedVersion: there?.version };
     },
     ahead: (place, limit) =>
       guarded(async () => {
         const { consumer, stream, epoch, seq } = place;
-        const inOrder = park.where('consumer', '==', consumer).where('stream', '==', stream).where('epoch', '==', epoch);
-        const found = await inOrder.where('seq', '>=', seq).orderBy('seq').limit(limit).get();
+        const inOrder = park.where('consumer', '==', consumer).where('stream', '==', stream).where('epoch', '==', epoch).orderBy('seq');
+        // No further: behind a gap there may be any number of messages.
+        const to = seq + limit;
+        const found = await inOrder.startAt(seq).endBefore(to).get();
         const gap = found.docs.findIndex((document, index) => document.get('seq') !== seq + index || !isReadable({ v: document.get('v') }));
         return found.docs.slice(0, gap === -1 ? found.size : gap).map((document) => messageOf(document.data()));
       }),
-    async *due(consumer, nowMs, after = '') {
+    async *due(consumer, nowMs, after) {
       const ofConsumer = park.where('consumer', '==', consumer);
       const due = ofConsumer.where('dueAt', '<=', new Date(nowMs)).orderBy('dueAt').limit(1);
       // Most sweeps find nothing, which one read tells.
-      if ((await guarded(() => due.select().get())).empty) return;
-      const inOrder = ofConsumer.orderBy('stream').orderBy('epoch').orderBy('seq').limit(duePage);
-      const page = inOrder.select('consumer', 'stream', 'epoch', 'seq', 'dueAt', 'v');
-      for (let last = after; ; ) {
-        const { docs } = await guarded(() => page.where('stream', '>', last).get());
-        for (const document of docs) {
-          const { dueAt, ...place } = document.data();
-          if (place.stream === last) continue;
-          last = place.stream;
-          const dueAtMs = (dueAt as Timestamp).toMillis();
-          if (dueAtMs <= nowMs) yield { ...(place as Place & Pick<Parked, 'v'>), dueAtMs };
+      if ((await guarded(() => due.select('dueAt').get())).empty) return;
+      // Ids begin with a hash of the stream, so which one follows the hash of an instant is chance.
+      const chance = hash(String(nowMs));
+      const any = park.orderBy('__name__').startAt(chance).limit(1).select('stream');
+      let last: string = after ?? (await guarded(() => any.get())).docs[0]?.get('stream') ?? '';
+      const inOrder = ofConsumer.orderBy('stream').orderBy('epoch').orderBy('seq');
+      const all = inOrder.select('consumer', 'stream', 'epoch', 'seq', 'dueAt', 'v');
+      for (const range of after === undefined ? [all, all.where('stream', '<=', last)] : [all]) {
+        // This jumps from stream to stream: after a weekend of standing still one may have a million parked messages. A page holds up to twice as many as
+        // the one before has told streams, so a stream costs about two reads.
+        for (let limit = 2; limit > 0; ) {
+          const { docs } = await guarded(() => range.where('stream', '>', last).limit(limit).get());
+          let streams = 0;
+          for (const document of docs) {
+            const lowest = storedOf<Place & Pick<Parked, 'dueAtMs' | 'v'>>(document)?.record;
+            if (!lowest || lowest.stream === last) continue;
+            last = lowest.stream;
+            streams += 1;
+            if (lowest.dueAtMs <= nowMs) yield lowest;
+          }
+          limit = docs.length < limit ? 0 : Math.min(2 * streams, duePage);
         }
-        if (docs.length < duePage) return;
+        last = '';
       }
     },
-    lowest: (consumer, stream) =>
-      guarded(async () => {
-        const lowest = ofStream(consumer, stream).limit(1);
-        const [document] = (await lowest.select('consumer', 'stream', 'epoch', 'seq', 'parkedAt').get()).docs;
-        if (!document) return undefined;
-        const { parkedAt, ...place } = document.data();
-        return { ...(place as Place), parkedAtMs: (parkedAt as Timestamp).toMillis() };
-      }),
+    async lowest(consumer, stream) {
+      const lowest = ofStream(consumer, stream).limit(1).select('consumer', 'stream', 'epoch', 'seq', 'parkedAt');
+      const [document] = (await guarded(() => lowest.get())).docs;
+      return document && storedOf<Place & Pick<Parked, 'parkedAtMs'>>(document)?.record;
+    },
     async postpone(place, dueAtMs) {
       await unlessConflict(() => documentOf(place).update({ dueAt: new Date(dueAtMs) }));
     },
@@ -110,6 +137,7 @@ export function parkedFields(parked: Parked, clock: Pick<Clock, 'nowMs'>): Recor
   const { publishTimeMs = null, deliveryAttempt: _, ...kept } = message;
   return {
     ...fieldsOf(fields, clock, 'forever'),
+    // No query reads it yet.
     shard: shardOf(parked.stream),
     message: { ...kept, data: Buffer.from(message.data), attributes: storedAttributes(message.attributes), publishTimeMs },
   };

@@ -27,7 +27,8 @@ export function firestorePayloadStore(db: Firestore, clock: Pick<Clock, 'nowMs'>
 
   /**
    * Stores one chunk (protocol 5.9). Another worker, or an earlier try, may have written it, or half of the chunks. Then what is there decides: the expiry
-   * of the same chunk is raised, and a chunk that is damaged or of another payload is written over.
+   * of the same chunk is raised, and a chunk that is damaged or of another payload is written over. To refuse there would leave damaged chunks as
+   * they are, or promise what the next put could not keep. A reference has the digest, so whoever holds the old one is told that its payload is gone.
    * @returns how the payload is cut, where another version has cut it otherwise: then nothing is written
    */
   const store = async (
@@ -65,6 +66,7 @@ export function firestorePayloadStore(db: Firestore, clock: Pick<Clock, 'nowMs'>
       const expireAtMs = expiryOf(clock, keepMs).getTime();
       const own: Chunking = { chunkBytes, of: chunksOf(ref) };
       // The first chunk says how all are cut: where two versions put the payload at once, the second one goes by the first.
+      // That costs a round trip above 1 MB. The reference could say it for nothing, but references of 0.1.0, in tasks and entries, do not.
       const other = await store(ref, bytes, 0, own, expireAtMs);
       const chunking = other ?? own;
       await inTurn(other ? 0 : 1, chunking.of, async (index) => void (await store(ref, bytes, index, chunking, expireAtMs)));

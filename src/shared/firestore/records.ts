@@ -22,7 +22,8 @@ export function firestoreRecordStore<R extends Revised>(
   clearsExpiry = false,
 ): RecordStore<R> {
   mended(db);
-  const documentOf = (key: string) => db.collection(collection).doc(key);
+  const records = db.collection(collection);
+  const documentOf = (key: string) => records.doc(key);
   const get = async (key: string) => recordOf<R>(await guarded(() => documentOf(key).get()));
   return {
     get,
@@ -95,7 +96,11 @@ export function toWire<Instant>(record: object, instant: (atMs: number) => Insta
   return fields;
 }
 
-export function fromWire<R>({ expireAt: _, ...fields }: Readonly<Record<string, unknown>>, ms: (value: unknown) => number | undefined): R {
+/** Without the fields that are only for the store: its time to live, and what queries go by. */
+export function fromWire<R>(
+  { expireAt: _, keyHash: __, ...fields }: Readonly<Record<string, unknown>>,
+  ms: (value: unknown) => number | undefined,
+): R {
   return named(fields, ms) as R;
 }
 

@@ -1,16 +1,22 @@
 import type { DocumentSnapshot, Firestore, Query, Timestamp, Transaction } from '@google-cloud/firestore';
 import { ToolkitError, textOf } from '../core/errors.ts';
-import { attribute, encodeName, shardOf } from '../core/message.ts';
+import { attribute, encodeName, keyHashOf, shardOf } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { codeOf } from '../google/grpc.ts';
 import { type Counter, type CounterState, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
-import { entryIdOf, type PendingEntry, type StreamStore } from '../outbox/store.ts';
+import { outboxOptions } from '../outbox/options.ts';
+import { delayedIdOf, entryIdOf, type PendingEntry, type StreamStore } from '../outbox/store.ts';
 import { mended } from './client.ts';
 import { attributesOf, committed, fieldsOf, guarded, storedAttributes, storedOf, unchangedSince, unlessConflict } from './records.ts';
+import { instantOfCommit, storeClock } from './store-clock.ts';
 
 /** Entries read at once to learn which streams are due: of one stream no more than these. */
 const duePage = 100;
+/** How long the number of a delayed message is remembered once it is due: as long as that of any other is by default. */
+const delayedKeepMs = outboxOptions.stubTtlSeconds.default * 1_000;
+/** A clock that differs by less changes nothing that a relay does. */
+const clockErrorMs = 1_000;
 /** The fields that are read of a pending entry: those that the query does not say already, since each costs. */
 const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody', 'nextAttemptAt', 'attempts'];
 
@@ -23,6 +29,7 @@ const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody
  */
 export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): StreamStore<Transaction> {
   mended(db);
+  const { nowMs: storeMs, asked } = storeClock(clock);
   const outbox = db.collection(`${prefix}ptk-outbox`);
   const pendingOnes = outbox.where('state', '==', 'pending');
   const counterOf = (stream: string) => db.collection(`${prefix}ptk-streams`).doc(encodeName(stream, attribute.stream));
@@ -32,9 +39,15 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
   const fieldsOfEntry = (entry: Omit<Entry, 'nextAttemptAtMs'>, keepMs: number | 'forever' = 'forever') => ({
     ...fieldsOf(withAttributes(entry, storedAttributes), clock, keepMs),
     shard: shardOf(entry.stream || entry.key),
+    keyHash: keyHashOf(entry.key),
   });
+  /** Of a transaction. */
+  const fieldsOfNew = ({ nextAttemptAtMs, ...entry }: Entry) =>
+    entry.dueAtMs === undefined
+      ? { ...fieldsOfEntry(entry), nextAttemptAt: instantOfCommit(db, nextAttemptAtMs) }
+      : fieldsOfEntry(entry, Math.max(entry.dueAtMs - clock.nowMs(), 0) + delayedKeepMs);
   const found = async (stream: string, query: Query) => {
-    const { docs } = await guarded(() => query.get());
+    const { docs } = await asked(() => query.get());
     const entries = docs.flatMap((document): PendingEntry[] => {
       const stored = storedEntryOf(document);
       if (!stored) return [];
@@ -52,6 +65,7 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       const fields = fieldsOfEntry(stub, keepMs);
       // Written whole and not updated: if the entry is gone, the others must be marked all the same.
       if (version === undefined) batch.set(outbox.doc(id), fields);
+      // A second copy of the Firestore client would not know our `FieldValue.delete()`, so the field becomes null.
       else batch.update(outbox.doc(id), { ...fields, nextAttemptAt: null }, unchangedSince(db, version));
     }
     const commit = () => committed(batch, db);
@@ -60,7 +74,9 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
   };
 
   return {
-    look: async (stream, group) => lookOf(await guarded(() => db.getAll(...refsOf(stream, group)))),
+    nowMs: storeMs,
+
+    look: async (stream, group) => lookOf(await asked(() => db.getAll(...refsOf(stream, group)))),
 
     async append(stream, { counter, expected, entries }) {
       const batch = db.batch();
@@ -87,11 +103,15 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       // Without a precondition: the transaction has read counter and entries.
       if (expected === 'absent') transaction.create(counterOf(stream), { ...counter });
       else transaction.update(counterOf(stream), { ...counter });
-      for (const entry of entries) transaction.create(entryOf(stream, entry.key), fieldsOfEntry(entry));
+      for (const entry of entries) {
+        const id = entry.dueAtMs === undefined ? entryIdOf(entry) : delayedIdOf(entry);
+        transaction.create(outbox.doc(id), fieldsOfNew(entry));
+      }
     },
 
     setWithin(transaction, id, entry) {
-      transaction.set(outbox.doc(id), fieldsOfEntry(entry));
+      // `create` would need a read, or fail the user's transaction where a key comes again after its time.
+      transaction.set(outbox.doc(id), fieldsOfNew(entry));
     },
 
     markPublished,
@@ -99,22 +119,30 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     async find(stream, epoch, seq) {
       const states: Entry['state'][] = ['pending', 'published', 'dead'];
       const numbered = outbox.where('stream', '==', stream).where('state', 'in', states);
-      const { docs } = await guarded(() => numbered.where('epoch', '==', epoch).where('seq', '==', seq).limit(1).get());
+      const { docs } = await asked(() => numbered.where('epoch', '==', epoch).where('seq', '==', seq).limit(1).get());
       const entry = docs[0] && storedEntryOf(docs[0])?.record;
       if (entry) refuseUnreadable(entry, `the entry of number ${seq}`);
       return entry;
     },
 
     async *dueStreams(nowMs, after) {
-      const due = pendingOnes.where('nextAttemptAt', '<=', new Date(nowMs)).orderBy('stream').orderBy('nextAttemptAt').select('stream');
+      // In an order by instant alone, all entries of a stuck stream would be read before the next stream is found.
+      const inOrder = pendingOnes.orderBy('stream').orderBy('nextAttemptAt');
+      // All fields of the order: a query that breaks half way could not go on without, and its client would end the process.
+      const dueAt = (atMs: number) => inOrder.where('nextAttemptAt', '<=', new Date(atMs)).select('stream', 'nextAttemptAt');
+      const behindMs = storeMs() - nowMs;
       for (let last = after; ; ) {
+        const atMs = storeMs() - behindMs;
         // Behind all entries of the last stream.
-        const page = due.where('stream', last === undefined ? '>=' : '>', last ?? '').limit(duePage);
-        const { docs } = await guarded(() => page.get());
+        const page = dueAt(atMs)
+          .where('stream', last === undefined ? '>=' : '>', last ?? '')
+          .limit(duePage);
+        const { docs } = await asked(() => page.get());
         const streams = docs.map((document) => String(document.get('stream')));
         yield* new Set(streams);
-        last = streams.at(-1);
-        if (streams.length < duePage) return;
+        last = streams.at(-1) ?? last;
+        // A machine whose clock was behind has learnt it by the answer, and asks once more.
+        if (streams.length < duePage && storeMs() - behindMs - atMs < clockErrorMs) return;
       }
     },
 

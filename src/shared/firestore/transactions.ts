@@ -32,19 +32,16 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
     async transact(key, work, keepMs) {
       const ref = db.collection(collection).doc(key);
       let isHandling = false;
-      let hasLost = false;
+      const reads: Reads = { areLost: false };
       try {
         await db.runTransaction(
           async (transaction) => {
             const snapshot = await transaction.get(ref);
-            const watched = watchedTransaction(transaction, () => {
-              hasLost = true;
-            });
             isHandling = true;
-            const write = await work(recordOf(snapshot), watched);
+            const write = await work(recordOf(snapshot), watchedTransaction(transaction, reads));
             isHandling = false;
             // A handler may have caught the error of a read that lost, and gone on by what was not so.
-            if (!write || hasLost) throw nothing;
+            if (!write || reads.areLost) throw nothing;
             // Not create: the read above already isolates, and an expired marker may stand here.
             transaction.set(ref, fieldsOf(write, clock, keepMs));
           },
@@ -52,7 +49,7 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
         );
         return 'committed';
       } catch (error) {
-        if (hasLost || codeOf(error) === grpcCode.aborted) return 'contended';
+        if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
         if (error === nothing) return 'nothing';
         throw isConflict(error) || isHandling ? error : writeError(error);
       }
@@ -78,22 +75,21 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
     async transact(cursorKey, work) {
       const cursorRef = db.collection(`${prefix}ptk-cursors`).doc(cursorKey);
       let isWorking = false;
-      let hasLost = false;
-      const onLost = () => {
-        hasLost = true;
-      };
+      const reads: Reads = { areLost: false };
       try {
         await db.runTransaction(
           async (transaction) => {
             const kept: Write[] = [];
             isWorking = true;
-            const write = await work({ begin: () => step(transaction, kept, onLost) });
+            const write = await work({ begin: () => step(transaction, kept, reads) });
             // A handler may have caught the error of a read that lost, and gone on by what was not so.
-            if (hasLost) throw lost;
+            if (reads.areLost) throw lost;
             for (const { name, args } of kept)
               (Reflect.get(transaction, name) as (...args: unknown[]) => unknown).apply(transaction, [...args]);
             const parked = write.park && parkedFields(write.park, clock);
             isWorking = false;
+            // The write goes by the version of the lease, and the transaction does not read the cursor: a process that died in it would leave the
+            // cursor locked until Firestore ends the transaction, a minute later.
             transaction.update(cursorRef, fieldsOf(write.cursor, clock, 'forever'), unchangedSince(db, write.expected));
             for (const place of write.unpark) transaction.delete(park.doc(parkedId(place)));
             if (write.park && parked) transaction.set(park.doc(parkedId(write.park)), parked);
@@ -102,7 +98,7 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
         );
         return 'committed';
       } catch (error) {
-        if (hasLost || codeOf(error) === grpcCode.aborted) return 'contended';
+        if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
         // A write that is refused for good is a fault of the number whose handler wrote it, as a conflict is.
         throw isConflict(error) || refusal(error) || isWorking ? error : storeError(error);
       }
@@ -110,10 +106,10 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
   };
 
   /** @param kept what earlier steps write, which this one cannot see: a step that reads any of it is stale */
-  function step(client: Transaction, kept: Write[], onLost: () => void): Step<Transaction> {
+  function step(client: Transaction, kept: Write[], reads: Reads): Step<Transaction> {
     const own: Write[] = [];
     let stale = false;
-    const transaction = watchedTransaction(client, onLost, {
+    const transaction = watchedTransaction(client, reads, {
       read: (args) => {
         stale ||= args.some((asked) => mayFind(asked, kept));
       },
@@ -125,10 +121,10 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
       async marker(documentId) {
         const ref = markerRef(documentId);
         stale ||= mayFind(ref, kept);
-        return storedOf<DedupRecord>(await client.get(ref));
+        return storedOf<DedupRecord>(await heard(client.get(ref), reads));
       },
       mark: (documentId, record, keepMs) => void own.push({ name: 'set', args: [markerRef(documentId), fieldsOf(record, clock, keepMs)] }),
-      isStale: () => stale,
+      isStale: () => stale || reads.areLost,
       keep: () => void kept.push(...own),
     };
   }
@@ -147,19 +143,37 @@ function pathOf(target: unknown): string | undefined {
   return typeof path === 'string' ? path : undefined;
 }
 
-const reads: readonly PropertyKey[] = ['get', 'getAll', 'execute'];
-const writes: readonly PropertyKey[] = ['create', 'set', 'update', 'delete'];
+const hasWrittenMark = Symbol('whether it has written');
+
+/** Whether a transaction, of a client or of a handler, has written: after that it reads nothing. */
+export const hasWritten = (transaction: Transaction): boolean => {
+  const { _writeBatch: batch }: { readonly _writeBatch?: { readonly isEmpty?: boolean } } = transaction as object;
+  return Reflect.get(transaction, hasWrittenMark) === true || batch?.isEmpty === false;
+};
+
+const readNames: readonly PropertyKey[] = ['get', 'getAll', 'execute'];
+const writeNames: readonly PropertyKey[] = ['create', 'set', 'update', 'delete'];
+
+/** Whether one of a transaction's reads was broken off: by another transaction that won, or by Firestore. Its handler may have caught that error. */
+type Reads = { areLost: boolean };
+/** Of such a read; 8, 13 and 14 are Firestore's own trouble. They say nothing of what is stored, and the next try may be answered. */
+const lostCodes: readonly unknown[] = [grpcCode.aborted, 8, 13, 14];
+
+const heard = <T>(read: Promise<T>, reads: Reads): Promise<T> =>
+  read.catch((error: unknown) => {
+    reads.areLost ||= lostCodes.includes(codeOf(error));
+    throw error;
+  });
 
 /**
  * A transaction in which a read after a write is an error that names both documents: the client's own error names neither.
  * All else is the client's.
  *
- * @param onLost hears that a read was told that another transaction won: the handler may catch that error
  * @param instead hears of each read before it is sent, and takes each write in place of the client
  */
 function watchedTransaction(
   client: Transaction,
-  onLost: () => void,
+  reads: Reads,
   instead?: { read(args: readonly unknown[]): void; write(name: PropertyKey, args: readonly unknown[]): void },
 ): Transaction {
   let written: string | undefined;
@@ -167,22 +181,20 @@ function watchedTransaction(
     (name: PropertyKey, method: Method): Method =>
     (...args) => {
       const what = pathOf(args[0]) ?? 'a query';
-      if (reads.includes(name)) {
+      if (readNames.includes(name)) {
         if (written !== undefined)
           throw new Error(`${what} is read after ${written} was written: in a transaction all reads come before all writes`);
         instead?.read(args);
-        return Promise.resolve(method.apply(client, args)).catch((error: unknown) => {
-          if (codeOf(error) === grpcCode.aborted) onLost();
-          throw error;
-        });
+        return heard(Promise.resolve(method.apply(client, args)), reads);
       }
-      const isWrite = writes.includes(name);
+      const isWrite = writeNames.includes(name);
       const result = isWrite && instead ? instead.write(name, args) : method.apply(client, args);
       if (isWrite) written ??= what;
       return isWrite || result === client ? transaction : result;
     };
   const transaction = new Proxy(client, {
     get(target, name) {
+      if (name === hasWrittenMark) return written !== undefined;
       const member: unknown = Reflect.get(target, name, target);
       return typeof member === 'function' ? watched(name, member as Method) : member;
     },

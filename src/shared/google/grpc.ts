@@ -3,6 +3,7 @@
  * after 15 s, and not after a quarter of an hour. A server that finds itself asked too often says so, and is asked half as often from then on.
  */
 export const keepalive: Readonly<Record<`grpc.${string}`, number>> = {
+  // With 30 s a message would wait for 35 s on a connection that died.
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 5_000,
 };

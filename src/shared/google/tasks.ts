@@ -1,5 +1,5 @@
 import { CloudTasksClient } from '@google-cloud/tasks';
-import { credentials } from '@grpc/grpc-js';
+import * as grpc from '@grpc/grpc-js';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import type { QueueState, Scheduler, System, Task, TaskName } from '../core/ports.ts';
 import { jittered, pause } from '../core/time.ts';
@@ -19,14 +19,23 @@ const callTimeoutMs = 10_000;
 export function cloudTasksClient(projectId: string, emulatorHost: string | undefined): CloudTasksClient {
   if (!emulatorHost) return new CloudTasksClient({ projectId, ...keepalive });
   const [apiEndpoint = '', port] = emulatorHost.split(':');
-  return new CloudTasksClient({ projectId, apiEndpoint, port: Number(port), sslCreds: credentials.createInsecure() });
+  // Both of one copy of gRPC: a client takes no credentials of another.
+  return new CloudTasksClient({ projectId, apiEndpoint, port: Number(port), grpc, sslCreds: grpc.credentials.createInsecure() });
 }
 
 /** Who is called: `POST /tasks/release` of an App Engine service, the default one when absent, or of a URL, with an OIDC token for it. */
 export type ReleaseTarget = { readonly service?: string | undefined } | { readonly url: string; readonly account: string };
 
+/** What is called of a `CloudTasksClient` of `@google-cloud/tasks`: by shape, so that one of another version fits, or of a second copy of the package. */
+export type TasksClient = {
+  createTask(request: object, options: object): Promise<unknown>;
+  getTask(request: object, options: object): Promise<unknown>;
+  deleteTask(request: object, options: object): Promise<unknown>;
+  getQueue(request: object, options: object): Promise<readonly [{ readonly state?: unknown }, ...unknown[]]>;
+};
+
 export type CloudTasksParts = {
-  readonly client: CloudTasksClient;
+  readonly client: TasksClient;
   readonly release: ReleaseTarget;
   /** For tasks that publish by themselves: Pub/Sub's REST address, and the service account in whose name they do. */
   readonly publishing?: { readonly url: string; readonly account: string };
@@ -67,7 +76,7 @@ export function cloudTasksScheduler({ client, release, publishing, system }: Clo
           return await create(task);
         } catch (error) {
           const code = codeOf(error);
-          if (code === grpcCode.alreadyExists) return;
+          if (code === grpcCode.alreadyExists) return task.onTaken?.();
           if (code === grpcCode.invalidArgument) {
             const isTooLarge = /too large/i.test(textOf(error));
             throw new ToolkitError(isTooLarge ? 'MESSAGE_TOO_LARGE' : 'REFUSED', `Cloud Tasks refused the task: ${textOf(error)}`, error);

@@ -78,7 +78,8 @@ export function keyPart(value: string, what: string): string {
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * The payload as JSON, with a text for each number that a double cannot hold.
+ * The payload as JSON, with a text for each number that a double cannot hold: RFC 8785 knows doubles only, so 9007199254740993 and …992 would be one
+ * key. To refuse them would refuse 64-bit ids, which are common; a canonical writer of our own would not be the reference, as `canonicalize` is.
  * @throws MALFORMED_MESSAGE
  */
 export function parsed(data: Uint8Array): JSONValue {

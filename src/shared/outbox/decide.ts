@@ -18,7 +18,7 @@ export type Counter = {
   readonly runId?: string;
 };
 
-/** A numbered message: outbox entry, receipt of its commit, and memory of its number in one (**wire**). */
+/** A message in the outbox (**wire**). Once it is published its entry remembers its number. */
 export type Entry = {
   /** Format. */
   readonly v?: 1;
@@ -31,14 +31,17 @@ export type Entry = {
   readonly topic: string;
   /** `null` once it is published: the number stays, the body goes, unless `keepBody` is set. */
   readonly message: OutgoingMessage | null;
+  /** The entry says so, and no setting of a relay: who publishes decides. */
   readonly keepBody?: boolean;
   readonly nextAttemptAtMs: number;
   readonly attempts: number;
   readonly messageId: string | null;
+  /** The number waits until then with its message, which the delay ledger holds: the entry is `published` from the beginning, as no relay publishes it. */
+  readonly dueAtMs?: number;
 };
 
 /** A message that is to be numbered. */
-export type Unnumbered = Pick<Entry, 'stream' | 'key' | 'topic' | 'keepBody'> & {
+export type Unnumbered = Pick<Entry, 'stream' | 'key' | 'topic' | 'keepBody' | 'dueAtMs'> & {
   readonly message: OutgoingMessage;
   /** The number only orders the entry and does not go out, so messages of one stream may have several topics. */
   readonly plain?: boolean;
@@ -56,6 +59,7 @@ const pending = { v: 1, state: 'pending', attempts: 0, messageId: null } as cons
 /**
  * Gives a group the next numbers of its stream (protocol 3.3). A new counter starts at 1, in an epoch that is the instant at
  * which none was found: a deleted counter cannot come back with an old one.
+ * @throws RECORD_UNREADABLE where the numbers have run out
  */
 export function planNumbers(
   state: CounterState,
@@ -64,21 +68,30 @@ export function planNumbers(
 ): Numbering {
   const before: Counter = 'counter' in state ? state.counter : { next: 1, epoch: state.absentAtMs, rev: 0 };
   const { epoch } = before;
+  const next = before.next + group.length;
+  // Above it two numbers are one to JavaScript.
+  if (next > Number.MAX_SAFE_INTEGER)
+    throw new ToolkitError(
+      'RECORD_UNREADABLE',
+      `stream ${group[0]?.stream} has no ${group.length} numbers left below 2^53; delete its counter: a new one begins at 1, in a new epoch`,
+    );
   const entries = group.map(({ plain, ...unnumbered }, index): Entry => {
     const seq = before.next + index;
-    const message = plain ? unnumbered.message : numbered(unnumbered, epoch, seq, nowMs);
-    return { ...unnumbered, ...pending, epoch, seq, message, nextAttemptAtMs: nowMs + handoffMs };
+    const message = plain ? unnumbered.message : numbered(unnumbered, { epoch, seq }, nowMs);
+    const state = unnumbered.dueAtMs === undefined ? 'pending' : 'published';
+    return { ...unnumbered, ...pending, state, epoch, seq, message, nextAttemptAtMs: nowMs + handoffMs };
   });
   const topic = topicOf(state, group);
   const kind = { ...(topic !== undefined && { topic }), ...(group.every(({ plain }) => plain) && { isPlain: true as const }) };
-  return {
-    counter: { v: 1, next: before.next + group.length, epoch, rev: before.rev + 1, ...kind },
-    expected: 'version' in state ? state.version : 'absent',
-    entries,
-  };
+  return { counter: { v: 1, next, epoch, rev: before.rev + 1, ...kind }, expected: 'version' in state ? state.version : 'absent', entries };
 }
 
-function numbered({ message, stream }: Pick<Unnumbered, 'message' | 'stream'>, epoch: number, seq: number, nowMs: number): OutgoingMessage {
+/** The message with the place that it has in its stream. */
+export function numbered(
+  { message, stream }: Pick<Unnumbered, 'message' | 'stream'>,
+  { epoch, seq }: Pick<Entry, 'epoch' | 'seq'>,
+  nowMs: number,
+): OutgoingMessage {
   const place = { [attribute.stream]: stream, [attribute.sequence]: String(seq), [attribute.epoch]: String(epoch) };
   return { ...message, attributes: { [attribute.originTime]: new Date(nowMs).toISOString(), ...message.attributes, ...place } };
 }
@@ -151,14 +164,16 @@ export type RelayLease = Revised & {
 
 /**
  * The lease to write, or `undefined` while another relay holds the stream or its lowest entry backs off.
+ * @param isAsked somebody asked for this very stream: what backs off is tried all the same
  * @throws RECORD_UNREADABLE
  */
 export function decideRelay(
   current: Stored<RelayLease> | undefined,
   { runId, leaseMs }: Pick<RelayLease, 'runId' | 'leaseMs'>,
+  isAsked = false,
 ): RelayLease | undefined {
   if (current) refuseUnreadable(current.record, 'the lease of a relay');
-  const held = current && (current.record.runId ? current.record.leaseMs : current.record.restMs);
+  const held = current && (current.record.runId ? current.record.leaseMs : isAsked ? 0 : current.record.restMs);
   if (current && held && current.nowMs < current.writtenAtMs + held) return undefined;
   return { v: 1, rev: (current?.record.rev ?? 0) + 1, runId, leaseMs };
 }

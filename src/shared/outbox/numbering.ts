@@ -1,6 +1,6 @@
 import { malformed, ToolkitError } from '../core/errors.ts';
 import type { System } from '../core/ports.ts';
-import { jittered, pause, timed } from '../core/time.ts';
+import { inTimeOf, jittered, pause, timed } from '../core/time.ts';
 import { type CounterState, type Entry, isSetBack, type Numbering, planNumbers, streamConflict, type Unnumbered } from './decide.ts';
 import type { StreamStore } from './store.ts';
 
@@ -36,7 +36,8 @@ const rememberedCounters = 10_000;
  * @returns numbers one group; @throws STORE_UNAVAILABLE, STREAM_CONTENDED, RECORD_UNREADABLE
  */
 export function createNumbering(parts: NumberingParts): (stream: string, group: readonly Unnumbered[]) => Promise<NumberedGroup> {
-  const { system, handoffMs, storeTimeoutMs, isDirect } = parts;
+  const { handoffMs, storeTimeoutMs, isDirect } = parts;
+  const system = inTimeOf(parts.streams, parts.system);
   const { clock } = system;
   const streams = timed(parts.streams, clock, storeTimeoutMs);
   const counters = new Map<string, CounterState>();
@@ -49,6 +50,7 @@ export function createNumbering(parts: NumberingParts): (stream: string, group: 
 
   const look = async (stream: string, group: readonly Unnumbered[]) => {
     const seen = await streams.look(stream, isDirect ? [] : group);
+    // A publisher that remembers higher numbers finds this. To look for them in the entries would take each one that starts a query, and an index.
     if (isSetBack(counters.get(stream), seen.state))
       throw new ToolkitError(
         'RECORD_UNREADABLE',
@@ -73,8 +75,7 @@ export function createNumbering(parts: NumberingParts): (stream: string, group: 
 
   return async (stream, group) => {
     const untilMs = clock.monotonicMs() + storeTimeoutMs;
-    // One instant for every try: what is sent again is sent as it was.
-    const nowMs = clock.nowMs();
+    let nowMs = 0;
     const runId = isDirect ? system.randomId() : '';
     const sent = new Map<string, Entry>();
     /** Whether a commit of this call wrote the entry, and its answer was lost. */
@@ -97,6 +98,8 @@ export function createNumbering(parts: NumberingParts): (stream: string, group: 
         }
         if (refused.size > 0) rest = rest.filter(({ key }) => !refused.has(key));
         if (rest.length === 0) return done();
+        // What is sent again on the same version is sent as it was. On another one it is stamped anew, so that instants grow with the numbers.
+        if (planned?.expected !== ('version' in state ? state.version : 'absent')) nowMs = clock.nowMs();
         planned = planNumbers(state, rest, { nowMs, handoffMs });
         failure = undefined;
         const sentAtMs = clock.monotonicMs();

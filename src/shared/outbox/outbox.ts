@@ -3,7 +3,8 @@ import { checkParts } from '../core/guards.ts';
 import { attribute, documentId, encodeName } from '../core/message.ts';
 import { checkedText, refuseUnpublishable, sizeOf } from '../core/message-limits.ts';
 import type { System } from '../core/ports.ts';
-import { type Draft, stamped, type WithBody } from '../core/publishing.ts';
+import { type Draft, drafted, type WithBody } from '../core/publishing.ts';
+import { inTimeOf } from '../core/time.ts';
 import { type CounterState, type Entry, planNumbers, refusalOf, streamConflict, type Unnumbered, unorderedEntry } from './decide.ts';
 import { entryIdOf, type StreamStore, unorderedIdOf } from './store.ts';
 
@@ -20,6 +21,13 @@ export type OutboxParts<Transaction> = {
 
 /** What an inbox handler sends, with a key that the toolkit made. */
 export type Sent = { readonly key: string };
+
+/** By what a numbered message is found in what `write` tells. A key that is delayed has a number of its own each time. */
+export const collectedIdOf = (message: Pick<Unnumbered, 'stream' | 'key' | 'dueAtMs'>): string =>
+  `${entryIdOf(message)}${message.dueAtMs === undefined ? '' : '~delayed'}`;
+
+/** The body of a delayed message stands in the ledger. */
+const withoutDelayedBody = (entry: Entry): Entry => (entry.dueAtMs === undefined ? entry : { ...entry, message: null });
 
 /** Messages that are published if a transaction of yours commits, and only then; the relay does it. */
 export type Outbox<Transaction> = {
@@ -103,7 +111,7 @@ export function sequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts:
 }
 
 /** The draft of a message that goes out without a number. In a stream its number only orders the entries. */
-function plain({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftParts): Unnumbered {
+export function plain({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftParts): Unnumbered {
   if (stream !== undefined) documentId(encodeName(checkedText(stream, 'stream'), 'the stream'));
   return { ...outgoing(draft, parts), stream: stream ?? '', plain: true };
 }
@@ -114,7 +122,7 @@ function outgoing(
   more: Readonly<Record<string, string>> = {},
 ): Omit<Unnumbered, 'stream'> {
   if (checkedText(topic, 'topic') === '') throw malformed('the topic of the message is empty');
-  const message = stamped(draft, system);
+  const message = drafted(draft, system);
   refuseUnpublishable({ attributes: more });
   refuseTooLarge({ ...message, attributes: { ...message.attributes, ...more } });
   return { key: message.attributes[attribute.key] ?? '', topic, message, ...(keepBodies && { keepBody: true }) };
@@ -135,22 +143,24 @@ export function refuseTooLarge(message: Unnumbered['message']): void {
  * @returns `write` tells every numbered entry by its id, also those that were there before and are left as they are
  */
 export function collectedIn<Transaction>(transaction: Transaction, { streams, system }: OutboxParts<Transaction>, sender = '') {
+  const { clock } = inTimeOf(streams, system);
   const byStream = new Map<string, { readonly state: CounterState; readonly fresh: Map<string, Unnumbered> }>();
   const entries = new Map<string, Entry>();
   const unordered = new Map<string, Entry>();
   const looks: Promise<void>[] = [];
 
   const look = async (stream: string, group: readonly Unnumbered[]) => {
-    const { state, entries: stored } = await streams.lookWithin(transaction, stream, group);
+    const known = group.filter(({ dueAtMs }) => dueAtMs === undefined);
+    const { state, entries: stored } = await streams.lookWithin(transaction, stream, known);
     const collected = byStream.get(stream) ?? { state, fresh: new Map<string, Unnumbered>() };
     byStream.set(stream, collected);
-    group.forEach((unnumbered, index) => {
-      const entry = stored[index];
+    for (const unnumbered of group) {
+      const entry = stored[known.indexOf(unnumbered)];
       const refusal = refusalOf(entry);
       if (refusal) throw refusal;
-      if (entry) entries.set(entryIdOf(unnumbered), entry);
-      else collected.fresh.set(entryIdOf(unnumbered), unnumbered);
-    });
+      if (entry) entries.set(collectedIdOf(unnumbered), entry);
+      else collected.fresh.set(collectedIdOf(unnumbered), unnumbered);
+    }
   };
 
   return {
@@ -158,7 +168,7 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
       const looking: Promise<void>[] = [];
       for (const [stream, ones] of Map.groupBy(group, ({ stream }) => stream)) {
         if (stream !== '') looking.push(look(stream, ones));
-        else for (const one of ones) unordered.set(unorderedIdOf(one, sender), unorderedEntry(one, system.clock.nowMs()));
+        else for (const one of ones) unordered.set(unorderedIdOf(one, sender), unorderedEntry(one, clock.nowMs()));
       }
       looks.push(...looking);
       await Promise.all(looking);
@@ -174,9 +184,9 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
           const conflict = streamConflict(state, group, one);
           if (conflict !== undefined) throw malformed(conflict);
         }
-        const numbering = planNumbers(state, group, { nowMs: system.clock.nowMs(), handoffMs: 0 });
-        streams.appendWithin(transaction, stream, numbering);
-        for (const entry of numbering.entries) entries.set(entryIdOf(entry), entry);
+        const numbering = planNumbers(state, group, { nowMs: clock.nowMs(), handoffMs: 0 });
+        streams.appendWithin(transaction, stream, { ...numbering, entries: numbering.entries.map(withoutDelayedBody) });
+        for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
       }
       for (const [id, entry] of unordered) streams.setWithin(transaction, id, entry);
       return entries;

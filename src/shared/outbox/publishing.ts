@@ -1,9 +1,11 @@
 import { verdictOfError } from '../core/delivery.ts';
+import { ToolkitError } from '../core/errors.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import { publishTombstone, tombstoneFor } from '../core/onward.ts';
-import type { Log, Publisher } from '../core/ports.ts';
-import type { Entry } from './decide.ts';
+import type { Log, Publisher, System } from '../core/ports.ts';
+import { within } from '../core/time.ts';
+import { type Entry, relayBackoffMs } from './decide.ts';
 import type { Mark, StreamStore } from './store.ts';
 
 /** A commit holds 500 writes in older clients and 10 MiB in all (`docs/facts.md` B.8); a publish request 1,000 messages and 10 MB. */
@@ -21,11 +23,14 @@ export function fitting<T>(items: readonly T[], messageOf: (item: T) => Outgoing
   return end === -1 ? items.length : end;
 }
 
+/** What is published of an entry. */
+type Publishable = Pick<Entry, 'topic' | 'message'>;
+
 /** Topic and ordering key: only messages that have both in common share a request, since the service refuses two ordering keys in one. */
-export const placeOf = ({ topic, message }: Entry): string => `${topic} ${message?.orderingKey ?? ''}`;
+export const placeOf = ({ topic, message }: Publishable): string => `${topic} ${message?.orderingKey ?? ''}`;
 
 /** Cuts entries into requests and keeps their order: neighbours of one place share a request, as far as they fit. */
-export function requestsOf<E extends { readonly entry: Entry }>(entries: readonly E[]): E[][] {
+export function requestsOf<E extends { readonly entry: Publishable }>(entries: readonly E[]): E[][] {
   const requests: E[][] = [];
   for (let rest = entries; rest[0]; rest = rest.slice(requests.at(-1)?.length)) {
     const place = placeOf(rest[0].entry);
@@ -38,13 +43,52 @@ export function requestsOf<E extends { readonly entry: Entry }>(entries: readonl
 }
 
 /** Publishes one request of `requestsOf`. */
-export function publishRequest(publisher: Publisher, request: readonly { readonly entry: Entry }[]): Promise<readonly string[]> {
+export function publishRequest(publisher: Publisher, request: readonly { readonly entry: Publishable }[]): Promise<readonly string[]> {
   const messages = request.flatMap(({ entry }) => entry.message ?? []);
   return publisher.publish(request[0]?.entry.topic ?? '', messages);
 }
 
+/** So long a relay waits for an answer, which is longer than the client tries; then the publish has failed. */
+const answerMs = 20_000;
+/** After so long without an answer a topic is silent, and a stream at work no longer holds up the others. */
+export const slowMs = 2_000;
+
+/** A publisher for relays: a topic that is silent is asked by one request at a time, and with pauses that grow, so that it holds up no other topic. */
+export function patientPublisher(publisher: Publisher, { clock }: Pick<System, 'clock'>): Publisher {
+  const silent = new Map<string, { readonly failures: number; readonly untilMs: number }>();
+  return {
+    async publish(topic, messages) {
+      const { failures, untilMs } = silent.get(topic) ?? { failures: 0, untilMs: 0 };
+      const sentAtMs = clock.monotonicMs();
+      if (failures > 0 && sentAtMs < untilMs)
+        throw new ToolkitError('SERVICE_UNAVAILABLE', `topic ${topic} does not answer; it is asked again later`);
+      const rest = (restMs: number) => silent.set(topic, { failures: failures + 1, untilMs: clock.monotonicMs() + restMs });
+      if (failures > 0) rest(answerMs);
+      const cancel = clock.after(slowMs, () => rest(answerMs));
+      try {
+        const messageIds = await within(clock, answerMs, 'SERVICE_UNAVAILABLE', `topic ${topic}`, publisher.publish(topic, messages));
+        silent.delete(topic);
+        return messageIds;
+      } catch (error) {
+        // An error that comes soon is an answer.
+        if (clock.monotonicMs() - sentAtMs < slowMs) silent.delete(topic);
+        else rest(relayBackoffMs(failures + 1));
+        throw error;
+      } finally {
+        cancel();
+      }
+    },
+  };
+}
+
 /** Whether no later try to publish can succeed. */
 export const isHopeless = (error: unknown): boolean => verdictOfError(error).kind === 'deadLetter';
+
+/** Both halves of a request that is refused, in their order: the service does not say which message it refuses. */
+export const halvesOf = <T>(request: readonly T[]): readonly T[][] => {
+  const middle = Math.ceil(request.length / 2);
+  return [request.slice(0, middle), request.slice(middle)];
+};
 
 /** The tombstone of an entry that its topic refuses; `undefined` where no consumer waits for its number, since it was not to go out. */
 export function tombstoneOfEntry({ stream, epoch, seq: sequence, key, message }: Entry): OutgoingMessage | undefined {

@@ -5,9 +5,9 @@ import { checkedMessage, checkedText } from '../core/message-limits.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log, Publisher, RecordStore, System } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
-import { decideRelay, type Entry, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
+import { decideRelay, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
 import { outboxOptions } from './options.ts';
-import { giveNumberBack, isHopeless, type Marker, placeOf, publishRequest, requestsOf } from './publishing.ts';
+import { giveNumberBack, halvesOf, isHopeless, type Marker, placeOf, publishRequest, requestsOf } from './publishing.ts';
 import type { PendingEntry, StreamStore } from './store.ts';
 
 export type RelayParts = {
@@ -35,11 +35,13 @@ const claimTries = 20;
  * publishes one request of copies, with the same keys and numbers.
  *
  * @param parts with streams that are timed: without an answer a call would hold its stream for ever, since the lease is renewed meanwhile
+ * @param isAsked for streams that somebody names: all that is pending is due, also what has just failed
  * @returns runs one turn of a stream; `undefined` while another relay holds the stream or its lowest entry backs off
  */
 export function createStreamRelay(
   parts: RelayParts,
   mark: Marker,
+  isAsked = false,
 ): (stream: string, signal?: AbortSignal) => Promise<RelayTurn | undefined> {
   const { streams, leases, publisher, system, log } = parts;
   const { relayLeaseMs: leaseMs, storeTimeoutMs } = readOptions(outboxOptions, parts.options);
@@ -49,11 +51,12 @@ export function createStreamRelay(
   const claim = async (stream: string) => {
     const key = hash(encodeName(stream, 'the stream'));
     const current = await settledGet(storeParts, key);
-    const record = decideRelay(current, { runId: system.randomId(), leaseMs });
+    const record = decideRelay(current, { runId: system.randomId(), leaseMs }, isAsked);
     if (!record) return undefined;
     const put = await settledPut(storeParts, key, record, current?.version ?? 'absent', leaseKeepMs);
     if (put.kind === 'lost') return undefined;
     const lease = new Lease(storeParts, log, { ...put, key, record, keepMs: leaseKeepMs });
+    // The claim counts as the first renewal: a call less for each stream.
     let renewedAtMs = put.sentAtMs;
     /** Asks the store in the last two thirds of the lease alone: before that no other relay can have taken it. */
     const isHeld = async (): Promise<boolean> => {
@@ -65,21 +68,12 @@ export function createStreamRelay(
     return { lease, isHeld };
   };
 
-  /** Publishes and marks one request. If it is refused, its lowest entry goes alone, since the service does not say which one it refuses. */
-  const publish = async ({ entries, failed }: RelayRequest): Promise<{ published: number; failed?: FailedEntry | undefined }> => {
-    const [lowest] = entries;
-    if (failed || !lowest) return { published: 0, failed };
-    try {
-      const messageIds = await publishRequest(publisher, entries);
-      await mark(entries.map(({ id, entry }, index) => ({ id, entry, messageId: messageIds[index] ?? '' }))).catch((error: unknown) => {
-        // Whatever the store says, the messages are in their topic and were not refused.
-        throw new ToolkitError('STORE_UNAVAILABLE', `published and not marked: ${textOf(error)}`, error);
-      });
-      return { published: entries.length };
-    } catch (error) {
-      if (isHopeless(error) && entries.length > 1) return publish({ entries: [lowest] });
-      return { published: 0, failed: { pending: lowest, error } };
-    }
+  const publish = async (entries: readonly PendingEntry[]): Promise<void> => {
+    const messageIds = await publishRequest(publisher, entries);
+    await mark(entries.map(({ id, entry }, index) => ({ id, entry, messageId: messageIds[index] ?? '' }))).catch((error: unknown) => {
+      // Whatever the store says, the messages are in their topic and were not refused.
+      throw new ToolkitError('STORE_UNAVAILABLE', `published and not marked: ${textOf(error)}`, error);
+    });
   };
 
   /**
@@ -91,22 +85,27 @@ export function createStreamRelay(
     while (!turn.isLeft) {
       const pending = await streams.pending(stream, entriesAtOnce);
       const entries = pending.map(({ entry }) => entry);
-      const plan = planRelay(entries, clock.nowMs());
+      const plan = planRelay(entries, isAsked ? Number.POSITIVE_INFINITY : clock.nowMs());
       if (plan.kind === 'wait') return plan.restMs;
-      let isWhole = true;
-      for (const request of relayRequestsOf(pending)) {
+      const requests = relayRequestsOf(pending);
+      for (let request = requests.shift(); request; request = requests.shift()) {
         if (signal?.aborted || !(await isHeld())) return 0;
-        const { published, failed } = await publish(request);
-        turn.published += published;
-        // The entries behind a failed one wait with it; a dead one holds up no other.
-        const restMs = failed ? await noteFailure(parts, failed) : 0;
-        if (failed) turn[restMs > 0 ? 'failed' : 'dead'] += 1;
-        if (restMs > 0) return restMs;
-        isWhole = published + (failed ? 1 : 0) === request.entries.length;
-        // The rest of the request comes before all that follows, so it is read again.
-        if (!isWhole) break;
+        try {
+          if (request.error) throw request.error;
+          await publish(request.entries);
+          turn.published += request.entries.length;
+        } catch (error) {
+          const [lowest] = request.entries;
+          if (isHopeless(error) && request.entries.length > 1) {
+            requests.unshift(...halvesOf(request.entries).map((half) => ({ entries: half })));
+            continue;
+          }
+          // The entries behind a failed one wait with it; a dead one holds up no other.
+          const restMs = lowest ? await noteFailure(parts, lowest, error, turn) : 0;
+          if (restMs > 0) return restMs;
+        }
       }
-      if (isWhole && pending.length < entriesAtOnce) return 0;
+      if (pending.length < entriesAtOnce) return 0;
       turn.isLeft = clock.monotonicMs() >= untilMs;
     }
     return 0;
@@ -137,19 +136,15 @@ export function createUnorderedRelay(parts: RelayParts, mark: Marker): (signal?:
   const { relayLeaseMs } = readOptions(outboxOptions, parts.options);
   const { clock } = system;
 
-  const publish = async ({ entries, failed }: RelayRequest, turn: RelayTurn): Promise<void> => {
-    if (failed) {
-      const waitMs = await noteFailure(parts, failed);
-      turn[waitMs > 0 ? 'failed' : 'dead'] += 1;
-      return;
-    }
+  const publish = async ({ entries, error: unsound }: RelayRequest, turn: RelayTurn): Promise<void> => {
     let messageIds: readonly string[];
     try {
+      if (unsound) throw unsound;
       messageIds = await publishRequest(publisher, entries);
     } catch (error) {
       const isOneRefused = isHopeless(error) && entries.length > 1;
-      const alone = entries.map((pending) => ({ entries: [pending], ...(!isOneRefused && { failed: { pending, error } }) }));
-      await Promise.all(alone.map((request) => publish(request, turn)));
+      if (isOneRefused) await Promise.all(halvesOf(entries).map((half) => publish({ entries: half }, turn)));
+      else await Promise.all(entries.map((pending) => noteFailure(parts, pending, error, turn)));
       return;
     }
     // With the version: an entry that was added again meanwhile is another message to publish.
@@ -177,9 +172,8 @@ export function createUnorderedRelay(parts: RelayParts, mark: Marker): (signal?:
   };
 }
 
-type FailedEntry = { readonly pending: PendingEntry; readonly error: unknown };
-/** Entries that go out together; or one alone that can never go out, with the reason in `failed`. */
-type RelayRequest = { readonly entries: readonly PendingEntry[]; readonly failed?: FailedEntry };
+/** Entries that go out together; or one alone that can never go out, with the reason in `error`. */
+type RelayRequest = { readonly entries: readonly PendingEntry[]; readonly error?: unknown };
 
 /** Cuts pending entries into requests, in their order. An earlier version of the toolkit, or a person, may have stored what is no message. */
 function relayRequestsOf(pending: readonly PendingEntry[]): RelayRequest[] {
@@ -191,14 +185,14 @@ function relayRequestsOf(pending: readonly PendingEntry[]): RelayRequest[] {
       sound.push({ ...one, entry: { ...one.entry, message: checkedMessage(one.entry.message) } });
     } catch (error) {
       const rest = pending.slice(sound.length + 1);
-      return [...requests(), { entries: [one], failed: { pending: one, error } }, ...relayRequestsOf(rest)];
+      return [...requests(), { entries: [one], error }, ...relayRequestsOf(rest)];
     }
   }
   return requests();
 }
 
-/** Logs why an entry is not published and writes down what becomes of it. @returns how long it has to wait; 0 where it is dead */
-async function noteFailure(parts: RelayParts, { pending, error }: FailedEntry): Promise<number> {
+/** Logs why an entry is not published, writes down what becomes of it, and counts it. @returns how long it has to wait; 0 where it is dead */
+async function noteFailure(parts: RelayParts, pending: PendingEntry, error: unknown, turn: RelayTurn): Promise<number> {
   const { streams, system, log } = parts;
   const { entry, id } = pending;
   const { stream, seq, topic } = entry;
@@ -207,21 +201,18 @@ async function noteFailure(parts: RelayParts, { pending, error }: FailedEntry): 
   const place = stream === '' ? { topic, entry: id } : { stream, seq };
   const isRefused = isHopeless(error);
   log.error({ ...place, attempts, reason: textOf(error) }, isRefused ? 'entry can never be published' : 'entry not published');
-  if (isRefused && (await isNumberGivenBack(parts, entry))) {
+  const isGivenBack = async () => {
+    const unpublished = await giveNumberBack(parts, entry).catch((reason: unknown) => textOf(reason));
+    if (unpublished !== undefined) log.error({ topic, reason: unpublished }, 'tombstone not published');
+    return unpublished === undefined;
+  };
+  if (isRefused && (await isGivenBack())) {
     await streams.note(pending, { state: 'dead' });
+    turn.dead += 1;
     return 0;
   }
   const waitMs = relayBackoffMs(attempts);
   await streams.note(pending, { attempts, nextAttemptAtMs: system.clock.nowMs() + waitMs });
+  turn.failed += 1;
   return waitMs;
-}
-
-async function isNumberGivenBack(parts: RelayParts, entry: Entry): Promise<boolean> {
-  try {
-    await giveNumberBack(parts, entry);
-    return true;
-  } catch (error) {
-    parts.log.error({ topic: entry.topic, reason: textOf(error) }, 'tombstone not published');
-    return false;
-  }
 }

@@ -1,9 +1,10 @@
+import { type RunningWork, startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
-import { atOnce, requestRunMs, timed } from '../core/time.ts';
+import { atOnce, inTimeOf, requestRunMs, timed, within } from '../core/time.ts';
 import { outboxOptions } from './options.ts';
-import { createMarker } from './publishing.ts';
+import { createMarker, patientPublisher, slowMs } from './publishing.ts';
 import { createStreamRelay, createUnorderedRelay, type RelayParts, type RelayTurn } from './relay-turns.ts';
 
 /**
@@ -27,7 +28,7 @@ const streamsAtOnce = 16;
  * const { published, failed } = await relay();
  */
 export function createRelay(parts: RelayParts): (how?: { readonly signal?: AbortSignal }) => Promise<RelayPass> {
-  const round = createRounds(parts);
+  const { round } = createRounds(parts);
   return async ({ signal } = {}) => {
     const late = new AbortController();
     const cancel = parts.system.clock.after(requestRunMs, () => late.abort());
@@ -35,7 +36,7 @@ export function createRelay(parts: RelayParts): (how?: { readonly signal?: Abort
     const pass = { published: 0, failed: 0, dead: 0, streams: 0 };
     try {
       for (;;) {
-        const { isLeft, streams, ...counts } = await round(over);
+        const { isLeft, streams, ...counts } = await round(over, true);
         add(pass, counts);
         pass.streams = Math.max(pass.streams, streams);
         if (!isLeft || over.aborted) return pass;
@@ -46,18 +47,8 @@ export function createRelay(parts: RelayParts): (how?: { readonly signal?: Abort
   };
 }
 
-export type RunningRelay = {
-  /**
-   * Begins nothing more, ends what is in flight, and gives its streams free. Terminate the Firestore client 50 ms later and not at once: a
-   * listen that it is opening then would end as an unhandled rejection.
-   */
-  stop(): Promise<void>;
-};
-
-/** The first rest after a pass that could do nothing for a due entry, whose publisher may be at it. */
-const firstPauseMs = 100;
-/** An entry is due from the instant at which its transaction began to be written, and a pass may have looked before the commit. */
-const lateCommitMs = 5_000;
+/** Its `stop` also gives its streams free. */
+export type RunningRelay = RunningWork;
 
 /**
  * A relay that runs until it is stopped. It makes round after round while it publishes something. Then it rests until the store tells that the next
@@ -71,98 +62,79 @@ const lateCommitMs = 5_000;
 export function startRelay(parts: RelayParts & { readonly onPass?: (pass: RelayPass) => void }): RunningRelay {
   const { streams, system, log, onPass } = parts;
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
-  const { clock } = system;
-  const round = createRounds(parts);
-  const stopping = new AbortController();
-  const { signal } = stopping;
-
-  /** @returns whether it is worth to look again at once: not where all that was tried failed */
-  const pass = async (): Promise<boolean> => {
-    try {
+  const { round, atWork } = createRounds(parts);
+  const work = startDueWork({
+    name: 'the relay',
+    async pass(signal) {
       const { isLeft: _, ...done } = await round(signal);
       const moved = done.published + done.dead;
       if (moved + done.failed > 0) onPass?.(done);
       return moved > 0;
-    } catch (error) {
-      log.warn({ reason: textOf(error) }, 'pass of the relay failed');
-      return false;
-    }
-  };
-
-  /** The instant of the entry that is due next, as the last rest saw it. */
-  let seenDueAtMs: number | undefined;
-  let pauseMs = 0;
-
-  /** Rests until an entry is due. If it is the same entry as at the last rest, the pass could do nothing for it, and each rest is longer. */
-  const rest = (fromMs: number): Promise<void> =>
-    new Promise((resolve) => {
-      const cancels: (() => void)[] = [];
-      const wake = () => {
-        signal.removeEventListener('abort', wake);
-        for (const cancel of cancels.splice(0)) cancel();
-        resolve();
-      };
-      const wakeAfter = (delayMs: number) => cancels.push(clock.after(Math.max(delayMs, 0), wake));
-      signal.addEventListener('abort', wake);
-      wakeAfter(relayPollMs);
-      const onNext = (dueAtMs: number | undefined) => {
-        if (dueAtMs === undefined) return;
-        pauseMs = dueAtMs === seenDueAtMs ? Math.min(Math.max(pauseMs * 2, firstPauseMs), relayPollMs) : 0;
-        seenDueAtMs = dueAtMs;
-        wakeAfter(Math.max(dueAtMs - clock.nowMs(), pauseMs));
-      };
-      const onError = (error: unknown) =>
-        log.warn({ reason: textOf(error) }, 'the relay is not woken by the store; it looks from time to time');
-      cancels.push(streams.watch(fromMs - lateCommitMs, onNext, onError));
-      if (signal.aborted) wake();
-    });
-
-  const run = async () => {
-    while (!signal.aborted) {
-      const fromMs = clock.nowMs();
-      if (!(await pass())) await rest(fromMs);
-    }
-  };
-  const running = run();
+    },
+    watch: (fromMs, onNext, onError) => streams.watch(fromMs, onNext, onError),
+    pollMs: () => (atWork.size > 0 ? Math.min(relayPollMs, slowMs) : relayPollMs),
+    clock: inTimeOf(streams, system).clock,
+    log,
+  });
   return {
-    stop() {
-      stopping.abort();
-      return running;
+    async stop() {
+      await work.stop();
+      await Promise.all(atWork.values());
     },
   };
 }
 
-/** @returns runs one round, in which each stream with due entries has one turn */
-function createRounds(given: RelayParts): (signal: AbortSignal) => Promise<RelayPass & { readonly isLeft: boolean }> {
+/** @returns `round` runs one round, in which each stream with due entries has one turn; `atWork`: turns that are not over */
+function createRounds(given: RelayParts) {
   checkParts('a relay', given, { streams: 'streams', leases: 'records', publisher: 'publisher', system: 'system', log: 'log' });
-  const { system, log } = given;
+  const { log } = given;
+  const system = inTimeOf(given.streams, given.system);
   const { storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, given.options);
   const streams = timed(given.streams, system.clock, storeTimeoutMs);
   const mark = createMarker(streams, stubTtlSeconds * 1000);
-  const relayStream = createStreamRelay({ ...given, streams }, mark);
-  const relayUnordered = createUnorderedRelay({ ...given, streams }, mark);
+  const parts = { ...given, streams, system, publisher: patientPublisher(given.publisher, system) };
+  const relayStream = createStreamRelay(parts, mark);
+  const relayUnordered = createUnorderedRelay(parts, mark);
 
   /** The stream at which the last round was when it was cut off; the next round begins behind it, so that each stream has its turn. */
   let from: string | undefined;
-  return async (signal) => {
+  const atWork = new Map<string | symbol, Promise<void>>();
+  const nothing = { published: 0, failed: 0, dead: 0, streams: 0, isLeft: false };
+  /** Of the turns that ended since the last round did. */
+  let done = { ...nothing };
+
+  const takeTurn = async (stream: string, signal: AbortSignal) => {
+    // A stream that cannot be worked on now holds up no other.
+    const turn = await (stream === '' ? relayUnordered(signal) : relayStream(stream, signal)).catch((error: unknown) => {
+      log.warn({ stream, reason: textOf(error) }, 'stream not relayed');
+      return { ...nothing, failed: 1 };
+    });
+    if (!turn) return;
+    add(done, turn);
+    done.streams += 1;
+    done.isLeft ||= turn.isLeft;
+  };
+
+  /** @param isWhole whether it waits for every turn; else one that takes long goes on beside the next rounds */
+  const round = async (signal: AbortSignal, isWhole = false): Promise<typeof nothing> => {
     const after = from;
-    const round = { published: 0, failed: 0, dead: 0, streams: 0, isLeft: after !== undefined };
     const work = async (stream: string) => {
+      if (atWork.has(stream)) return;
       from = stream;
-      // A stream that cannot be worked on now holds up no other.
-      const turn = await (stream === '' ? relayUnordered(signal) : relayStream(stream, signal)).catch((error: unknown) => {
-        log.warn({ stream, reason: textOf(error) }, 'stream not relayed');
-        return { published: 0, failed: 1, dead: 0, isLeft: false };
-      });
-      if (!turn) return;
-      add(round, turn);
-      round.streams += 1;
-      round.isLeft ||= turn.isLeft;
+      // Entries without a stream are claimed one by one, so that several turns may be at them.
+      const name = stream || Symbol();
+      const turn = takeTurn(stream, signal).finally(() => atWork.delete(name));
+      atWork.set(name, turn);
+      await within(system.clock, slowMs, 'SERVICE_UNAVAILABLE', 'a turn', turn).catch(() => {});
     };
     await atOnce(streamsAtOnce, streams.dueStreams(system.clock.nowMs(), after), work, () => !signal.aborted);
     if (!signal.aborted) from = undefined;
-    return round;
+    if (isWhole) await Promise.all(atWork.values());
+    const ended = { ...done, isLeft: done.isLeft || after !== undefined };
+    done = { ...nothing };
+    return ended;
   };
+  return { round, atWork };
 }
 
 type Counts = Omit<RelayTurn, 'isLeft'>;

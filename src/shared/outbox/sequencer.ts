@@ -3,12 +3,12 @@ import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
-import { timed, within } from '../core/time.ts';
+import { inTimeOf, timed, within } from '../core/time.ts';
 import { type Entry, type RelayLease, refusalOf, type Unnumbered } from './decide.ts';
 import { createNumbering, type NumberedGroup } from './numbering.ts';
 import { outboxOptions } from './options.ts';
 import { collectedIn, type DraftParts, keyed, listed, type SequencedDraft, sequenced } from './outbox.ts';
-import { createMarker, fitting, giveNumberBack, isHopeless, publishRequest, requestsOf } from './publishing.ts';
+import { createMarker, fitting, giveNumberBack, halvesOf, isHopeless, patientPublisher, publishRequest, requestsOf } from './publishing.ts';
 import { createStreamRelay, type RelayParts } from './relay-turns.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
@@ -26,6 +26,7 @@ export type SequencerParts<Transaction = unknown> = Pick<RelayParts, 'publisher'
 /** `messageId` is absent when the relay was left to publish. */
 export type Sequenced = { readonly key: string; readonly epoch: number; readonly sequence: number; readonly messageId?: string };
 
+/** Numbers and publishes the messages of streams. */
 export type Sequencer<Transaction = unknown> = {
   /**
    * Resolves once the number is durable, and from then on the message will be published, if need be by the relay. With a key
@@ -45,7 +46,10 @@ export type Sequencer<Transaction = unknown> = {
     transaction: Transaction,
     given: Given,
   ): Promise<Given extends readonly unknown[] ? readonly Sequenced[] : Sequenced>;
-  /** Resolves when nothing is under way; given a stream, also publishes what is pending there, unless a relay is at it. */
+  /**
+   * Resolves when nothing is under way; given a stream, also publishes all that is pending there, unless a relay is at it: also what has just failed,
+   * and copies of what another publisher is at.
+   */
   flush(stream?: string): Promise<void>;
   /** Takes nothing more, and resolves when nothing is under way. */
   close(): Promise<void>;
@@ -126,6 +130,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
       const count = fitting(waiting, ({ unnumbered }) => unnumbered.message);
       const drafts = waiting.splice(0, count);
       const group = [...new Map(drafts.map(({ unnumbered }) => [unnumbered.key, unnumbered])).values()];
+      // The other half is for the request itself: once `handoffMs` is over, a relay publishes what is not marked.
       const untilMs = clock.monotonicMs() + handoffMs / 2;
       try {
         const numbered = await number(stream, group);
@@ -151,7 +156,8 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     while (underWay.size > 0) await Promise.all(underWay);
     if (stream === undefined) return;
     if (!parts.leases) throw new ToolkitError('INVALID_SETTINGS', 'flush(stream) needs the leases of the relays');
-    const relay = createStreamRelay({ ...parts, streams, leases: parts.leases }, mark);
+    const relayed = { streams, system: inTimeOf(streams, system), publisher: patientPublisher(publisher, system), leases: parts.leases };
+    const relay = createStreamRelay({ ...parts, ...relayed }, mark, true);
     while ((await relay(stream))?.isLeft);
   };
 
@@ -194,8 +200,7 @@ type PublishingParts = Pick<SequencerParts, 'publisher' | 'system' | 'log'> & { 
 
 /**
  * Publishes entries in their order, one request at a time. The first request that fails is left to the relay, with all that follows it. In direct mode
- * there is no relay: each request is tried, one that is refused is tried again message by message, since the service does not say which one it refuses,
- * and a refused message leaves a tombstone.
+ * there is no relay: each request is tried, and of one that is refused each half, down to the message that is meant, which leaves a tombstone.
  *
  * @returns by key the message's id, or, in direct mode, why the message is not in its topic
  */
@@ -214,7 +219,7 @@ async function publishInOrder(parts: PublishingParts, entries: readonly Entry[])
         return outcomes;
       }
       if (isHopeless(error) && request.length > 1) {
-        requests.unshift(...request.map((one) => [one]));
+        requests.unshift(...halvesOf(request));
         continue;
       }
       const code = errorCodeOf(error) ?? 'SERVICE_UNAVAILABLE';

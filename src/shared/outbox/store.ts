@@ -6,6 +6,9 @@ export type PendingEntry = { readonly id: string; readonly entry: Entry; readonl
 
 /** The document id of a stream's entry (**wire**): one key has one number in a stream. */
 export const entryIdOf = ({ stream, key }: Pick<Entry, 'stream' | 'key'>): string => `${hash(stream)}~${hash(key)}`;
+/** Of a delayed message, whose key does not keep its number: the number goes back to the stream where the message is cancelled or replaced. */
+export const delayedIdOf = (entry: Pick<Entry, 'stream' | 'key' | 'epoch' | 'seq'>): string =>
+  `${entryIdOf(entry)}~${entry.epoch}~${entry.seq}`;
 /** The document id of an entry without a stream; of two senders each has its own entry under a key. */
 export const unorderedIdOf = ({ topic, key }: Pick<Entry, 'topic' | 'key'>, sender: string): string =>
   `~${hash(`${topic} ${sender}`)}~${hash(key)}`;
@@ -15,6 +18,8 @@ export type Mark = { readonly entry: Entry; readonly id: string; readonly messag
 
 /** Counters and their entries, which change together. `Transaction` is the type of the store's own transactions, for callers that bring one. */
 export interface StreamStore<Transaction = unknown> {
+  /** The store's wall clock, by which entries are due; without it the machine's own stands in. */
+  readonly nowMs?: () => number;
   /**
    * One snapshot of the counter and of what is stored under the keys, in their order.
    * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE for a counter that is none
@@ -31,9 +36,9 @@ export interface StreamStore<Transaction = unknown> {
   append(stream: string, numbering: Numbering): Promise<{ counter: Counter; version: Version } | undefined>;
   /** `look` as a read of the transaction. @throws what the transaction throws, RECORD_UNREADABLE */
   lookWithin(transaction: Transaction, stream: string, group: readonly Pick<Unnumbered, 'key'>[]): ReturnType<StreamStore['look']>;
-  /** `append` as writes of the transaction, after which it reads no more. */
+  /** `append` as writes of the transaction, after which it reads no more. Entries are due from the commit on. */
   appendWithin(transaction: Transaction, stream: string, numbering: Numbering): void;
-  /** Writes an entry without a stream in the transaction, over one of the same id. */
+  /** Writes an entry without a stream in the transaction, over one of the same id; due from the commit on. */
   setWithin(transaction: Transaction, id: string, entry: Entry): void;
   /** Writes marks without a condition but their own. The body goes unless it is to be kept, and the number stays for `keepMs`. */
   markPublished(marks: readonly Mark[], keepMs: number): Promise<void>;

@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
 import { ToolkitError, textOf } from '../core/errors.ts';
+import { nameOf } from '../core/guards.ts';
 import type { Clock } from '../core/ports.ts';
-import { system, within } from '../core/time.ts';
+import { pause, system, within } from '../core/time.ts';
 
 type ScriptArguments = { keys: string[]; arguments: string[] };
 
@@ -59,7 +60,7 @@ export type IoredisClient = {
 };
 
 /**
- * The same for a client of `ioredis`: `new Redis(ioredisOptions({ host }))`, `new Cluster(nodes, { redisOptions: ioredisOptions() })`.
+ * Options for a client of `ioredis` by which a connection that died without a word is replaced within 20 s: `new Redis(ioredisOptions({ host }))`, `new Cluster(nodes, { redisOptions: ioredisOptions() })`.
  *
  * @param own options, which come first
  */
@@ -76,7 +77,7 @@ export function ioredisClient(client: IoredisClient): RedisClient {
     typeof evalSha === 'function'
       ? 'a client of the redis package; pass it to redisRecordStore as it is'
       : typeof evalsha !== 'function' || typeof status !== 'string'
-        ? typeName(client)
+        ? nameOf(client)
         : status === 'end' && 'a client that is closed';
   if (given) throw new ToolkitError('INVALID_SETTINGS', `ioredisClient takes a Redis or a Cluster of ioredis, and was given ${given}`);
   return {
@@ -107,6 +108,7 @@ export type SendScript = (script: Script, key: string, args: string[]) => Promis
 const clockKnownMs = 60_000;
 /** The server stops taking a command so long before its caller gives it up: clocks drift, and a timer may fire early. */
 const marginMs = 10;
+const refusalMs = 50;
 
 /**
  * Runs scripts on a client: `run` in one round trip, and a second one where the server does not know the script yet.
@@ -123,6 +125,7 @@ export function scriptsOn(
 ): { readonly run: SendScript; readonly write: SendScript } {
   checkClient(client, taker);
   const isSingle = client.isPubSubActive !== undefined;
+  // A single connection does without that instant, which costs half as much again as the write: dedup takes back a claim that lands late.
   const holdsBack = !isSingle && client.isReady !== undefined;
   /*
    * For every command the `redis` package sets a timer that ends only one which still waits for a connection, and that costs as much as the
@@ -134,7 +137,11 @@ export function scriptsOn(
 
   const run: SendScript = async ({ text, sha1 }, key, args) => {
     const connection = onlyConnection ?? (await connectionFor(client, key));
-    if (connection) beginCommand(connection, clock.monotonicMs(), patienceMs);
+    if (connection && !beginsCommand(connection, clock.monotonicMs(), patienceMs)) {
+      // Who asks again at once would leave the client no turn of the event loop in which to replace its connection.
+      await pause(clock, refusalMs);
+      throw new ToolkitError('STORE_UNAVAILABLE', `Redis has not answered for more than ${patienceMs} ms`);
+    }
     const sender = client.isReady ? untimed : client;
     const command = { keys: [key], arguments: args };
     let reply: unknown;
@@ -177,7 +184,7 @@ export function scriptsOn(
  */
 export function checkClient(client: unknown, taker: string): void {
   const { isOpen, evalSha, evalsha, then } = (client ?? {}) as Readonly<Record<string, unknown>>;
-  let given = typeName(client);
+  let given = nameOf(client);
   if (typeof then === 'function') given = 'a promise; await it';
   else if (typeof evalSha === 'function' && typeof isOpen === 'boolean') {
     if (isOpen) return;
@@ -185,8 +192,6 @@ export function checkClient(client: unknown, taker: string): void {
   } else if (typeof evalsha === 'function') given = 'a client of ioredis; pass ioredisClient(client) of pubsub-toolkit/ioredis';
   throw new ToolkitError('INVALID_SETTINGS', `${taker} takes a connected client of the redis package, and was given ${given}`);
 }
-
-const typeName = (value: unknown): string => (value === null ? 'null' : typeof value);
 
 /** How many commands of a connection have no answer, and since when none was answered while one was due. */
 type Connection = { waiting: number; silentSinceMs: number };
@@ -206,10 +211,9 @@ async function connectionFor(client: RedisClient, key: string): Promise<Connecti
 
 /**
  * Refuses a command on a connection whose answers have been due for too long. `socketTimeout` closes a connection that died without a word, but only
- * an idle one, and each command that is written to it counts as life.
- * @throws STORE_UNAVAILABLE
+ * an idle one, and each command that is written to it counts as life. The client itself is left alone: it belongs to the caller.
  */
-function beginCommand(connection: Connection, nowMs: number, patienceMs: number): void {
+function beginsCommand(connection: Connection, nowMs: number, patienceMs: number): boolean {
   const silentMs = nowMs - connection.silentSinceMs;
   // An answer that the client has lost must not hold the others up for ever.
   if (connection.waiting === 0 || silentMs > patienceMs * 4) {
@@ -217,9 +221,9 @@ function beginCommand(connection: Connection, nowMs: number, patienceMs: number)
     connection.silentSinceMs = nowMs;
   }
   // Above what the client itself lets a command wait that it has not written.
-  else if (silentMs > patienceMs * 1.2)
-    throw new ToolkitError('STORE_UNAVAILABLE', `Redis has not answered for ${Math.round(silentMs)} ms`);
+  else if (silentMs > patienceMs * 1.2) return false;
   connection.waiting += 1;
+  return true;
 }
 
 function endCommand(connection: Connection, nowMs: number): void {

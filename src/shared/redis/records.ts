@@ -9,6 +9,8 @@ import { notAnAnswer, type RedisClient, type RedisStoreOptions, script, scriptsO
  * time less what is left of it (protocol 0.5); where it has none, or it counts from earlier, the line is `@` and an instant of this
  * server. A script answers one string, which every protocol and every client hands on alike: `written`, or this server's clock, with
  * the time left and the value behind it where there is one.
+ *
+ * So a write with a time to live asks no `TIME`, and a new message costs Redis a third less than with an instant in each value.
  */
 const get = `local v=redis.call('GET',KEYS[1])`;
 const now = `local t=redis.call('TIME') local now=t[1]*1000+math.floor(t[2]/1000)`;
@@ -19,6 +21,8 @@ const getScript = script(`${get}\n${told}`);
 /**
  * ARGV: how the stored value must begin ('' where nothing may be stored), the first line of the new one, its last, its time to live ('' for
  * ever), and the latest instant to apply it, where the client may hold it back.
+ *
+ * It claims, renews, ends and finds duplicates. A bare `SET NX GET` would be cheaper, and tell the age of a busy claim only in a second call.
  */
 const putScript = script(`if ARGV[5] then ${now} if now>tonumber(ARGV[5]) then return 'late '..now end end
 ${get}

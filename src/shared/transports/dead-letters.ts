@@ -1,5 +1,6 @@
 import type { DeadLetter } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
+import { checkParts } from '../core/guards.ts';
 import { attribute, keyOrIdOf, type Message } from '../core/message.ts';
 import { most, mostMessageBytes, sizeOf } from '../core/message-limits.ts';
 import { forwarded } from '../core/onward.ts';
@@ -13,6 +14,7 @@ export const deadAttempts = 'ptk-dead-attempts';
  * never on a topic (of a task, of an entry of a ledger) may hold what no topic takes: that is cut, and the detail says so.
  */
 export function deadLetterTopic(publisher: Publisher, topic: string): DeadLetters {
+  checkParts('deadLetterTopic', { publisher, topic }, { publisher: 'publisher', topic: 'name' });
   const publish = async (message: Message, verdict: DeadLetter, cut = '') => {
     const letterOf = (before: string) =>
       forwarded(message, verdict.key ?? keyOrIdOf(message), {
@@ -93,6 +95,7 @@ function withinSize(message: Message, attributes: Record<string, string>): Recor
 
 /** Dead letters without a topic, `rejectedDeadLetters(log)`: the message ends here, and an error in the log says which one and why. */
 export function rejectedDeadLetters(log: Log): DeadLetters {
+  checkParts('rejectedDeadLetters', { log }, { log: 'log' });
   return {
     async publish({ messageId, subscription }, { reason, detail }) {
       log.error({ messageId, subscription, reason, detail }, 'message rejected: it can never be handled, and no dead-letter topic is set');

@@ -1,15 +1,16 @@
-import type { Duration, Message as PubsubMessage, Subscription } from '@google-cloud/pubsub';
+import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { type Context, lazyContext } from '../core/delivery.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, Log, System } from '../core/ports.ts';
 import { jittered, within } from '../core/time.ts';
+import type { PulledSubscription } from './pubsub-client.ts';
 
 /** The first version whose subscription can be closed without dropping the acks of what is being handled. */
 const leastVersion = '5.3.1';
 
 /** @throws INVALID_SETTINGS for a subscription of a client that loses acks when it closes */
-export function checkClient(subscription: Subscription): void {
+export function checkClient(subscription: PulledSubscription): void {
   const options: object | undefined = subscription.pubsub?.options;
   const version = String(options && Reflect.get(options, 'libVersion'));
   // A stand-in of a test has none.
@@ -22,7 +23,7 @@ export function checkClient(subscription: Subscription): void {
 }
 
 /** How many deliveries the client lets be unsettled at once: 1,000 by default. It has no public name for that. */
-export function outstandingOf(subscription: Subscription): number {
+export function outstandingOf(subscription: PulledSubscription): number {
   const subscriber: { readonly maxMessages?: unknown } | undefined = Reflect.get(subscription, '_subscriber');
   return typeof subscriber?.maxMessages === 'number' ? subscriber.maxMessages : Number.POSITIVE_INFINITY;
 }
@@ -145,7 +146,7 @@ const longestReopenMs = 10_000;
  *
  * @returns ends that
  */
-export function keepOpen(subscription: Subscription, system: System, log: Log): () => void {
+export function keepOpen(subscription: PulledSubscription, system: System, log: Log): () => void {
   let hasFailed = false;
   let cancel = () => {};
   const onError = (error: unknown) => {
@@ -158,7 +159,8 @@ export function keepOpen(subscription: Subscription, system: System, log: Log): 
     hasFailed = false;
     cancel = system.clock.after(jittered(system, longestReopenMs), () => subscription.open());
   };
-  subscription.on('error', onError).on('close', onClose);
+  subscription.on('error', onError);
+  subscription.on('close', onClose);
   return () => {
     cancel();
     subscription.off('close', onClose);
@@ -176,26 +178,28 @@ const flushMs = 2_000;
  * @returns waits until the acks are sent. A delivery that the client has kept back holds it open until its own time is over; that is logged, and
  *   not waited for.
  */
-export function closeClient(subscription: Subscription, clock: Clock, log: Log, busyMs: number): () => Promise<void> {
+export function closeClient(subscription: PulledSubscription, clock: Clock, log: Log, busyMs: number): () => Promise<void> {
   // Replaces all options, of which an open client reads no other one any more.
   subscription.setOptions({ closeOptions: { behavior: 'WAIT', timeout: clientDuration(busyMs + flushMs) } });
   const closed = subscription.close();
   closed.catch(() => {});
-  return () =>
-    within(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch((error: unknown) =>
+  return async () => {
+    await within(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch((error: unknown) =>
       log.warn({ subscription: subscription.name, reason: textOf(error) }, 'client not closed yet'),
     );
+  };
 }
+
+type ClientDuration = {
+  readonly milliseconds: number;
+  total(): number;
+  subtract(other: { readonly milliseconds: number }): ClientDuration;
+};
 
 /**
  * A duration as the client reads it when it closes. Its own class is a value of its package, which is the caller's to load: a second copy would
  * cost a third of a second at start.
  */
-function clientDuration(milliseconds: number): Duration {
-  const duration = {
-    milliseconds,
-    total: () => milliseconds,
-    subtract: (other: { readonly milliseconds: number }) => clientDuration(milliseconds - other.milliseconds),
-  };
-  return duration as unknown as Duration;
+function clientDuration(milliseconds: number): ClientDuration {
+  return { milliseconds, total: () => milliseconds, subtract: (other) => clientDuration(milliseconds - other.milliseconds) };
 }

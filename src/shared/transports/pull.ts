@@ -1,4 +1,4 @@
-import type { Message as PubsubMessage, Subscription } from '@google-cloud/pubsub';
+import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { nack, toldVerdict, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { failureOf, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
@@ -6,6 +6,7 @@ import { type Message, traceIdOf } from '../core/message.ts';
 import { type Options, type OptionTable, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import { jittered, within } from '../core/time.ts';
+import type { PulledSubscription } from './pubsub-client.ts';
 import type { DeliveryParts, PulledDelivery } from './pull-client.ts';
 import { checkClient, closeClient, keepOpen, outstandingOf, pulledDelivery } from './pull-client.ts';
 
@@ -41,8 +42,8 @@ export const pullOptions = {
 } satisfies OptionTable;
 
 export type PullParts = {
-  /** Made for this pull; `close` closes it. */
-  readonly subscription: Subscription;
+  /** `pubsub.subscription('orders')`, made for this pull; `close` closes it. */
+  readonly subscription: PulledSubscription;
   /** One that has a sweep of its own (`fifo`) is swept every `sweepEveryMs`, until closing. */
   readonly handle: VerdictHandler & { sweep?(stream: undefined, places: SweepPlaces): Promise<unknown> };
   readonly deadLetters: DeadLetters;
@@ -100,6 +101,7 @@ export function startPull(parts: PullParts): Pull {
   /** How many places a sweep has, and its work that waits for one. */
   let sweepPlaces = 0;
   const toSweep: (() => void)[] = [];
+  let isSweepsTurn = false;
   let isSweeping = false;
   let isClosing = false;
   let closed: Promise<void> | undefined;
@@ -111,15 +113,16 @@ export function startPull(parts: PullParts): Pull {
     waiting.push(pulledDelivery(received, deliveryParts));
     fillPlaces();
   };
-  /** Work of a sweep goes first. */
+  /** Deliveries and the work of a sweep take turns: neither waits for the whole backlog of the other. */
   const fillPlaces = () => {
     while (running.size + sweepPlaces < concurrency) {
-      const next = toSweep.shift() ?? waiting.shift();
+      const next = isSweepsTurn ? (toSweep.shift() ?? waiting.shift()) : (waiting.shift() ?? toSweep.shift());
+      isSweepsTurn = typeof next !== 'function';
       if (!next) break;
       if (typeof next === 'function') next();
       else if (!next.isSettled) void run(next);
     }
-    if (isClosing && running.size === 0 && !isSweeping) idle.resolve();
+    if (isClosing && running.size + sweepPlaces === 0 && !isSweeping) idle.resolve();
   };
   const run = async (delivery: PulledDelivery) => {
     const { message, context } = delivery;
@@ -237,7 +240,7 @@ export function startPull(parts: PullParts): Pull {
       log.error(aboutMessage(delivery.message), 'handler left: it did not stop');
       delivery.nack();
     }
-    if (isSweeping) log.error({}, 'sweep left: it did not stop');
+    if (isSweeping || sweepPlaces > 0) log.error({}, 'sweep left: it did not stop');
     await acksSent();
     subscription.off('message', receive);
   };

@@ -60,7 +60,9 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
       log.error({ reason: textOf(error) }, 'push request rejected');
       if (errorCodeOf(error) !== 'MALFORMED_MESSAGE') return { status: 500 };
       if (!strays) return { status: 400, text: textOf(error) };
-      const stray = { ...nothingKnown, messageId: unsaid.newId?.() ?? 'none', subscription: subscription ?? '', data: sentData(request) };
+      // Byte for byte; what only its parser has seen is written anew.
+      const data = bytesOf(request) ?? Buffer.from(JSON.stringify(request.body ?? null));
+      const stray = { ...nothingKnown, messageId: unsaid.newId?.() ?? 'none', subscription: subscription ?? '', data };
       return keepStray(strays, stray, textOf(error), log);
     }
     const about = { messageId: message.messageId, traceId: traceIdOf(message) };
@@ -80,9 +82,6 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
     }
   };
 }
-
-/** Byte for byte; what only its parser has seen is written anew. */
-const sentData = (request: PushRequest): Uint8Array => bytesOf(request) ?? Buffer.from(JSON.stringify(request.body ?? null));
 
 async function keepStray(strays: DeadLetters, stray: Message, detail: string, log: Log): Promise<PushAnswer> {
   try {
@@ -115,11 +114,12 @@ export function envelopeOf(message: Message): object {
 export type PushHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 export type PushRequest = {
-  readonly headers: PushHeaders;
-  /** As a parser left it; where it is left out, `rawBody` is read. */
+  /** As Node has them, or the `Headers` of the web. */
+  readonly headers: PushHeaders | Iterable<readonly [string, string]>;
+  /** As a parser left it: an object, a text or bytes; where it is left out, `rawBody` is read. */
   readonly body?: unknown;
   /** The bytes as they came: what is pushed without its wrapper is nothing else, and a stray dead letter keeps them. */
-  readonly rawBody?: Uint8Array | undefined;
+  readonly rawBody?: Uint8Array | ArrayBuffer | undefined;
 };
 
 /** What a request may leave out. */
@@ -137,12 +137,11 @@ export type Unsaid = {
  * @throws INVALID_SETTINGS where the bytes of a push without wrapper were thrown away before
  */
 export function messageOf(request: PushRequest, { subscription = '', newId }: Unsaid = {}): Message {
-  const { headers, rawBody } = request;
-  const body = bodyOf(request);
+  const headers = headersOf(request);
+  const [body, data] = [bodyOf(request), bytesOf(request)];
   const [envelopeId, headerId] = [idOfEnvelope(body), headers['x-goog-pubsub-message-id']];
   // A proxy may add the header to a wrapped message; and the data of an unwrapped message may look like a wrapped one, of another id.
   if (headerId !== undefined && envelopeId !== headerId) {
-    const data = bytesOf(request);
     if (!data)
       throw new ToolkitError('INVALID_SETTINGS', 'a parser has read the body of a push without wrapper: give its bytes as rawBody');
     text(headerId, 'x-goog-pubsub-message-id');
@@ -150,48 +149,53 @@ export function messageOf(request: PushRequest, { subscription = '', newId }: Un
   }
   const event = backgroundEvent(body);
   if (event) return wrappedMessage({ message: event, subscription }, headers);
-  if (newId && rawBody?.length && envelopeId === undefined && isWithoutMetadata(headers))
-    return { ...nothingKnown, messageId: newId(), subscription, data: rawBody };
-  return wrappedMessage(isStructured(headers) ? asObject(body, 'the CloudEvent').data : body, headers);
+  if (newId && data?.length && envelopeId === undefined && isWithoutMetadata(headers))
+    return { ...nothingKnown, messageId: newId(), subscription, data };
+  const isStructured = /^application\/cloudevents\+json/i.test(String(headers['content-type']));
+  return wrappedMessage(isStructured ? asObject(body, 'the CloudEvent').data : body, headers);
 }
 
 /** The fields of a message that is its data alone. */
 const nothingKnown = { attributes: {}, orderingKey: '', publishTimeMs: undefined, deliveryAttempt: undefined } as const;
 
+const headersOf = ({ headers }: PushRequest): PushHeaders =>
+  Symbol.iterator in headers ? Object.fromEntries(headers as Iterable<readonly [string, string]>) : headers;
+
 /** The bytes of the body; undefined where a parser has read them and kept none. */
-function bytesOf({ headers, body, rawBody }: PushRequest): Uint8Array | undefined {
-  if (rawBody) return rawBody;
-  if (body instanceof Uint8Array) return body;
-  if (typeof body === 'string') return Buffer.from(body);
-  const isSent = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0;
-  return body === undefined && !isSent ? Buffer.of() : undefined;
+function bytesOf(request: PushRequest): Buffer | undefined {
+  const { body, rawBody: sent = body } = request;
+  if (sent instanceof Uint8Array) return Buffer.from(sent.buffer, sent.byteOffset, sent.length);
+  if (sent instanceof ArrayBuffer) return Buffer.from(sent);
+  if (typeof sent === 'string') return Buffer.from(sent);
+  const headers = headersOf(request);
+  const isEmpty = headers['transfer-encoding'] === undefined && !Number(headers['content-length']);
+  return body === undefined && isEmpty ? Buffer.of() : undefined;
 }
 
-function bodyOf({ body, rawBody }: PushRequest): unknown {
-  if (body !== undefined || !rawBody) return body;
+/** What a parser made of the body, or what is in its bytes. */
+function bodyOf(request: PushRequest): unknown {
+  if (isObject(request.body)) return request.body;
   try {
-    return JSON.parse(new TextDecoder().decode(rawBody));
+    return JSON.parse(new TextDecoder().decode(bytesOf(request)));
   } catch {
     return undefined;
   }
 }
 
 function wrappedMessage(body: unknown, headers: PushHeaders): Message {
-  const envelope = asObject(body, 'the push body');
-  const pushed = asObject(envelope.message, 'message');
+  const { message, subscription, deliveryAttempt } = asObject(body, 'the push body');
+  const pushed = asObject(message, 'message');
   const messageId = text(pushed.messageId ?? pushed.message_id ?? headers['ce-id'], 'message.messageId');
   const data = pushed.data ?? '';
   if (typeof data !== 'string' || !isBase64(data)) throw malformed('message.data is not base64');
-  const attributes = pushed.attributes ?? {};
-  const attempt = envelope.deliveryAttempt;
   return {
     messageId,
     data: Buffer.from(data, 'base64'),
-    attributes: checkedAttributes(attributes),
+    attributes: checkedAttributes(pushed.attributes ?? {}),
     orderingKey: typeof pushed.orderingKey === 'string' ? pushed.orderingKey : '',
     publishTimeMs: instantMsOf(pushed.publishTime ?? pushed.publish_time),
-    subscription: text(envelope.subscription ?? '', 'subscription', true),
-    deliveryAttempt: typeof attempt === 'number' ? attempt : undefined,
+    subscription: text(subscription ?? '', 'subscription', true),
+    deliveryAttempt: typeof deliveryAttempt === 'number' ? deliveryAttempt : undefined,
   };
 }
 
@@ -210,10 +214,8 @@ function backgroundEvent(body: unknown): object | undefined {
   return { publishTime: timestamp, ...body.data, messageId: eventId };
 }
 
-const isStructured = (headers: PushHeaders): boolean => String(headers['content-type'] ?? '').startsWith('application/cloudevents+json');
-
 const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
+  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array) && !(value instanceof ArrayBuffer);
 
 function asObject(value: unknown, what: string): Record<string, unknown> {
   if (!isObject(value)) throw malformed(`${what} is missing or no object`);

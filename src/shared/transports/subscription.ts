@@ -1,8 +1,8 @@
-import type { Subscription } from '@google-cloud/pubsub';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log } from '../core/ports.ts';
 import { dedupOptions } from '../dedup/options.ts';
+import type { ReadSubscription, SubscriptionMetadata } from './pubsub-client.ts';
 
 /** What a subscription says about how often, and until when, it may deliver a message. */
 export type SubscriptionFacts = {
@@ -37,7 +37,7 @@ const longestRetentionSeconds = 2_678_400;
 
 /**
  * Checks whether the lease and the lifetime of dedup records fit a subscription. A record must outlive every delivery of its message, and a
- * lease the time for which Pub/Sub itself leaves a delivery alone. Equal is enough.
+ * lease the time for which Pub/Sub itself leaves a delivery alone; both may also be equal to it.
  *
  * `checkSubscription(await subscriptionOf(pubsub.subscription('orders')), { leaseMs: 60_000, ttlSeconds: 691_200 })`
  */
@@ -92,6 +92,7 @@ export function checkFifoSubscription(
   const { findings, refuse, warn } = createFindings();
   const inFront = 'an early message that is given back stays in front of its predecessor for ever';
   if (ordering && isPush) refuse(`message ordering is on; on push ${inFront}`);
+  // An early message that its process holds is parked in the end, so it does not stand in front of its predecessor for ever.
   if (ordering && !isPush && early === 'nack') refuse(`message ordering is on; ${inFront}, so early must be park`);
   if (!retryPolicy)
     warn('retryPolicy is not set; a number that fails comes again at once, and its attempts are used up before what failed is back');
@@ -114,8 +115,13 @@ const unset = { ackDeadlineSeconds: 10, retentionSeconds: 604_800, maxDeliveryAt
  * `const { exactlyOnce } = await subscriptionOf(pubsub.subscription('orders'))`.
  * @throws what the client throws
  */
-export async function subscriptionOf(subscription: Subscription): Promise<SubscriptionFacts> {
+export async function subscriptionOf(subscription: ReadSubscription): Promise<SubscriptionFacts> {
   const [read] = await subscription.getMetadata();
+  return factsOf(read);
+}
+
+/** What the service answered, with what it takes where that says nothing. */
+export function factsOf(read: SubscriptionMetadata): SubscriptionFacts {
   const { deadLetterPolicy, retryPolicy } = read;
   return {
     ackDeadlineSeconds: read.ackDeadlineSeconds || unset.ackDeadlineSeconds,
@@ -157,7 +163,7 @@ export type SubscriptionCheck = {
  * @throws INVALID_SETTINGS with every refusal
  */
 export async function checkedSubscription(
-  subscription: Subscription,
+  subscription: ReadSubscription,
   { options, log }: SubscriptionCheck,
 ): Promise<SubscriptionFacts | undefined> {
   const settings = readOptions(dedupOptions, options);
@@ -165,18 +171,18 @@ export async function checkedSubscription(
 }
 
 /**
- * The same for a fifo consumer: may early messages wait as they are to, and does no dead-letter policy take the head of a stream away?
+ * Before the first message of a fifo consumer, as `checkedSubscription` for its dedup: may early messages wait as they are to, and does no dead-letter policy take the head of a stream away?
  *
  * `await checkedFifoSubscription(pubsub.subscription('orders'), { early: 'park', leaseMs: 60_000, log: console })`
  * @throws INVALID_SETTINGS with every refusal
  */
 export const checkedFifoSubscription = (
-  subscription: Subscription,
+  subscription: ReadSubscription,
   { log, ...rules }: FifoSubscriptionRules & { readonly log: Log },
 ): Promise<SubscriptionFacts | undefined> => checked(subscription, log, 'fifo', (facts) => checkFifoSubscription(facts, rules));
 
 async function checked(
-  subscription: Subscription,
+  subscription: ReadSubscription,
   log: Log,
   what: string,
   findingsOf: (facts: SubscriptionFacts) => readonly Finding[],

@@ -103,6 +103,7 @@ export const taskFor = ({ cell, role, stop, without, given, trouble }: Cell, of:
   isOld: given.isOld ?? false,
   goesOn: given.goesOn ?? false,
   isUnrepaired: without === 'the repair' || given.isUnrepaired === true,
+  isEntered: given.isEntered === true,
   count: given.messages.length,
 });
 

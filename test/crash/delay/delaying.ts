@@ -78,7 +78,7 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
   };
   const ended = () => walk && say({ said: 'ended', cell, role, steps: walk.steps });
 
-  const handle = createDelay(parts);
+  const handle = createDelay({ ...parts, store: through(dedup, 'record'), ledgerAll: given.isEntered });
   const acked = new Set<string>();
   const handled =
     ({ isOld, count }: Task): VerdictHandler =>

@@ -16,7 +16,7 @@ export const quickness = 20;
 export const givesUpAfterMs = 2_000;
 const dayMs = 86_400_000;
 /** As long as one task may wait in a chain of hops. */
-const hopMs = 25 * dayMs;
+const hopMs = 18 * dayMs;
 
 /** What happens in a round, in ms from its begin, by the emulator's clock alone. */
 export const instants = {
@@ -53,6 +53,8 @@ export type Task = {
   readonly goesOn: boolean;
   /** In collections of its own, which nothing repairs. */
   readonly isUnrepaired: boolean;
+  /** A message without an id has an entry too. */
+  readonly isEntered: boolean;
   /** Messages of the cell, one after the other by their index. */
   readonly count: number;
 };

@@ -10,6 +10,8 @@ export type Situation = {
   /** In their order; the last one counts. */
   readonly messages: readonly Sent[];
   readonly hasLedger: boolean;
+  /** A message without an id has an entry too. */
+  readonly isEntered?: boolean;
   /** Published as if it had lain in its subscription until it was due after two hops. */
   readonly isOld?: boolean;
   /** Each message has a number of its stream. */
@@ -51,6 +53,8 @@ export const situations: readonly Situation[] = [
   plain,
   { name: 'with payload', messages: [{ due: 'due', isLarge: true }], hasLedger: false, roles: ['function', 'release'] },
   { name: 'in hops', messages: [due], hasLedger: false, isOld: true, roles: ['function', 'hop', 'release'] },
+  { ...plain, name: 'without an id', isEntered: true },
+  { ...plain, name: 'without an id, in hops', isEntered: true, isOld: true, roles: ['function', 'hop', 'release'] },
   ledger,
   {
     name: 'with ledger and payload, in hops',

@@ -30,7 +30,7 @@ const parts = {
 /** One set for each way of a cell that is to be stopped or told; else one for all that go without the same. */
 const known = new Map<string, Delaying>();
 const delayingOf = (task: Task): Delaying => {
-  const name = plan.mode === 'work' ? `${task.without} ${task.isUnrepaired}` : `${task.role} ${task.cell}`;
+  const name = plan.mode === 'work' ? `${task.without} ${task.isUnrepaired} ${task.isEntered}` : `${task.role} ${task.cell}`;
   const delaying = known.get(name) ?? createDelaying(parts, task);
   known.set(name, delaying);
   return delaying;

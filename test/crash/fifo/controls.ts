@@ -1,4 +1,4 @@
-import type { RecordStore } from '../../../src/shared/core/ports.ts';
+import type { DeadLetters, RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
 import type { RelayLease } from '../../../src/shared/outbox/decide.ts';
@@ -11,7 +11,11 @@ export type Protection =
   | 'the version of the cursor'
   | 'the look behind the head'
   | 'the park in the commit'
-  | 'parking';
+  | 'parking'
+  | 'the claim of a command'
+  | 'the version in a command'
+  | 'the letter of a skipped number'
+  | 'the memory of skipped numbers';
 
 /** Numbers are given, and nothing remembers what for. */
 export const unprotectedStreams = (streams: StreamStore, without: Protection | 'nothing'): StreamStore =>
@@ -23,18 +27,47 @@ export const unprotectedStreams = (streams: StreamStore, without: Protection | '
 export const unprotectedLeases = (leases: RecordStore<RelayLease>, without: Protection | 'nothing'): RecordStore<RelayLease> =>
   without === 'the lease of the relay' ? { get: async () => undefined, put: async () => ({ version: 'any' }) } : leases;
 
+/** Whatever is there is written over. */
+function blindFifo(store: FifoStore): FifoStore {
+  const blind = (cursors: RecordStore<Cursor>): RecordStore<Cursor> => ({
+    get: cursors.get,
+    async put(key, record, expected, keepMs) {
+      const found = expected === 'absent' ? undefined : await cursors.get(key);
+      return cursors.put(key, record, found?.version ?? expected, keepMs);
+    },
+  });
+  return { ...store, ...blind(store), beside: (change) => blind(store.beside(change)) };
+}
+
+type CommandPorts = { readonly store: FifoStore; readonly deadLetters: DeadLetters };
+
+/** What an operator's commands work with. */
+export function unprotectedCommands({ store, deadLetters }: CommandPorts, without: Protection | 'nothing'): CommandPorts {
+  switch (without) {
+    case 'the claim of a command':
+      // Claims are written by themselves, and the command with what leaves the park.
+      return { deadLetters, store: { ...store, put: async (_, __, expected) => ({ version: expected }) } };
+    case 'the version in a command':
+      return { deadLetters, store: blindFifo(store) };
+    case 'the letter of a skipped number':
+      return { deadLetters: { publish: async () => {} }, store };
+    case 'the memory of skipped numbers': {
+      // What was done lately tells most of them, too.
+      const beside: FifoStore['beside'] = (change) => ({
+        get: store.get,
+        put: (key, record, ...rest) => store.beside(change).put(key, { ...record, skipped: [], recent: [] }, ...rest),
+      });
+      return { deadLetters, store: { ...store, beside } };
+    }
+    default:
+      return { deadLetters, store };
+  }
+}
+
 export function unprotectedFifo(store: FifoStore, without: Protection | 'nothing'): FifoStore {
   switch (without) {
-    case 'the version of the cursor': {
-      const blind = (cursors: RecordStore<Cursor>): RecordStore<Cursor> => ({
-        get: cursors.get,
-        async put(key, record, expected, keepMs) {
-          const found = expected === 'absent' ? undefined : await cursors.get(key);
-          return cursors.put(key, record, found?.version ?? expected, keepMs);
-        },
-      });
-      return { ...store, ...blind(store), beside: (change) => blind(store.beside(change)) };
-    }
+    case 'the version of the cursor':
+      return blindFifo(store);
     case 'the look behind the head':
       return { ...store, look: async () => ({ cursor: undefined, parked: undefined }) };
     case 'the park in the commit':

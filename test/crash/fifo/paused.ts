@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { holds } from '../timing.ts';
 import type { Book } from './book.ts';
 import { type Cell, cellOf, mayRepeat, taskFor } from './cells.ts';
@@ -32,8 +33,8 @@ const pauses: readonly Pause[] = [
 /** Under which name its process is held. */
 const heldAt = ({ cell }: Pause): string => (cell.trouble === 'none' ? cell.cell : troubleAt(cell));
 
-/** As `kill -STOP` in a handler until another process has taken the stream and gone on; then `kill -CONT`. */
-export async function pausedPart(stage: Stage, book: Book, heirTopic: string): Promise<readonly Cell[]> {
+/** As `kill -STOP` in a handler, for so long at least and until another process has taken the stream and gone on; then `kill -CONT`. */
+export async function pausedPart(stage: Stage, book: Book, heirTopic: string, frozenMs: number): Promise<readonly Cell[]> {
   const { sink } = stage;
   const publish = (to: string, { cell }: Pause, order: readonly number[], isTogether: boolean) =>
     order.map((seq, index) => stage.publish(to, taskFor(cell, { count: order.length, isTogether }), plainPart(seq, index)));
@@ -44,6 +45,7 @@ export async function pausedPart(stage: Stage, book: Book, heirTopic: string): P
   const paused = await stage.start('paused', { mode: 'walk', subscriptions: [topic], leaseMs: leases.short, hasTrouble: true });
   await Promise.all(pauses.map((each) => sink.entered(heldAt(each), each.at)));
   paused.pause();
+  const thawed = pause(frozenMs);
   sink.gone('paused');
   // Who has begun nothing yet has no effect when it is thawed.
   for (const { cell, at } of pauses) if (cell.trouble === 'none') mayRepeat(cell, at);
@@ -54,6 +56,7 @@ export async function pausedPart(stage: Stage, book: Book, heirTopic: string): P
       if (!isDone) book.lost(cell, `nobody went on within ${longestMs} ms after a lease of ${leases.short} ms`);
     }),
   );
+  await thawed;
   const before = await Promise.all(pauses.map(({ cell }) => stage.lastOf(cell)));
   for (const each of pauses) sink.release(heldAt(each), each.at);
   paused.resume();

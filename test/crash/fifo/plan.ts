@@ -2,6 +2,7 @@ import type { Verdict } from '../../../src/shared/core/delivery.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { Version } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
+import type { Place } from '../../../src/shared/fifo/store.ts';
 import type { Protection } from './controls.ts';
 
 export const projectId = 'ptk-crash-fifo';
@@ -11,6 +12,8 @@ export const leases = { short: 3_000, late: 9_000, long: 20_000 } as const;
 export const givesUpAfterMs = 2_000;
 /** Topics of this name lose answers. */
 export const lossy = 'lossy';
+/** It stands still at poison, until an operator says how they go on. */
+export const operatedConsumer = 'operated';
 /** Where `deadLetters` of a consumer go. */
 export const deadTopic = 'dead';
 
@@ -19,6 +22,7 @@ export type Trouble =
   | 'none'
   | 'late renewal'
   | 'late claim'
+  | 'late commit'
   | 'frozen between its claim and its handler'
   | 'frozen in its handler, before the effect';
 
@@ -39,18 +43,38 @@ export type Task = {
 };
 
 /** One message of a task. */
-export type Part = { readonly seq: number; readonly index: number; readonly delayMs: number; readonly isPoison: boolean };
+export type Part = {
+  readonly seq: number;
+  readonly index: number;
+  readonly delayMs: number;
+  readonly isPoison: boolean;
+  /** So many tries of its handler fail, whoever makes them. */
+  readonly fails?: number;
+  /** When it was numbered; the same on each copy. */
+  readonly originMs?: number;
+};
 
 export const keyOf = (cell: string, seq: number): string => `${cell}/${seq}`;
 
 /** A part that is just handled. */
 export const plainPart = (seq: number, index = 0, delayMs = 0): Part => ({ seq, index, delayMs, isPoison: false });
 
+/** Of a stream that operators change, and of one in which two of them meet. */
+export const operatedLast = 40;
+export const encounterLast = 3;
+/** One of its numbers, the same whoever publishes it: one fails until its stream stands still, and once more after that. */
+export const operatedPart = (seq: number): Part => ({
+  ...plainPart(seq, 0, (seq * 7) % 40),
+  originMs: Date.UTC(2026, 0, 1) + seq * 1_000,
+  ...(seq === 7 && { fails: 4 }),
+});
+
 export const attributesOf = (task: Task, part: Part): Record<string, string> => ({
   'ptk-key': keyOf(task.cell, part.seq),
   'ptk-stream': task.cell,
   'ptk-seq': String(part.seq),
   'ptk-epoch': '1',
+  ...(part.originMs !== undefined && { 'ptk-origin-time': new Date(part.originMs).toISOString() }),
   task: JSON.stringify(task),
   part: JSON.stringify(part),
 });
@@ -60,9 +84,9 @@ export const partOf = ({ attributes }: Message): Part => JSON.parse(attributes.p
 /** Under this name the sink holds the first process where its trouble comes. */
 export const troubleAt = ({ cell, trouble }: Pick<Task, 'cell' | 'trouble'>): string => `${cell}: ${trouble}`;
 
-/** Each cell whose protections differ has cursors of its own. */
+/** Each cell whose protections differ has cursors of its own; those of operators differ in their commands alone. */
 export const consumerOf = ({ consumer, without }: Pick<Task, 'consumer' | 'without'>): string =>
-  without === 'nothing' ? consumer : `${consumer} without ${without}`;
+  without === 'nothing' || consumer === operatedConsumer ? consumer : `${consumer} without ${without}`;
 
 /** What one publisher or relay of a process does, once. */
 export type SenderCell = Pick<Task, 'cell' | 'stop' | 'consumer' | 'without'> & { readonly topic: string; readonly prefix: string };
@@ -82,10 +106,43 @@ export type WorkerPlan = {
   readonly keepsAcks: boolean;
   readonly hasTrouble: boolean;
   readonly takesPushes: boolean;
+  /** By this seed it gives up writes of cursors, which land later; 0: none. */
+  readonly lateSeed: number;
+  readonly operator: OperatorPlan | null;
   /** Consumers whose forgotten messages it looks for. */
   readonly sweeps: readonly string[];
   readonly sinkUrl: string;
   readonly leaseMs: number;
+};
+
+/** Number 2 of a stream is skipped once its consumer waits there; while its dead letter is stored, another operator resumes the stream. */
+export type Encounter = { readonly task: Task; readonly other: 'nobody' | 'resumes' | 'resumes by force' };
+
+/** An operator's commands at random moments. */
+export type OperatorPlan = {
+  readonly seed: number;
+  readonly tasks: readonly Task[];
+  readonly encounters: readonly Encounter[];
+  /** Where messages are published again after a replay, as a seek would bring them. */
+  readonly topic: string;
+  /** For each stream. */
+  readonly commands: number;
+  /** What a command has made possible is delivered again, as by the command line, or runs in the operator's own process. */
+  readonly wakes: 'bring' | 'sweep';
+};
+
+/** A command, and its answer. */
+export type Operated = {
+  readonly cell: string;
+  readonly verb: 'skip' | 'resume' | 'reset' | 'replay';
+  /** The number that it was given; 0 where it takes none. */
+  readonly seq: number;
+  readonly force: boolean;
+  /** `failed`: it threw, and nobody knows what it did. */
+  readonly kind: 'done' | 'refused' | 'failed';
+  readonly reason: string;
+  /** Revisions of the cursor that it wrote: where among the runs of the stream the command belongs. */
+  readonly revs: readonly number[];
 };
 
 /** What a worker says, one line of JSON each. */
@@ -94,25 +151,32 @@ export type Line =
   | { readonly said: 'numbered'; readonly cell: string; readonly key: string; readonly sequence: number }
   | { readonly said: 'verdict'; readonly cell: string; readonly seq: number; readonly kind: Verdict['kind']; readonly reason: string }
   | { readonly said: 'stopped'; readonly cell: string }
+  | ({ readonly said: 'operated' } & Operated)
+  /** All commands of its plan are given. */
+  | { readonly said: 'operated all' }
   /** Sent, and never answered: it lands when it is written elsewhere. */
   | { readonly said: 'held back'; readonly cell: string; readonly write: LateWrite }
   /** Without a stop: at the end of its cell, after these steps. */
   | { readonly said: 'ended'; readonly cell: string; readonly steps: readonly string[] }
   | { readonly said: 'failed'; readonly reason: string };
 
-/** A write of a cursor as it was sent. */
+/** A write of a cursor as it was sent, and what leaves the park with it. */
 export type LateWrite = {
+  readonly unpark: readonly Place[];
   readonly key: string;
   readonly record: Cursor;
   readonly expected: Version | 'absent';
   readonly keepMs: number | 'forever';
 };
 
-/** The begin and the end of a handler's run. */
+/** The begin and the end of a handler's run; before that a try, which is refused as often as the number is to fail. */
 export type Post = {
-  readonly phase: 'begin' | 'end';
+  readonly phase: 'try' | 'begin' | 'end';
   readonly worker: string;
   readonly cell: string;
   readonly seq: number;
   readonly key: string;
+  /** Revision of the cursor by which the run holds its stream. */
+  readonly fence?: number | undefined;
+  readonly fails?: number | undefined;
 };

@@ -1,7 +1,12 @@
 import { createServer } from 'node:http';
 import type { Post } from './plan.ts';
 
-export type Begin = Pick<Post, 'worker' | 'seq' | 'key'>;
+export type Begin = Pick<Post, 'worker' | 'seq' | 'key'> & {
+  readonly fence: number;
+  readonly atMs: number;
+  /** Workers whose run of the stream was in flight. */
+  readonly beside: readonly string[];
+};
 
 /** Where handlers post that they begin and end; an effect is a begin. */
 export type Sink = {
@@ -35,12 +40,20 @@ export async function openSink(): Promise<Sink> {
     holds.set(`${cell}/${seq}`, hold);
     return hold;
   };
-  const posted = async ({ phase, worker, cell, seq, key }: Post) => {
+  const tries = new Map<string, number>();
+  const isRefused = ({ phase, cell, seq, fails = 0 }: Post): boolean => {
+    if (phase !== 'try') return false;
+    const count = (tries.get(`${cell}/${seq}`) ?? 0) + 1;
+    tries.set(`${cell}/${seq}`, count);
+    return count <= fails;
+  };
+  const posted = async ({ phase, worker, cell, seq, key, fence = 0 }: Post) => {
+    if (phase === 'try') return;
     const { begins, inFlight, overlaps } = streamOf(cell);
     if (phase === 'end') return void inFlight.delete(worker);
     if (inFlight.size > 0) overlaps.push(seq);
+    begins.push({ worker, seq, key, fence, atMs: performance.now(), beside: [...inFlight] });
     inFlight.add(worker);
-    begins.push({ worker, seq, key });
     const hold = holds.get(`${cell}/${seq}`);
     if (!hold || begins.filter((begin) => begin.seq === seq).length > 1) return;
     hold.entered.resolve();
@@ -49,8 +62,9 @@ export async function openSink(): Promise<Sink> {
   const server = createServer(async (request, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk);
-    await posted(JSON.parse(Buffer.concat(chunks).toString()));
-    response.writeHead(204).end();
+    const post: Post = JSON.parse(Buffer.concat(chunks).toString());
+    await posted(post);
+    response.writeHead(isRefused(post) ? 409 : 204).end();
   });
   // A connection closed while a post is on its way would be a handler that failed.
   server.keepAliveTimeout = 0;

@@ -32,6 +32,8 @@ export type Stage = {
   /** Whether a write that its process has given up was applied. */
   land(write: LateWrite): Promise<boolean>;
   lastOf(cell: Cell): Promise<{ last: number; rev: number }>;
+  /** How many messages of it wait in the park. */
+  parkedOf(cell: Cell): Promise<number>;
   setFaults(rules: readonly FaultRule[]): Promise<void>;
   kills(): number;
   /** How often deliveries ended in which way. */
@@ -57,6 +59,8 @@ const nobody = {
   keepsAcks: false,
   hasTrouble: false,
   takesPushes: false,
+  lateSeed: 0,
+  operator: null,
   sweeps: [],
   leaseMs: leases.long,
 };
@@ -114,14 +118,15 @@ export async function openStage(): Promise<Stage> {
       });
     },
     end: (worker) => worker.kill(),
-    async land({ key, record, expected, keepMs }) {
-      const parts = { store: firestoreFifoStore(db, system.clock), system, storeTimeoutMs: 10_000 };
+    async land({ key, record, expected, keepMs, unpark }) {
+      const parts = { store: firestoreFifoStore(db, system.clock).beside({ unpark }), system, storeTimeoutMs: 10_000 };
       return (await settledPut(parts, key, record, expected, keepMs)).kind === 'applied';
     },
     async lastOf(cell) {
       const [found] = await cursors([cell]);
       return { last: found?.get('last') ?? 0, rev: found?.get('rev') ?? 0 };
     },
+    parkedOf: (cell) => firestoreFifoStore(db, system.clock).waiting(consumerOf(cell), cell.cell),
     setFaults: emulator.setFaults,
     kills: () => kills,
     verdicts() {

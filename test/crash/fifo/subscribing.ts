@@ -1,18 +1,21 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Firestore } from '@google-cloud/firestore';
+import { seededRandom } from '../../../src/emulator/faults.ts';
 import type { Context, VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import { attribute, type Message } from '../../../src/shared/core/message.ts';
 import type { DeadLetters } from '../../../src/shared/core/ports.ts';
 import { system } from '../../../src/shared/core/time.ts';
 import { createFifo, type FifoHandler } from '../../../src/shared/fifo/fifo.ts';
+import type { FifoStore } from '../../../src/shared/fifo/store.ts';
+import type { Sweep } from '../../../src/shared/fifo/sweep.ts';
 import { firestoreFifoStore } from '../../../src/shared/firestore/fifo.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { createQueue, type Queue } from '../queue.ts';
 import { startWalk, type Walk } from '../steps.ts';
 import { unprotectedFifo } from './controls.ts';
 import type { LateWrite, Line, Post, Task, WorkerPlan } from './plan.ts';
-import { consumerOf, givesUpAfterMs, partOf, taskOf, troubleAt } from './plan.ts';
-import { troubledFifo } from './troubles.ts';
+import { consumerOf, givesUpAfterMs, operatedConsumer, partOf, taskOf, troubleAt } from './plan.ts';
+import { lateFifo, troubledFifo } from './troubles.ts';
 
 export type SubscribingParts = {
   readonly db: Firestore;
@@ -21,7 +24,7 @@ export type SubscribingParts = {
   readonly say: (line: Line) => void;
 };
 
-export type Subscriber = { readonly handle: VerdictHandler; sweep(consumer: string): Promise<void> };
+export type Subscriber = { readonly handle: VerdictHandler; sweep(consumer: string, stream?: string): Promise<Sweep> };
 
 /** One handler per cell where it is to stop, with a walk of its own; else one for all cells with the same protections. */
 type Consumer = { readonly handle: FifoHandler; readonly queue: Queue; readonly walk: Walk | undefined; readonly acked: Set<number> };
@@ -31,12 +34,15 @@ const options = { storeTimeoutMs: 60_000, sweepAfterMs: 1_000, maxAttempts: 3, g
 
 export function createSubscriber({ db, deadLetters, plan, say }: SubscribingParts): Subscriber {
   const consumers = new Map<string, Consumer>();
+  /** Cells of which a write was held back. */
+  const late = new Set<string>();
+  const writesLate = plan.lateSeed > 0 ? lateFifo(seededRandom(plan.lateSeed)) : (store: FifoStore) => store;
   /** Resolves when the test lets this process go on, the first time; at once then. */
   const held = (task: Task) => postTo(plan.sinkUrl, { phase: 'begin', worker: plan.name, cell: troubleAt(task), seq: 1, key: '' });
-  const ran = async (message: Message, { signal }: Context, walk: Walk | undefined) => {
+  const ran = async (message: Message, { signal, fence }: Context, walk: Walk | undefined) => {
     const task = taskOf(message);
     const { cell, trouble } = task;
-    const { delayMs, isPoison } = partOf(message);
+    const { delayMs, isPoison, fails } = partOf(message);
     if (plan.hasTrouble && trouble === 'frozen in its handler, before the effect') {
       await held(task);
       signal.throwIfAborted();
@@ -44,7 +50,8 @@ export function createSubscriber({ db, deadLetters, plan, say }: SubscribingPart
     await walk?.step('effect sent');
     if (isPoison) throw new Error('poison');
     const { [attribute.sequence]: seq, [attribute.key]: key = '' } = message.attributes;
-    const post = (phase: Post['phase']) => postTo(plan.sinkUrl, { phase, worker: plan.name, cell, seq: Number(seq), key });
+    const post = (phase: Post['phase']) => postTo(plan.sinkUrl, { phase, worker: plan.name, cell, seq: Number(seq), key, fence, fails });
+    if (fails) await post('try');
     await post('begin');
     await pause(delayMs);
     await post('end');
@@ -55,8 +62,13 @@ export function createSubscriber({ db, deadLetters, plan, say }: SubscribingPart
     const trouble = plan.hasTrouble ? task.trouble : 'none';
     const stopped = () => say({ said: 'stopped', cell });
     const walk = plan.mode === 'work' ? undefined : startWalk(plan.mode === 'walk' ? 'nowhere' : stop, stopped);
-    const troubled = { held: () => held(task), heldBack: (write: LateWrite) => say({ said: 'held back', cell, write }) };
-    const store = troubledFifo(firestoreFifoStore(db, system.clock), trouble, troubled);
+    const heldBack = (write: LateWrite) => {
+      late.add(cell);
+      say({ said: 'held back', cell, write });
+    };
+    const troubled = { held: () => held(task), heldBack };
+    const store = troubledFifo(writesLate(firestoreFifoStore(db, system.clock)), trouble, troubled);
+    const givesUp = trouble?.startsWith('late') || plan.lateSeed > 0;
     const fifo = createFifo({
       consumer: consumerOf(task),
       store: unprotectedFifo(walk ? walk.through(store) : store, without),
@@ -64,8 +76,8 @@ export function createSubscriber({ db, deadLetters, plan, say }: SubscribingPart
       log: silentLog,
       deadLetters: walk ? walk.through(deadLetters) : deadLetters,
       early: without === 'parking' ? 'nack' : 'park',
-      onPoison: 'deadLetter',
-      options: { ...options, leaseMs: plan.leaseMs, ...(trouble?.startsWith('late') && { storeTimeoutMs: givesUpAfterMs }) },
+      onPoison: task.consumer === operatedConsumer ? 'block' : 'deadLetter',
+      options: { ...options, leaseMs: plan.leaseMs, ...(givesUp && { storeTimeoutMs: givesUpAfterMs }) },
     });
     return { handle: fifo((message, context) => ran(message, context, walk)), queue: createQueue(), walk, acked: new Set() };
   };
@@ -85,7 +97,8 @@ export function createSubscriber({ db, deadLetters, plan, say }: SubscribingPart
       await walk?.step('received');
       const verdict = await handle(message, context);
       say({ said: 'verdict', cell: task.cell, seq, kind: verdict.kind, reason: verdict.reason });
-      if (plan.hasTrouble && task.trouble === 'late claim') await held(task);
+      // A busy machine may have given it back before it came to its claim.
+      if (task.trouble === 'late claim' && late.has(task.cell)) await held(task);
       await walk?.step('verdict known');
       if (verdict.kind === 'ack') acked.add(index);
       if (walk && acked.size === task.count) say({ said: 'ended', cell: task.cell, steps: walk.steps });
@@ -95,13 +108,13 @@ export function createSubscriber({ db, deadLetters, plan, say }: SubscribingPart
   };
   return {
     handle,
-    async sweep(consumer) {
-      await consumerFor({ cell: '', stop: '', consumer, without: 'nothing', count: 0, isTogether: false }).handle.sweep();
-    },
+    sweep: (consumer, stream) =>
+      consumerFor({ cell: '', stop: '', consumer, without: 'nothing', count: 0, isTogether: false }).handle.sweep(stream),
   };
 }
 
 async function postTo(url: string, post: Post): Promise<void> {
   const response = await fetch(url, { method: 'POST', body: JSON.stringify(post) });
   await response.body?.cancel();
+  if (!response.ok) throw new Error('it is to fail');
 }

@@ -1,6 +1,7 @@
+import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
-import type { LateWrite, Trouble } from './plan.ts';
+import { givesUpAfterMs, type LateWrite, leases, type Trouble } from './plan.ts';
 
 export type Troubled = {
   /** Resolves when the test lets the process go on. */
@@ -17,6 +18,17 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
   let heldWrites = 0;
   return {
     ...store,
+    beside(change) {
+      const besides = store.beside(change);
+      return {
+        get: besides.get,
+        async put(key, record, expected, keepMs) {
+          if (trouble !== 'late commit' || heldWrites++ > 0) return besides.put(key, record, expected, keepMs);
+          heldBack({ key, record, expected, keepMs, unpark: change.unpark });
+          return never;
+        },
+      };
+    },
     async put(key, record, expected, keepMs) {
       if (claim?.runId !== record.runId) claim = record;
       // It may be sent again.
@@ -26,7 +38,7 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
         (trouble === 'late claim' && isClaim && heldWrites === 0) ||
         (trouble === 'late renewal' && !isClaim && record.runId === claim.runId)
       ) {
-        if (heldWrites++ === 0) heldBack({ key, record, expected, keepMs });
+        if (heldWrites++ === 0) heldBack({ key, record, expected, keepMs, unpark: [] });
         await never;
       }
       try {
@@ -36,4 +48,22 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
       }
     },
   };
+}
+
+const shareOfLate = 0.03;
+
+/** Now and then a write of a cursor, be it a claim, a renewal or a commit, lands only when its run has given it up; some after the lease of that run. */
+export function lateFifo(random: () => number): (store: FifoStore) => FifoStore {
+  const lateWrites = (cursors: Pick<RecordStore<Cursor>, 'put'>): Pick<RecordStore<Cursor>, 'put'> => ({
+    put(...args) {
+      if (random() >= shareOfLate) return cursors.put(...args);
+      setTimeout(() => void cursors.put(...args).catch(() => {}), givesUpAfterMs + random() * leases.short);
+      return never;
+    },
+  });
+  return (store) => ({
+    ...store,
+    ...lateWrites(store),
+    beside: (change) => ({ get: store.get, ...lateWrites(store.beside(change)) }),
+  });
 }

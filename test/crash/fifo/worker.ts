@@ -9,6 +9,7 @@ import { startPull } from '../../../src/shared/transports/pull.ts';
 import { createPush } from '../../../src/shared/transports/push.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { startWalk, type Walk } from '../steps.ts';
+import { operate } from './operator.ts';
 import { deadTopic, type Line, projectId, type SenderCell, type WorkerPlan } from './plan.ts';
 import { publishGroups, relayCell, relayOf } from './sending.ts';
 import { createSubscriber } from './subscribing.ts';
@@ -52,6 +53,7 @@ await Promise.all([
   ),
   ...plan.relays.map((cell) => walked(cell, (walk) => relayCell(parts, cell, plan.leaseMs, walk))),
   ...plan.outboxes.map((outbox) => again(relayOf(parts, outbox, plan.leaseMs))),
+  ...(plan.operator ? [operate(plan.operator, { db, pubsub, deadLetters, sweep: subscriber.sweep, say })] : []),
   ...plan.sweeps.map((consumer) => again(() => subscriber.sweep(consumer))),
 ]).catch(fail);
 

@@ -3,6 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { createIdempotent } from '../../../src/shared/dedup/idempotent.ts';
 import { createInbox } from '../../../src/shared/dedup/inbox.ts';
+import { twoTierRecordStore } from '../../../src/shared/dedup/two-tier.ts';
+import { firestoreRecordStore } from '../../../src/shared/firestore/records.ts';
+import { pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
+import { deadLetterTopic, rejectedDeadLetters } from '../../../src/shared/transports/dead-letters.ts';
 import { startPull } from '../../../src/shared/transports/pull.ts';
 import { checkClient } from '../../../src/shared/transports/pull-client.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
@@ -39,6 +43,29 @@ describe('plain JavaScript is told at construction', () => {
     ['startPull without a subscription', startPull, { ...parts, handle: async () => {} }, /given no subscription/],
   ])('%s', (_, make, given, message) => {
     expect(called(make, given)).toEqual(invalid(message));
+  });
+
+  test.each<[string, () => unknown, RegExp]>([
+    [
+      'deadLetterTopic with a client',
+      () => called(deadLetterTopic, { topic() {} }, 'dead'),
+      /without publish as publisher; .*pubsubPublisher/,
+    ],
+    ['deadLetterTopic without a topic', () => called(deadLetterTopic, { publish() {} }), /given no topic/],
+    ['rejectedDeadLetters without a log', () => called(rejectedDeadLetters), /given no log/],
+    ['pubsubPublisher with a topic', () => called(pubsubPublisher, { publishMessage() {} }), /it needs a PubSub client/],
+    [
+      'a store with an app of firebase-admin',
+      () => called(firestoreRecordStore, { name: 'app' }, system.clock, 'c'),
+      /it needs a Firestore client/,
+    ],
+    [
+      'twoTierRecordStore without its truth',
+      () => called(twoTierRecordStore, { ...parts, fast: { get() {}, keep() {} } }),
+      /given no truth/,
+    ],
+  ])('%s', (_, making, message) => {
+    expect(making()).toEqual(invalid(message));
   });
 
   test('dedup around a fifo layer, which would stop its streams', () => {

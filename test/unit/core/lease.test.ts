@@ -50,6 +50,21 @@ describe('lease', () => {
     expect((await records.get('k'))?.record).toMatchObject({ state: 'done', runId: 'me', rev: 12 });
   });
 
+  test.each([
+    ['another run has taken over', 'other', false],
+    ['the caller has given it up', '', true],
+  ])('writes nothing more where %s while it was locked, also by a renewal that waited', async (_, runId, isEnd) => {
+    const { system, records, lease } = await hold();
+    const lock = (await lease.lock()) ?? expect.fail();
+    const renewal = lease.renew();
+    await records.put('k', { ...lock.record, rev: 2, runId }, lock.version, 'forever');
+    const there = await records.get('k');
+    lock.release(there);
+    expect(await renewal).toBe(isEnd);
+    await system.time.advance(10_000);
+    expect((await records.get('k'))?.version).toBe(there?.version);
+  });
+
   test('writes nothing more after its end', async () => {
     const { system, records, lease } = await hold();
     await lease.end(done, 'forever');

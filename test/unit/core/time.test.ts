@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { timed } from '../../../src/shared/core/time.ts';
+import { atOnce, timed } from '../../../src/shared/core/time.ts';
 import { manualSystem, settled } from '../../support/manual-system.ts';
 
 const never = () => new Promise<never>(() => {});
@@ -73,4 +73,25 @@ describe('timed', () => {
     await system.time.advance(60_000);
     expect(isOver).toBe(false);
   });
+});
+
+test('what fails while the next item is on its way is thrown in the end, and ends no process', async () => {
+  const unhandled: unknown[] = [];
+  const note = (error: unknown) => void unhandled.push(error);
+  process.on('unhandledRejection', note);
+  const begun: number[] = [];
+  async function* slowly() {
+    for (const item of [1, 2, 3]) {
+      await new Promise((resolve) => setImmediate(resolve));
+      yield item;
+    }
+  }
+  const failing = async (item: number) => {
+    begun.push(item);
+    throw new Error(`no answer for ${item}`);
+  };
+  await expect(atOnce(10, slowly(), failing, () => true)).rejects.toThrow('no answer for 1');
+  await new Promise((resolve) => setImmediate(resolve));
+  process.off('unhandledRejection', note);
+  expect([begun, unhandled]).toEqual([[1], []]);
 });

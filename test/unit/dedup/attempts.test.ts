@@ -6,7 +6,7 @@ import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createInbox, type InboxStore } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
-import { manualSystem } from '../../support/manual-system.ts';
+import { gate, manualSystem, settled } from '../../support/manual-system.ts';
 import { context, counting, dedupWorkers } from '../../support/memory-dedup-workers.ts';
 
 const usedUp = { kind: 'deadLetter', reason: 'attempts' };
@@ -64,7 +64,7 @@ test('an inbox counts failed runs too, and what its handler gives back is none',
 });
 
 test('an inbox counts a run that takes its process down', async () => {
-  const { inbox } = inboxes();
+  const { system, inbox } = inboxes();
   for (let process = 1; process <= 2; process++) {
     const begun = new Promise<void>((resolve) => {
       void inbox(() => {
@@ -73,8 +73,23 @@ test('an inbox counts a run that takes its process down', async () => {
       })(testMessage(), context());
     });
     await begun;
+    await system.time.advance(60_000);
   }
   expect(await inbox(counting())(testMessage(), context())).toMatchObject(usedUp);
+});
+
+test('copies of an inbox message that come while it is handled are no attempts: they wait for it, and are duplicates then', async () => {
+  const { inbox } = inboxes();
+  const [begun, hold] = [gate(), gate()];
+  const first = inbox(async () => {
+    begun.open();
+    await hold.opened;
+  })(testMessage(), context());
+  await begun.opened;
+  const copies = [1, 2, 3].map(() => inbox(counting())(testMessage(), context()));
+  expect(await Promise.all(copies)).toEqual(Array(3).fill(nack('inProgress', 60_000)));
+  hold.open();
+  expect([await first, await inbox(counting())(testMessage(), context())]).toEqual([ack('processed'), ack('duplicate')]);
 });
 
 test('an inbox message that is done is a duplicate, whatever its attempts were', async () => {
@@ -101,4 +116,18 @@ test('an inbox whose store is away when the run is to begin, or to commit, uses 
   );
   for (let outage = 0; outage < fails.size; outage++) expect(await deliver(testMessage(), context())).toEqual(nack('storeUnavailable'));
   expect(await deliver(testMessage(), context())).toEqual(ack('processed'));
+});
+
+test('an inbox message that has never run is no dead letter, though its store counts a run long after it was given up', async () => {
+  const system = manualSystem();
+  const records = memoryRecordStore<DedupRecord>(system.clock);
+  const back = gate();
+  const silent = { ...records, put: (...args: Parameters<typeof records.put>) => back.opened.then(() => records.put(...args)) };
+  system.clock.after(900, back.open);
+  const handler = counting();
+  const options = { maxAttempts: 1, storeTimeoutMs: 200 };
+  const deliver = createInbox<undefined>({ consumer: 'c', store: memoryInbox(silent), system, log: silentLog, options })(handler);
+  const verdicts = [await settled(system, deliver(testMessage(), context()))];
+  while (verdicts.at(-1)?.kind === 'nack') verdicts.push(await settled(system, deliver(testMessage(), context())));
+  expect([verdicts[0], verdicts.at(-1), handler.runs]).toEqual([nack('storeUnavailable'), ack('processed'), 1]);
 });

@@ -110,8 +110,8 @@ describe('decideInbox', () => {
 
 describe('decideAttempt', () => {
   test.each([
-    ['nothing', undefined, { kind: 'count', write: { state: 'failed', attempts: 1 } }],
-    ['two failed runs', stored({ state: 'failed' }, 0), { kind: 'count', write: { state: 'failed', attempts: 3, rev: 5 } }],
+    ['nothing', undefined, { kind: 'count', write: { state: 'running', attempts: 1 } }],
+    ['two failed runs', stored({ state: 'failed' }, 0), { kind: 'count', write: { state: 'running', attempts: 3, rev: 5 } }],
     ['three failed runs', stored({ state: 'failed', attempts: 3 }, 0), { kind: 'exhausted' }],
     ['three, long ago', stored({ state: 'failed', attempts: 3 }, 60_000), { kind: 'count', write: { attempts: 1 } }],
     ['a duplicate', stored({ state: 'done' }, 0), { kind: 'duplicate' }],
@@ -119,9 +119,22 @@ describe('decideAttempt', () => {
     expect(decideAttempt(current, claim, 1)).toMatchObject(expected);
   });
 
-  test('takes back one that was no run', () => {
-    const counted = (runId: string) => decideAttempt(stored({ state: 'failed', attempts: 3, runId }, 0), claim, -1);
-    expect(counted('mine')).toMatchObject({ kind: 'count', write: { attempts: 2 } });
-    expect(counted('other')).toMatchObject({ kind: 'count', write: { attempts: 3 } });
+  test.each([
+    ['nobody has counted', {}, stored({ state: 'failed', runId: 'other' }, 0), 3],
+    ['is noted twice, as its answer was lost', {}, stored({ state: 'failed', runId: 'mine' }, 0), 2],
+    ['was counted before it began, and another since', { maxAttempts: 3 }, stored({ state: 'failed', runId: 'other' }, 0), 2],
+  ])('keeps why a run failed that %s', (_, limits, current, attempts) => {
+    const failure = { name: 'TypeError', code: '', place: 'src/billing.ts:17', failedAtMs: 7 };
+    expect(decideAttempt(current, { ...claim, maxAttempts: 0, ...limits }, failure)).toMatchObject({
+      kind: 'count',
+      write: { state: 'failed', attempts, failure },
+    });
+  });
+
+  test('takes back one that was no run, once', () => {
+    const counted = (state: 'running' | 'failed', runId: string) => decideAttempt(stored({ state, attempts: 3, runId }, 0), claim, -1);
+    expect(counted('running', 'mine')).toMatchObject({ kind: 'count', write: { state: 'failed', attempts: 2 } });
+    expect(counted('failed', 'mine')).toMatchObject({ kind: 'count', write: { attempts: 3 } });
+    expect(counted('failed', 'other')).toMatchObject({ kind: 'count', write: { attempts: 3 } });
   });
 });

@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from 'vitest';
 import { idempotentWorkers, working } from '../../support/memory-idempotent-workers.ts';
 
@@ -29,6 +30,9 @@ describe('the result of the first run', () => {
     ['an error within', { failed: new RangeError('x') }, 'form'],
     ['a map', new Map([['a', 1]]), 'form'],
     ['a set', new Set([1]), 'form'],
+    ['an answer of fetch', new Response('paid'), 'form'],
+    ['bytes within', { pdf: Uint8Array.of(1) }, 'form'],
+    ['an error of another realm', runInNewContext('new Error("declined")'), 'form'],
     ['a text of 1 byte over the limit', 'x'.repeat(97), 'size'],
     ['a text of two-byte letters over the limit', 'é'.repeat(49), 'size'],
   ])('%s is given now, and not kept: with a warning, and undefined again', async (_, result, reason) => {

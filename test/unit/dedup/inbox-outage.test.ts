@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 import { createInbox, type InboxStore } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
@@ -63,6 +64,26 @@ describe('an inbox whose store gives no answer', () => {
     await system.time.advance(1);
     expect(verdicts).toEqual([nack('storeUnavailable')]);
   });
+});
+
+test('an inbox whose store refuses at once gives its deliveries back only when its time is over, and asks again by one of them', async () => {
+  const system = manualSystem();
+  let calls = 0;
+  const refuse = async () => {
+    calls += 1;
+    throw new ToolkitError('STORE_UNAVAILABLE', 'quota');
+  };
+  const store: InboxStore<undefined> = { get: refuse, transact: refuse };
+  const deliver = createInbox<undefined>({ consumer: 'c', store, system, log: silentLog })(counting());
+  const verdicts: unknown[] = [];
+  for (let message = 0; message < 100; message++)
+    void deliver(testMessage({ messageId: `m${message}` }), context()).then((verdict) => verdicts.push(verdict));
+  await system.time.advance(1);
+  const first = calls;
+  await system.time.advance(2_000);
+  expect([verdicts, first, calls - first < 10]).toEqual([[], 200, true]);
+  await system.time.advance(10_000);
+  expect(verdicts).toEqual(Array(100).fill(nack('storeUnavailable')));
 });
 
 test('an inbox whose store answers leaves no timer behind', async () => {

@@ -26,10 +26,13 @@ describe('dedup while its store is down', () => {
     expect(logged).toMatchObject([{ level: 'warn', text: 'run without dedup', fields: { key: 'k' } }]);
   });
 
-  test('open: it runs while the shortest ack deadline leaves time, however long the store may take otherwise', async () => {
+  test.each([
+    ['open', { onOutage: 'open' }],
+    ['shadow', { shadow: true }],
+  ] as const)('%s: it runs while the shortest ack deadline leaves time, however long the store may take otherwise', async (_, parts) => {
     const { system, worker } = dedupWorkers();
     const handler = counting();
-    const delivered = worker({ store: down, onOutage: 'open', options: { storeTimeoutMs: 60_000 } })(handler)(message, context());
+    const delivered = worker({ store: down, ...parts, options: { storeTimeoutMs: 60_000 } })(handler)(message, context());
     await system.time.advance(3_000);
     expect([await delivered, handler.runs]).toEqual([ack('processed'), 1]);
   });

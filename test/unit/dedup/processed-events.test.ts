@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { EventDecision, ProcessedEvents } from '../../../src/shared/dedup/versioned.ts';
-import { decideEvent, eventHash, noEvents, processedEventsFault } from '../../../src/shared/dedup/versioned.ts';
+import type { EventDecision, ProcessedEvents } from '../../../src/documents/versioned.ts';
+import { decideEvent, eventHash, noEvents, processedEventsFault } from '../../../src/documents/versioned.ts';
 
 /** `a100` is the event `a` of the instant 100. */
 const listed = (text: string) =>
@@ -89,6 +89,8 @@ test('a hash has 22 characters, and is the same for the same key', () => {
 test.each<[unknown, string | undefined]>([
   [{ events: [], watermarkMs: 0 }, undefined],
   [{ events: [{ hash: 'a', atMs: 1 }], watermarkMs: 0 }, undefined],
+  [{ v: 1, events: [], watermarkMs: 0 }, undefined],
+  [{ v: 2, events: [], watermarkMs: 0 }, 'it is of format 2; this version reads format 1'],
   [null, 'it lacks events or watermarkMs'],
   ['x', 'it lacks events or watermarkMs'],
   [{ events: {}, watermarkMs: 0 }, 'it lacks events or watermarkMs'],

@@ -1,6 +1,6 @@
 import { FieldValue, Firestore, GeoPoint, Timestamp } from '@google-cloud/firestore';
 import { expect, test } from 'vitest';
-import { differingFields } from '../../../src/shared/firestore/create-once.ts';
+import { differingFields } from '../../../src/documents/create-once.ts';
 
 const db = new Firestore({ projectId: 'p' });
 const other = new Firestore({ projectId: 'p' });

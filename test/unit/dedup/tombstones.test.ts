@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { createVersioned } from '../../../src/documents/versioned.ts';
 import { ack, deadLetter, nack, type VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { DedupParts } from '../../../src/shared/dedup/dedup.ts';
 import { createInbox } from '../../../src/shared/dedup/inbox.ts';
-import { createVersioned } from '../../../src/shared/dedup/versioned.ts';
 import { attributeKey } from '../../../src/shared/keys/keys.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryVersionedDocuments } from '../../../src/testing/memory-documents.ts';

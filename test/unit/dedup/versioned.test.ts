@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import type { Apply, Marked, VersionedDocuments, VersionedParts } from '../../../src/documents/versioned.ts';
+import { createVersioned } from '../../../src/documents/versioned.ts';
 import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import type { Apply, Marked, VersionedDocuments, VersionedParts } from '../../../src/shared/dedup/versioned.ts';
-import { createVersioned } from '../../../src/shared/dedup/versioned.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryVersionedDocuments } from '../../../src/testing/memory-documents.ts';
 import { gate, manualSystem, settled } from '../../support/manual-system.ts';
@@ -228,4 +228,16 @@ test.each(['documentOf', 'orderOf'])('what %s throws is told by its name alone, 
 test.each([0, 10_001])('room for %d events is refused at start', (maxEvents) => {
   const message = `maxEvents is ${maxEvents}; it must be a whole number from 1 to 10000`;
   expect(() => setUp({ options: { maxEvents } })).toThrow(expect.objectContaining({ code: 'INVALID_SETTINGS', message }));
+});
+
+test('an event whose handler hangs holds the next one of its document up for no longer than a store may take', async () => {
+  const system = manualSystem();
+  const documents = memoryVersionedDocuments<{ readonly last: string }>();
+  const versioned = createVersioned<{ readonly last: string }>({ consumer: 'c', documents, documentOf: () => 'a', system, log: silentLog });
+  const handle = versioned(({ messageId }) => (messageId === 'hangs' ? new Promise(() => {}) : { last: messageId }));
+  const deliver = (messageId: string) => handle(testMessage({ messageId }), { signal: new AbortController().signal });
+  void deliver('hangs');
+  const next = deliver('next');
+  await system.time.advance(10_000);
+  expect([await next, await deliver('third')]).toEqual([ack('processed'), ack('processed')]);
 });

@@ -1,12 +1,13 @@
 import { describe, expect, test } from 'vitest';
+import type { Task } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { ReleaseParts } from '../../../src/shared/delay/release.ts';
-import type { Task } from '../../../src/shared/entry/index.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryDelayLedger } from '../../../src/testing/memory-delays.ts';
 import { gate, manualSystem } from '../../support/manual-system.ts';
-import { setUpDelay } from '../../support/memory-delay-layer.ts';
+import { setUpDelay, unentered } from '../../support/memory-delay-layer.ts';
 
+const context = { signal: new AbortController().signal };
 const later = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
 const minute = 60_000;
 const day = 1_440 * minute;
@@ -55,13 +56,13 @@ describe('the last attempt at an entry of the ledger', () => {
   });
 
   test('leaves one too where the ledger is down, and on the way to a later due time, which it keeps', async () => {
-    const { topics, reading, release, task, waits, system } = await setUp(30 * day);
+    const { topics, reading, release, task, waits, system } = await setUp(23 * day);
     reading.get = new ToolkitError('STORE_UNAVAILABLE', 'down');
     expect(await release(task(0), 3)).toEqual({ kind: 'hop', hop: 2 });
     expect(waits()).toEqual([minute]);
     reading.get = undefined;
     await system.time.advance(minute);
-    expect(await release(task(0))).toEqual({ kind: 'hop', hop: 3 });
+    expect(await release(task(0))).toEqual({ kind: 'hop', hop: 1 });
     expect([waits(), topics.length]).toEqual([[5 * day - minute], 0]);
     expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
   });
@@ -86,6 +87,48 @@ describe('the last attempt at an entry of the ledger', () => {
   });
 });
 
+test('the last attempt at a message without an id leaves a dead letter, and its entry says so; a newer one under its key comes', async () => {
+  const { delay, failure, release, dispatched, task, tasks, deadLetters, topics, system, delays } = setUpDelay(
+    {},
+    { options: { maxAttempts: 3 } },
+  );
+  const publish = (messageId: string) =>
+    delay(testMessage({ messageId, publishTimeMs: system.clock.nowMs(), attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
+  await publish('1');
+  const [only] = tasks.values();
+  failure.publish = later;
+  await expect(dispatched(only ?? expect.fail(), 2)).rejects.toThrow(later);
+  expect(await release(only, 3)).toEqual({ kind: 'deadLettered', reason: 'attempts' });
+  expect([deadLetters.kept.map(({ reason }) => reason), tasks.size, (await delays.get(only?.id ?? ''))?.state]).toEqual([
+    ['attempts'],
+    0,
+    'fired',
+  ]);
+  expect(await dispatched(only ?? expect.fail(), 4)).toEqual({ kind: 'ended' });
+  failure.publish = undefined;
+  await publish('2');
+  await release(task(0));
+  expect([topics.length, deadLetters.kept.length]).toEqual([1, 1]);
+});
+
+test('the last attempt at a message whose entry is gone leaves another task where its dead letter cannot be stored', async () => {
+  const kept: string[] = [];
+  const state: { down?: Error | undefined } = { down: later };
+  const deadLetters: ReleaseParts['deadLetters'] = {
+    publish: async (_, { reason }) => {
+      if (state.down) throw state.down;
+      kept.push(reason);
+    },
+  };
+  const ledger = memoryDelayLedger(manualSystem().clock);
+  const { delay, release, task } = setUpDelay({}, { deadLetters, ledger, options: { maxAttempts: 3 } });
+  await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
+  expect(await release(task(0), 3)).toEqual({ kind: 'hop', hop: 2 });
+  state.down = undefined;
+  await release(task(0));
+  expect(kept).toEqual(['ledgerMissing']);
+});
+
 test('the last attempt at a message without an entry leaves another task where its dead letter cannot be stored', async () => {
   const kept: string[] = [];
   const state: { down?: Error | undefined } = { down: later };
@@ -95,8 +138,8 @@ test('the last attempt at a message without an entry leaves another task where i
       kept.push(reason);
     },
   };
-  const { delay, failure, release, task, tasks } = setUpDelay({}, { deadLetters, options: { maxAttempts: 3 } });
-  await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), { signal: new AbortController().signal });
+  const { delay, failure, release, task, tasks } = setUpDelay(unentered, { deadLetters, options: { maxAttempts: 3 } });
+  await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '5000' } }), context);
   failure.publish = later;
   expect(await release(task(0), 3)).toEqual({ kind: 'hop', hop: 2 });
   state.down = undefined;

@@ -80,7 +80,7 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
       '2000 messages a second need 5 queues',
       'of 5 each dispatches 400 a second, 500 at most: enough',
       'one more takes 16.67 % of what is scheduled from then on, and moves nothing that is; App Engine must know it before the function does',
-      'App Engine: 172800000 requests a day, none with DELAY_MODE=handler-less; one more for each 25 days of a wait beyond 25',
+      'App Engine: 172800000 requests a day, none with DELAY_MODE=handler-less; one more for each 18 days of a wait beyond 18',
     ]);
     expect(await run('plan', '--rate', '1')).toContain('1 messages a second need 1 queue');
     expect(await run('--rate', '2000', 'plan', '--queues', '4')).toEqual(
@@ -106,6 +106,10 @@ describe('what pubsub-toolkit delay prints', () => {
       ...ofStatus,
       'since 2026-01-01T00:00:00.000Z: 7 published, late at most 5 ms (p50), 86400000 ms (p99), more than a day (all)',
     ]);
+    expect(linesOfStatus({ ...status, tasks: { lookedFor: 3, missing: 0 } })).toEqual(linesOfStatus(status));
+    expect(linesOfStatus({ ...status, tasks: { lookedFor: 3, missing: 2 } })).toContain(
+      'tasks: 2 of 3 pending that were looked at have none; delay repair gives them one',
+    );
   });
 
   test('of a repair', () => {
@@ -128,6 +132,10 @@ describe('what pubsub-toolkit delay prints', () => {
     [
       { state: 'fired', messageId: '77' },
       '"order-17": fired, due 2026-01-31T09:30:00.000Z, generation 2, to final, key "k", last published as 77',
+    ],
+    [
+      { state: 'fired', messageId: '', isDeadLetter: true },
+      '"order-17": fired, due 2026-01-31T09:30:00.000Z, generation 2, to final, key "k", as a dead letter',
     ],
     [{ state: 'cancelled', target: '', key: '', generation: 1 }, '"order-17": cancelled, due 2026-01-31T09:30:00.000Z, generation 1'],
     [

@@ -28,9 +28,9 @@ describe('planDelay', () => {
     ['1 ms and no hold', delayed(1), { holdMs: 0 }, task(1)],
     ['5,000 ms and a hold of them', delayed(5_000), { holdMs: 5_000 }, { kind: 'hold', forMs: 5_000 }],
     ['5,001 ms and a hold of 5,000', delayed(5_001), { holdMs: 5_000 }, task(5_001)],
-    ['25 days', delayed(25 * day), {}, task(25 * day)],
-    ['25 days and 1 ms', delayed(25 * day + 1), {}, task(25 * day + 1, 25 * day)],
-    ['400 days', delayed(400 * day), {}, task(400 * day, 25 * day)],
+    ['18 days', delayed(18 * day), {}, task(18 * day)],
+    ['18 days and 1 ms', delayed(18 * day + 1), {}, task(18 * day + 1, 18 * day)],
+    ['400 days', delayed(400 * day), {}, task(400 * day, 18 * day)],
     ['a default of 250 ms', {}, { defaultMs: 250 }, { kind: 'hold', forMs: 250 }],
     ['a default of 251 ms', {}, { defaultMs: 251 }, task(251)],
     ['a default beside the publish time', delayed(0), { defaultMs: 5_000 }, { kind: 'now' }],
@@ -44,7 +44,7 @@ describe('planDelay', () => {
     ['the publish time itself', delayed(0), {}, task(0)],
     ['1 ms', delayed(1), {}, task(1)],
     ['250 ms', delayed(250), {}, task(250)],
-    ['25 days and 1 ms', delayed(25 * day + 1), {}, task(25 * day + 1, 25 * day)],
+    ['18 days and 1 ms', delayed(18 * day + 1), {}, task(18 * day + 1, 18 * day)],
     ['a default', {}, { defaultMs: 5_000 }, task(5_000)],
     ['a due time in the past', { 'ptk-deliver-at': '2025-12-31T23:59:59Z' }, {}, task(-1_000, -1_000, 'at 2025-12-31T23:59:59Z')],
   ])('with the ledger there is a task, with %s too', (_, attributes, given, plan) => {
@@ -56,8 +56,8 @@ describe('planDelay', () => {
       planDelay({ attributes: { 'ptk-deliver-at': text }, publishTimeMs: undefined }, publishTimeMs, { ...rules, isLedgered });
     expect(plan('2026-01-01T00:00:00Z')).toEqual(task(0, 0, 'at 2026-01-01T00:00:00Z'));
     expect(plan('2026-01-01T00:00:00.100Z')).toEqual(task(100, 100, 'at 2026-01-01T00:00:00.100Z'));
-    expect(plan('2027-01-01T00:00:00Z')).toEqual(task(365 * day, 25 * day, 'at 2027-01-01T00:00:00Z'));
-    expect(plan('2027-01-01T00:00:00Z', true)).toEqual(task(365 * day, 25 * day, 'at 2027-01-01T00:00:00Z'));
+    expect(plan('2027-01-01T00:00:00Z')).toEqual(task(365 * day, 18 * day, 'at 2027-01-01T00:00:00Z'));
+    expect(plan('2027-01-01T00:00:00Z', true)).toEqual(task(365 * day, 18 * day, 'at 2027-01-01T00:00:00Z'));
   });
 
   test('the clock of the function changes nothing where there is a publish time', () => {
@@ -68,10 +68,10 @@ describe('planDelay', () => {
 
 describe('hops', () => {
   test.each([
-    [0, 60, 25],
-    [25, 60, 50],
-    [50, 60, 60],
-    [0, 25, 25],
+    [0, 40, 18],
+    [18, 40, 36],
+    [36, 40, 40],
+    [0, 18, 18],
     [60, 60, 60],
     [0, -1, -1],
   ])('after one at day %i of %i comes one at day %i', (hopDay, dueDay, nextDay) => {
@@ -87,7 +87,7 @@ describe('hops', () => {
     [50 * day, 2],
     [50 * day + 1, 3],
     [400 * day, 16],
-  ])('a wait of %i ms is made of %i', (waitMs, hops) => {
+  ])('after %i ms under one generation version 0.1.0 was at hop %i at most', (waitMs, hops) => {
     expect(hopsOf(publishTimeMs, publishTimeMs + waitMs)).toBe(hops);
   });
 });

@@ -36,16 +36,45 @@ describe('decideSchedule, by a message', () => {
     ['of the same ms, with a shorter and so lower id', { publishTimeMs: 1_000, messageId: '9' }, {}, 'superseded'],
     ['1 ms older, with a higher id', { publishTimeMs: 999, messageId: '51' }, {}, 'superseded'],
     ['1 ms newer, with a lower id', { publishTimeMs: 1_001, messageId: '49' }, {}, 'write'],
-    ['the same, published again', { publishTimeMs: 5_000, messageId: '99', key: 'instruction 1' }, {}, 'same'],
     ['the same, delivered again', { publishTimeMs: 1_000, messageId: '50', key: 'instruction 1' }, {}, 'same'],
-    ['seen before, published again', { publishTimeMs: 5_000 }, { seen: ['instruction 2', 'instruction 0'] }, 'superseded'],
-    ['unlike those seen before', { publishTimeMs: 5_000 }, { seen: ['instruction 0'] }, 'write'],
+    ['the same, published before it', { publishTimeMs: 999, messageId: '49', key: 'instruction 1' }, {}, 'same'],
+    ['older, with another content', { publishTimeMs: 999, messageId: '49', key: 'instruction 1', content: 'b' }, {}, 'superseded'],
+    ['seen before what replaced it, and published again', { publishTimeMs: 5_000 }, { seen: ['instruction 2', 'instruction 0'] }, 'write'],
   ])('an instruction that is %s', (_, instr, stored, kind) => {
     for (const state of states) {
-      const { record } = storedEntry({ ...stored, state });
+      const { record } = storedEntry({ instr: instruction({ content: 'a' }), ...stored, state });
       const expected = kind === 'write' ? { kind, record: replaced(record, newer(instr)) } : { kind, record };
-      expect(decideSchedule(storedEntry({ ...stored, state }), newer(instr))).toEqual(expected);
+      expect(decideSchedule({ ...storedEntry(), record }, newer(instr))).toEqual(expected);
     }
+  });
+
+  const week = 604_800_000;
+  test.each<[string, number, number, string, ScheduleDecision['kind']]>([
+    ['9:59 min later, with a delay', 600_999, 700_000, 'a', 'same'],
+    ['10 min later, with a delay', 601_000, 700_000, 'a', 'write'],
+    ['a week later, for the same instant', week, 90_000, 'a', 'same'],
+    ['a week later, due at once', week, week, 'a', 'write'],
+    ['at once, with another content', 1_001, 90_000, 'b', 'write'],
+    ['a week later, for the same instant, with another content', week, 90_000, 'b', 'write'],
+  ])('what was published and is published again %s', (_, publishTimeMs, dueAtMs, content, kind) => {
+    const again = { ...newer({ publishTimeMs, key: 'instruction 1', content }), dueAtMs };
+    const decided = (changes: Partial<DelayRecord>) =>
+      decideSchedule(storedEntry({ instr: instruction({ content: 'a' }), ...changes }), again).kind;
+    expect([decided({ state: 'releasing' }), decided({ state: 'fired' })]).toEqual([kind, kind]);
+    // What did not go out gives way to the newest.
+    expect([decided({ state: 'pending' }), decided({ state: 'cancelled' })]).toEqual(['write', 'write']);
+  });
+
+  test('what became a dead letter comes when it is published again', () => {
+    const again = newer({ publishTimeMs: 100_000, key: 'instruction 1' });
+    expect(decideSchedule(storedEntry({ state: 'fired', messageId: 'out' }), again).kind).toBe('same');
+    expect(decideSchedule(storedEntry({ state: 'fired', messageId: '' }), again).kind).toBe('write');
+  });
+
+  test('what version 0.1.0 entered, and published, is the same message whatever it said', () => {
+    const again = newer({ publishTimeMs: 1_001, key: 'instruction 1', content: 'b' });
+    expect(decideSchedule(storedEntry({ state: 'fired' }), again).kind).toBe('same');
+    expect(decideSchedule(storedEntry({ state: 'pending' }), again).kind).toBe('write');
   });
 
   test.each<[number, ScheduleDecision['kind']]>([
@@ -89,6 +118,25 @@ describe('decideSchedule, by a call', () => {
         kind: 'write',
         record: { state: 'pending', generation: 5 },
       });
+  });
+
+  test.each<[string, number, object, 'same' | 'write']>([
+    ['a minute later', 60_000, {}, 'same'],
+    ['a minute later with another body', 60_000, { instr: { publishTimeMs: 60_000, messageId: '', key: 'call 2', content: 'b' } }, 'write'],
+    ['a minute later with another key', 60_000, { key: 'order 18' }, 'write'],
+    ['a minute later to another topic', 60_000, { target: 'projects/p/topics/other' }, 'write'],
+    ['an hour later, for a time to come', 3_600_000, { dueAtMs: 3_700_000 }, 'write'],
+    ['an hour later, for a time that is over', 3_600_000, { dueAtMs: 3_500_000 }, 'same'],
+  ])('made again %s for what went out', (_, publishTimeMs, changes, kind) => {
+    const again = {
+      ...newer({ publishTimeMs, messageId: '', key: 'call 2', content: 'a' }),
+      dueAtMs: 70_000,
+      target: 'final',
+      key: 'k',
+      ...changes,
+    };
+    const stored = storedEntry({ state: 'fired', messageId: '17', instr: instruction({ messageId: '', key: 'call 1', content: 'a' }) });
+    expect(decideSchedule(stored, again).kind).toBe(kind);
   });
 
   test('that finds its own write has done it', () => {

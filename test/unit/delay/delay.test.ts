@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DelayState } from '../../../src/shared/delay/ledger.ts';
+import { createDelay } from '../../../src/shared/delay/on-message.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
+import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 
 const context = { signal: new AbortController().signal };
@@ -127,6 +129,21 @@ describe('a message that is due soon', () => {
     expect(topics).toHaveLength(2);
   });
 
+  test('is published once by every process that gets it, where they share a store; a second publish of it is another message', async () => {
+    const { topics, system, parts } = setUpDelay();
+    const store = memoryRecordStore<never>(system.clock);
+    const [first, second] = [createDelay({ ...parts, store }), createDelay({ ...parts, store })];
+    const both = Promise.all([first(delayed(250), context), second(delayed(250), context)]);
+    await system.time.advance(250);
+    expect((await both).map(({ kind }) => kind).toSorted()).toEqual(['ack', 'nack']);
+    for (const [delay, messageId] of [[second, '1'] as const, [first, '1'] as const, [first, '2'] as const]) {
+      const verdict = delay(delayed(250, messageId), context);
+      await system.time.advance(250);
+      expect(await verdict).toEqual({ kind: 'ack', reason: 'processed' });
+    }
+    expect(topics).toHaveLength(2);
+  });
+
   test('is not acked where it cannot be published, and waits again', async () => {
     const { topics, delay, system, failure } = setUpDelay();
     failure.publish = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
@@ -172,7 +189,7 @@ describe('a default delay', () => {
 });
 
 describe('with every delayed message in the ledger', () => {
-  const setUp = () => setUpDelay({ ledgerAll: true });
+  const setUp = () => setUpDelay();
   const entries = async ({ delays }: ReturnType<typeof setUp>, state?: DelayState) => {
     const listed = [];
     for await (const { key, dueAtMs } of delays.list(state)) listed.push([key, dueAtMs]);
@@ -190,11 +207,11 @@ describe('with every delayed message in the ledger', () => {
     expect(topics[0]?.[1].attributes).toEqual({ 'ptk-key': 'k', 'ptk-delay-count': '1', ...origin });
   });
 
-  test('one that is due soon has one too, and one that is due now has none', async () => {
+  test('one that is due as soon as a task could be made has one too, and one that is due now has none', async () => {
     const world = setUp();
-    await world.delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '1' } }), context);
+    await world.delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-delay-ms': '251' } }), context);
     await world.delay(testMessage({ messageId: '2', attributes: { 'ptk-key': 'l', 'ptk-delay-ms': '0' } }), context);
-    expect(await entries(world)).toEqual([['k', published + 1]]);
+    expect(await entries(world)).toEqual([['k', published + 251]]);
     expect(world.topics.map(([, { attributes }]) => attributes['ptk-key'])).toEqual(['l']);
   });
 

@@ -193,9 +193,13 @@ describe('messages under one id', () => {
       ['2', 300],
     ] as const)
       expect(await world.delay(ordered('a', publishedMs, {}, messageId), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
-    expect([world.tasks.size, (await world.delays.get('order 7'))?.generation]).toEqual([1, 1]);
+    expect(world.tasks.size).toBe(1);
     await world.release(world.task(0));
-    expect(await world.delay(ordered('a', 0, {}, '1'), context)).toEqual({ kind: 'ack', reason: 'superseded' });
+    for (const [messageId, publishedMs] of [
+      ['1', 0],
+      ['3', 6_000],
+    ] as const)
+      expect(await world.delay(ordered('a', publishedMs, {}, messageId), context)).toEqual({ kind: 'ack', reason: 'superseded' });
     expect([world.topics.length, world.tasks.size]).toEqual([1, 0]);
   });
 
@@ -222,6 +226,18 @@ describe('messages under one id', () => {
       ['a', '5', 'replaced'],
       ['b', '6', undefined],
     ]);
+  });
+
+  test('give back the number of a correction that comes too late', async () => {
+    const world = setUpDelay();
+    await world.delay(ordered('a', 0, number), context);
+    await world.delay(ordered('b', 2_000), context);
+    const numbers = () => world.topics.map(([, { attributes }]) => attributes['ptk-seq']);
+    expect(numbers()).toEqual(['5']);
+    await world.delay(ordered('a', 0, number), context);
+    expect(numbers()).toEqual(['5']);
+    await world.delay(ordered('a', 1_000, { ...number, 'ptk-seq': '6' }, 'c'), context);
+    expect(numbers()).toEqual(['5', '6']);
   });
 
   test('give back each number, by the one that replaces it and by the next, which makes sure', async () => {

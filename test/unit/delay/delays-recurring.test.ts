@@ -1,14 +1,15 @@
 import { describe, expect, test } from 'vitest';
+import type { Calendar, PayloadStore } from '../../../src/entry/index.ts';
 import { calendar } from '../../../src/shared/calendar.ts';
 import { malformed, ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Schedule } from '../../../src/shared/delay/client.ts';
-import type { Calendar, PayloadStore } from '../../../src/shared/entry/index.ts';
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 
 const draft = { data: Buffer.from('x'), key: 'k' };
 const midnight = Date.UTC(2026, 0, 1);
 const second = 1_000;
+const hour = 3_600_000;
 const unreadable: Calendar = {
   next: () => {
     throw malformed('the time zone is "Europe/Berlin"');
@@ -67,6 +68,64 @@ describe('a recurrence', () => {
   test('of a cron pattern that is late leaves out what it missed', async () => {
     const { keys, next } = await run({ cron: '0 * * * *' }, [150 * 60 * second]);
     expect([keys, next]).toEqual([['k@2026-01-01T01:00:00.000Z'], '2026-01-01T04:00:00.000Z']);
+  });
+
+  test.each<[string, Schedule]>([
+    ['each 24 h', { everyMs: 24 * hour }],
+    ['each 24 h, from an instant on', { everyMs: 24 * hour, at: midnight + 24 * hour }],
+    ['at 0:00', { cron: '0 0 * * *' }],
+  ])('%s that a service schedules at each of its starts, every 20 h, comes each day', async (_, schedule) => {
+    const { delays, system, task, tasks, release, topics } = setUp();
+    for (let start = 0; start <= 6; start++) {
+      // Every other one is another version of the service, whose message has changed.
+      await delays.schedule({ data: Buffer.from(`version ${start >> 1}`) }, { id: 'order 7', ...schedule });
+      const nextMs = midnight + 20 * hour * (start + 1);
+      const due = task(0) ?? expect.fail();
+      if (due.scheduledForMs < nextMs) {
+        await system.time.advance(due.scheduledForMs - system.clock.nowMs());
+        await release(due);
+      }
+      await system.time.advance(nextMs - system.clock.nowMs());
+    }
+    expect(topics.map(([, { attributes }]) => attributes['ptk-key']?.slice(-24))).toEqual(
+      [1, 2, 3, 4, 5].map((day) => new Date(midnight + day * 24 * hour).toISOString()),
+    );
+    expect(tasks.size).toBe(1);
+  });
+
+  test('that is scheduled again while an occurrence cannot be published goes on with that one', async () => {
+    const { delays, system, task, dispatched, topics, failure } = setUp();
+    const schedule = () => delays.schedule({ data: Buffer.from('x') }, { id: 'order 7', everyMs: hour });
+    await schedule();
+    await system.time.advance(hour);
+    failure.publish = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
+    const due = task(0) ?? expect.fail();
+    await expect(dispatched(due)).rejects.toThrow('later');
+    expect(await schedule()).toMatchObject({ state: 'releasing', dueAtMs: midnight + hour });
+    failure.publish = undefined;
+    expect(await dispatched(due)).toMatchObject({ kind: 'published' });
+    expect([topics.length, (await delays.get('order 7'))?.dueAtMs]).toEqual([1, midnight + 2 * hour]);
+  });
+
+  test('has a task again once it is scheduled again, where its queue was purged', async () => {
+    const { delays, tasks } = setUp();
+    for (let start = 0; start < 2; start++) {
+      tasks.clear();
+      await delays.schedule(draft, { id: 'order 7', everyMs: hour });
+    }
+    expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([midnight + hour]);
+  });
+
+  test('that is scheduled with other times takes them', async () => {
+    const { delays, system } = setUp();
+    const dueAfter = async (schedule: Schedule) => (await delays.schedule(draft, { id: 'order 7', ...schedule })).dueAtMs - midnight;
+    expect(await dueAfter({ everyMs: 2 * hour })).toBe(2 * hour);
+    await system.time.advance(hour / 2);
+    expect(await dueAfter({ everyMs: hour })).toBe(1.5 * hour);
+    expect(await dueAfter({ everyMs: hour, at: midnight + 5 * hour })).toBe(5 * hour);
+    expect(await dueAfter({ everyMs: hour, at: midnight + 3 * hour })).toBe(3 * hour);
+    expect(await dueAfter({ cron: '0 9 * * *' })).toBe(9 * hour);
+    expect(await dueAfter({ cron: '0 9 * * *', timeZone: 'Europe/Berlin' })).toBe(8 * hour);
   });
 
   test('tells what was published last, and what comes next', async () => {

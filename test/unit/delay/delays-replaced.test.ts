@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import type { PayloadStore } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { createDelays } from '../../../src/shared/delay/client.ts';
 import { type DelayLedger, ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
-import type { PayloadStore } from '../../../src/shared/entry/index.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { gate } from '../../support/manual-system.ts';
@@ -203,6 +203,39 @@ test('a new time for a large message that is published at that moment comes too 
   await world.delays.schedule(large, { id: 'order 7', inMs: 0 });
   const payloads: PayloadStore = { ...world.payloads, get: (ref) => world.release(world.task(0)).then(() => world.payloads.get(ref)) };
   expect(await createDelays({ ...world.parts, payloads }).reschedule('order 7', nowMs + day)).toEqual({ outcome: 'tooLate' });
+});
+
+test('a message without an id whose entry was written without an answer is cancelled once the store answers again', async () => {
+  const world = setUpDelay();
+  let isDown = false;
+  const down = new ToolkitError('STORE_UNAVAILABLE', 'down');
+  const answering =
+    <A extends unknown[], R>(call: (...args: A) => Promise<R>) =>
+    async (...args: A) => {
+      if (isDown) throw down;
+      return call(...args);
+    };
+  const put = answering(world.ledger.put);
+  const ledger: DelayLedger = {
+    ...world.ledger,
+    get: answering(world.ledger.get),
+    look: answering(world.ledger.look),
+    async put(...args) {
+      const result = await put(...args);
+      if (world.names.size > 0) return result;
+      isDown = true;
+      throw down;
+    },
+  };
+  const first = createDelays({ ...world.parts, ledger }).schedule(draft, { inMs: day });
+  const failed = expect(first).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+  for (let second = 0; second < 15; second++) await world.system.time.advance(1_000);
+  await failed;
+  isDown = false;
+  await world.delays.schedule(draft, { inMs: day });
+  for (let second = 0; second < 70; second++) await world.system.time.advance(1_000);
+  expect(await world.repair()).toMatchObject({ checked: 1, rearmed: 0 });
+  expect(world.tasks.size).toBe(1);
 });
 
 test('a message without an id whose task cannot be made is cancelled, so that a call again and a repair make one', async () => {

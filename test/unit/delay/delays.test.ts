@@ -20,6 +20,15 @@ const listed = async ({ list }: World['delays'], state?: DelayState) => {
 };
 const malformed = expect.objectContaining({ code: 'MALFORMED_MESSAGE' });
 
+test('an entry whose message can never be published says that it became a dead letter, until it is scheduled again', async () => {
+  const { delays, failure, release, task } = setUpDelay();
+  await delays.schedule(draft, inFive);
+  failure.publish = new ToolkitError('REFUSED', 'no');
+  await release(task(0));
+  expect(await delays.get('order 7')).toMatchObject({ state: 'fired', isDeadLetter: true });
+  expect(await delays.schedule(draft, inFive)).not.toHaveProperty('isDeadLetter');
+});
+
 describe('schedule', () => {
   test('makes an entry and its task, and says what there is', async () => {
     const { delays, tasks, bodies } = setUp();

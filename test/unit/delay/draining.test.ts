@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import type { Task } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { createDelay } from '../../../src/shared/delay/on-message.ts';
 import { createRepair } from '../../../src/shared/delay/repair.ts';
-import type { Task } from '../../../src/shared/entry/index.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { plainCalendar, setUpDelay } from '../../support/memory-delay-layer.ts';
 
@@ -29,17 +29,17 @@ describe('of a queue that takes no new tasks', () => {
 
   test('a long wait goes to another one with its next hop, where a repair finds it, and ends with one message', async () => {
     const { delays, release, dispatched, task, waiting, topics, repair, system } = setUp();
-    await delays.schedule(draft, { id: 'order 7', inMs: 60 * day });
+    await delays.schedule(draft, { id: 'order 7', inMs: 45 * day });
     const first = task(0) ?? expect.fail();
-    await system.time.advance(25 * day);
+    await system.time.advance(18 * day);
     expect(await release(first)).toEqual({ kind: 'hop', hop: 1 });
-    expect(waiting()).toEqual([[fresh, 50 * day]]);
+    expect(waiting()).toEqual([[fresh, 36 * day]]);
     // Its answer was lost.
     expect(await dispatched(first, 2)).toEqual({ kind: 'ended' });
-    await system.time.advance(day);
+    await system.time.advance(18 * day);
     expect(await repair()).toMatchObject({ checked: 1, rearmed: 0, tooNew: 0 });
-    expect(await release(task(0))).toEqual({ kind: 'hop', hop: 2 });
-    expect([waiting(), topics.length]).toEqual([[[fresh, 60 * day]], 0]);
+    expect(await release(task(0))).toEqual({ kind: 'hop', hop: 1 });
+    expect([waiting(), topics.length]).toEqual([[[fresh, 45 * day]], 0]);
     expect(await release(task(0))).toMatchObject({ kind: 'published' });
     expect([waiting(), topics.length]).toEqual([[], 1]);
   });

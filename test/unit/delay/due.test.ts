@@ -21,6 +21,28 @@ const instants: [text: string, atMs: number][] = [
   ['2024-02-29T00:00:00Z', 1_709_164_800_000],
   ['1970-01-01T00:00:00Z', 0],
   ['9999-12-31T23:59:59.999Z', 253_402_300_799_999],
+  ['2026-01-01t00:00:01z', 1_767_225_601_000],
+  ['2026-01-01 00:00:01.5Z', 1_767_225_601_500],
+  ['2026-01-01T00:00:01,5Z', 1_767_225_601_500],
+  ['2026-01-01T01:30Z', 1_767_231_000_000],
+  ['2026-01-01T02:00+02:00', 1_767_225_600_000],
+  ['2026-01-01T02:00:00+02', 1_767_225_600_000],
+  ['2025-12-31T18:30:00-0530', 1_767_225_600_000],
+  ['2016-12-31T23:59:60Z', 1_483_228_800_000],
+  ['2017-01-01T00:59:60.25+01:00', 1_483_228_800_250],
+];
+
+/** Durations of ISO 8601, and the ms that they last. */
+const durations: [text: string, ms: number][] = [
+  ['PT0S', 0],
+  ['PT15M', 900_000],
+  ['pt15m', 900_000],
+  ['PT1H30M', 5_400_000],
+  ['PT36H', 129_600_000],
+  ['P1DT12H', 129_600_000],
+  ['P2W', 1_209_600_000],
+  ['PT0.5S', 500],
+  ['PT1,0001S', 1_001],
 ];
 
 const before1970 = ['1969-12-31T23:59:59.999Z', '0001-01-01T00:00:00Z', '0001-01-01T00:00:00+01:00', '0000-01-01T00:00:00+01:00'];
@@ -44,11 +66,36 @@ const noInstants: string[] = [
   '+010000-01-01T00:00:00Z',
   '9999-12-31T23:59:59.999001Z',
   '9999-12-31T23:59:59-00:01',
+  '2026-01-01T00:00',
+  '2026-01-01T00Z',
+  '2026-01-01T00:60:00Z',
+  '2026-01-01T00:00:61Z',
+  '2026-01-01T00:00:60Z',
+  '2026-01-01T00:00:00+24:00',
+  '2026-01-01T00:00:00 Europe/Berlin',
+  'P',
+  'PT',
+  'P1Y',
+  'P1M',
+  '-PT1H',
+  'PT1.5H',
+  'P1DT',
 ];
 
 describe('dueOf', () => {
   test.each(instants)('ptk-deliver-at %s is that instant, and never an earlier ms', (text, dueAtMs) => {
     expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({ dueAtMs, instruction: `at ${text}` });
+  });
+
+  test.each(durations)('ptk-deliver-at and ptk-delay-ms %s count from the publish time', (text, ms) => {
+    expect(dueOf(message({ 'ptk-deliver-at': text }))).toEqual({ dueAtMs: publishTimeMs + ms, instruction: `at ${text}` });
+    expect(dueOf(message({ 'ptk-delay-ms': text }))).toEqual({ dueAtMs: publishTimeMs + ms, instruction: `after ${text}` });
+  });
+
+  test('an instant without a time zone has several meanings, and the error says what is missing', () => {
+    expect(() => dueOf(message({ 'ptk-deliver-at': '2026-01-31T09:30' }))).toThrow(
+      malformed('ptk-deliver-at is "2026-01-31T09:30", which names no time zone; an instant ends in Z or in an offset such as +01:00'),
+    );
   });
 
   test.each(before1970)('ptk-deliver-at %s is the first instant of 1970, which every service holds', (text) => {
@@ -113,7 +160,7 @@ describe('a default delay', () => {
 
   test('takes the place of no delay that cannot be read', () => {
     expect(() => dueOf(message({ 'ptk-delay-ms': '1h' }), 5)).toThrow(
-      malformed('ptk-delay-ms is "1h"; it must be a whole number of ms from 0'),
+      malformed('ptk-delay-ms is "1h"; it must be a whole number of ms from 0, or a duration such as PT15M'),
     );
   });
 });
@@ -138,6 +185,10 @@ describe('instantOf', () => {
     ['as long as the year 9999 lasts', { inMs: 251_635_075_199_999 }, 253_402_300_799_999],
   ])('takes %s', (_, when, atMs) => {
     expect(instantOf(when, nowMs)).toBe(atMs);
+  });
+
+  test.each(durations)('at %s is so long from now', (at, ms) => {
+    expect(instantOf({ at }, nowMs)).toBe(nowMs + ms);
   });
 
   test.each(before1970)('at %s is the first instant of 1970', (at) => {

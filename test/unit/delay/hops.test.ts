@@ -1,7 +1,10 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import type { Scheduler, TaskName } from '../../../src/entry/index.ts';
 import { createDelays } from '../../../src/shared/delay/client.ts';
+import { claimed } from '../../../src/shared/delay/decide.ts';
+import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
 import { createRepair } from '../../../src/shared/delay/repair.ts';
-import type { Scheduler, TaskName } from '../../../src/shared/entry/index.ts';
+import { ledgerTaskId, type TaskBody } from '../../../src/shared/delay/tasks.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 
 const day = 86_400_000;
@@ -15,7 +18,7 @@ async function setUp(firedHops: number, lateDays = 0) {
   for (let hop = 1; hop <= firedHops; hop++) {
     const task = world.task(0) ?? expect.fail();
     await world.system.time.advance(task.scheduledForMs + lateDays * day - world.system.clock.nowMs());
-    expect(await world.release(task)).toEqual({ kind: 'hop', hop: hop + 1 });
+    expect(await world.release(task)).toEqual({ kind: 'hop', hop: 1 });
   }
   const asked: TaskName[] = [];
   const { remove, exists } = world.scheduler;
@@ -30,19 +33,29 @@ async function setUp(firedHops: number, lateDays = 0) {
   return { ...world, asked, delays: createDelays(parts), repair: createRepair(parts) };
 }
 
+/** The same as version 0.1.0 left it: its hops were of 25 days, and all of one generation. The last of them is due in a day. */
+async function setUpOld(hops: number) {
+  const world = await setUp(0);
+  const first = world.task(0) ?? expect.fail();
+  const body: TaskBody = { ...world.bodies()[0], hop: hops, scheduledForMs: world.system.clock.nowMs() + hops * 25 * day };
+  const { ledger = expect.fail(), scheduledForMs } = body;
+  world.tasks.clear();
+  world.names.clear();
+  await world.scheduler.schedule({ ...first, id: ledgerTaskId(ledger, hops), scheduledForMs, body: Buffer.from(JSON.stringify(body)) });
+  await world.system.time.advance((hops * 25 - 1) * day);
+  return world;
+}
+
 test.each([
-  ['at once', 0, 0, 2],
-  ['after a hop', 1, 0, 2],
-  ['after 40 hops', 40, 0, 4],
-  ['after 40 hops, each 6 days late', 40, 6, 4],
-])(
-  'what is due in the year 9999 and cancelled %s costs a call for each task that may exist, and leaves none',
-  async (_, hops, late, calls) => {
-    const { delays, tasks, asked } = await setUp(hops, late);
-    expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
-    expect([tasks.size, asked.length]).toEqual([0, calls]);
-  },
-);
+  ['at once', 0, 0],
+  ['after a hop', 1, 0],
+  ['after 40 hops', 40, 0],
+  ['after 40 hops, each 12 days late', 40, 12],
+])('what is due in the year 9999 and cancelled %s leaves no task, and costs two calls', async (_, hops, late) => {
+  const { delays, tasks, asked } = await setUp(hops, late);
+  expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
+  expect([tasks.size, asked.length]).toEqual([0, 2]);
+});
 
 test.each([0, 40])('replaced or moved after %i hops it has one task, the new one', async (hops) => {
   const { delays, tasks, asked, system } = await setUp(hops);
@@ -50,17 +63,48 @@ test.each([0, 40])('replaced or moved after %i hops it has one task, the new one
   await delays.schedule(draft, never);
   await delays.reschedule('order 7', atMs);
   expect([...tasks.values()].map(({ scheduledForMs }) => scheduledForMs)).toEqual([atMs]);
-  expect(asked.length).toBeLessThanOrEqual(8);
+  expect(asked.length).toBeLessThanOrEqual(4);
 });
 
-test('a repair finds its task after 40 hops, and asks for four at most where there is none', async () => {
+test('a repair finds its task after 40 hops, and asks for few where there is none', async () => {
   const { repair, tasks, asked, system } = await setUp(40);
-  await system.time.advance(24 * day);
+  await system.time.advance(17 * day);
   expect(await repair()).toMatchObject({ checked: 1, rearmed: 0 });
   tasks.clear();
   asked.length = 0;
   expect(await repair()).toMatchObject({ checked: 1, rearmed: 1 });
-  expect([tasks.size, asked.length]).toEqual([1, 4]);
+  expect([tasks.size, asked.length]).toEqual([1, 2]);
+});
+
+describe.each([1, 2, 14])('a task that version 0.1.0 made as hop %i', (hops) => {
+  test('is found by a repair, and goes on in hops that are found too', async () => {
+    const { repair, tasks, release, task, system, delays } = await setUpOld(hops);
+    expect(await repair()).toMatchObject({ checked: 1, rearmed: 0, tooNew: 0 });
+    await system.time.advance(day);
+    expect(await release(task(0))).toEqual({ kind: 'hop', hop: 1 });
+    await system.time.advance(17 * day);
+    expect(await repair()).toMatchObject({ checked: 1, rearmed: 0, tooNew: 0 });
+    expect([tasks.size, (await delays.get('order 7'))?.generation]).toEqual([1, 2]);
+  });
+
+  test('is taken away where its entry is cancelled', async () => {
+    const { delays, tasks } = await setUpOld(hops);
+    expect(await delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
+    expect(tasks.size).toBe(0);
+  });
+});
+
+test('a hop that comes again while version 0.1.0 releases the one behind it waits, and takes nothing from that run', async () => {
+  const { delays, dispatched, task, ledger, system } = await setUp(0);
+  const hop = task(0) ?? expect.fail();
+  const key = ledgerKeyOf('order 7');
+  const stored = (await ledger.get(key)) ?? expect.fail();
+  await ledger.put(key, claimed(stored.record, 'run of the next hop', 60_000), stored.version, 'forever');
+  expect(await dispatched(hop)).toEqual({ kind: 'busy' });
+  expect((await ledger.get(key))?.record.runId).toBe('run of the next hop');
+  await system.time.advance(60_000);
+  expect(await dispatched(hop)).toEqual({ kind: 'hop', hop: 1 });
+  expect(await delays.cancel('order 7')).toEqual({ outcome: 'tooLate' });
 });
 
 test('a repair finds the task of what was due 30 days ago and waits in a queue that stands still', async () => {

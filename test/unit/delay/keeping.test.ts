@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import type { PayloadStore } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { createDelays } from '../../../src/shared/delay/client.ts';
 import type { DelayLedger } from '../../../src/shared/delay/ledger.ts';
-import type { PayloadStore } from '../../../src/shared/entry/index.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';

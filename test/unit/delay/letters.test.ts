@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import type { PayloadStore } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { payloadRef } from '../../../src/shared/delay/payloads.ts';
-import type { PayloadStore } from '../../../src/shared/entry/index.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
-import { setUpDelay } from '../../support/memory-delay-layer.ts';
+import { setUpDelay, unentered } from '../../support/memory-delay-layer.ts';
 
 const context = { signal: new AbortController().signal };
 const refused = new ToolkitError('REFUSED', 'no');
@@ -32,7 +32,7 @@ const lettersOf = ({ kept }: World['deadLetters']) => kept.map(({ message }) => 
 
 async function setUp(schedule: (world: World) => Promise<unknown>, answers: number, maxAttempts = 0) {
   const { stored, left, payloads } = failingStore(answers);
-  const world = setUpDelay({ payloads }, { payloads, options: { maxAttempts } }, { payloads });
+  const world = setUpDelay({ ...unentered, payloads }, { payloads, options: { maxAttempts } }, { payloads });
   await schedule(world);
   const only = world.task(0) ?? expect.fail();
   const { payload } = world.bodies()[0];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { PayloadStore } from '../../../src/shared/entry/index.ts';
+import type { PayloadStore } from '../../../src/entry/index.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';

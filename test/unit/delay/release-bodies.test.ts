@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import type { OutgoingMessage, Publisher } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { sizeOf } from '../../../src/shared/core/message-limits.ts';
-import type { OutgoingMessage } from '../../../src/shared/entry/index.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
-import { setUpDelay } from '../../support/memory-delay-layer.ts';
+import { gate } from '../../support/manual-system.ts';
+import { setUpDelay, unentered } from '../../support/memory-delay-layer.ts';
 import { type RecordingPublisher, recordingPublisher } from '../../support/recording-publisher.ts';
 
 const context = { signal: new AbortController().signal };
@@ -19,13 +20,13 @@ const body = (changes: object = {}): string =>
 
 describe('the body of a task', () => {
   test('is released as it stands there', async () => {
-    const { topics, releasing } = setUpDelay();
+    const { topics, releasing } = setUpDelay(unentered);
     expect(await releasing({ id: 't', queue: 'q', body: body(), attempt: 1 })).toEqual({ kind: 'published', messageId: 'out-0' });
     expect(topics).toEqual([['final', { data: Buffer.from([0x00, 0xff]), attributes: { 'ptk-key': 'k', 'ptk-delay-count': '1' } }]]);
   });
 
   test('goes to the target that it names', async () => {
-    const { topics, releasing } = setUpDelay();
+    const { topics, releasing } = setUpDelay(unentered);
     await releasing({ id: 't', queue: 'q', body: body({ target: 'audit' }), attempt: 1 });
     expect(topics.map(([topic]) => topic)).toEqual(['audit']);
   });
@@ -41,7 +42,7 @@ describe('the body of a task', () => {
     ['lacks its message', body({ message: undefined })],
     ['tells of a payload without its digest', body({ message: undefined, payload: { id: 'p', bytes: 5 } })],
   ])('that %s is one dead letter, however often it is dispatched', async (_, malformed) => {
-    const { topics, tasks, deadLetters, releasing } = setUpDelay();
+    const { topics, tasks, deadLetters, releasing } = setUpDelay(unentered);
     for (const attempt of [1, 2]) {
       expect(await releasing({ id: 't', queue: 'q', body: malformed, attempt })).toEqual({ kind: 'deadLettered', reason: 'malformed' });
     }
@@ -51,7 +52,7 @@ describe('the body of a task', () => {
   });
 
   test('whose next hop can never be made is one dead letter', async () => {
-    const { deadLetters, releasing } = setUpDelay();
+    const { deadLetters, releasing } = setUpDelay(unentered);
     const message = { data: '', attributes: { 'ptk-delay-count': 'x' } };
     for (const attempt of [1, 2]) {
       const released = await releasing({ id: 't', queue: 'q', body: body({ message, dueAtMs: 3_000 }), attempt });
@@ -61,7 +62,7 @@ describe('the body of a task', () => {
   });
 
   test('of a format that is newer than this release waits for a later one', async () => {
-    const { topics, deadLetters, releasing } = setUpDelay();
+    const { topics, deadLetters, releasing } = setUpDelay(unentered);
     for (const attempt of [1, 2]) {
       await expect(releasing({ id: 't', queue: 'q', body: body({ v: 2 }), attempt })).rejects.toThrow('the task has format 2');
     }
@@ -70,7 +71,7 @@ describe('the body of a task', () => {
   });
 
   test('of a newer format is kept as it is where no dispatch may follow', async () => {
-    const { deadLetters, releasing } = setUpDelay({}, { options: { maxAttempts: 3 } });
+    const { deadLetters, releasing } = setUpDelay(unentered, { options: { maxAttempts: 3 } });
     expect(await releasing({ id: 't', queue: 'q', body: body({ v: 2 }), attempt: 3 })).toEqual({
       kind: 'deadLettered',
       reason: 'attempts',
@@ -81,7 +82,7 @@ describe('the body of a task', () => {
 
 describe('a message that can never be published', () => {
   test('is one dead letter, however often its task is dispatched', async () => {
-    const { failure, deadLetters, task, delay, dispatched } = setUpDelay();
+    const { failure, deadLetters, task, delay, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ data: 'x', attributes: { ...delayed, a: 'b' } }), context);
     const only = task(0) ?? expect.fail();
     failure.publish = new ToolkitError('REFUSED', 'no');
@@ -95,7 +96,7 @@ describe('a message that can never be published', () => {
   const setUp = async (refusal: RecordingPublisher['refusal']) => {
     const publisher = recordingPublisher();
     publisher.refusal = refusal;
-    const { deadLetters, task, delay, dispatched } = setUpDelay({ targets: ['audit'] }, { publisher });
+    const { deadLetters, task, delay, dispatched } = setUpDelay({ ...unentered, targets: ['audit'] }, { publisher });
     await delay(testMessage({ attributes: { ...delayed, ...number, 'ptk-target': 'audit' } }), context);
     const only = task(0) ?? expect.fail();
     const sent = () =>
@@ -131,7 +132,7 @@ describe('a message that no task holds', () => {
   const sizes = [85_000, 1_000_000, 9_999_000];
   const setUp = async (bytes: number) => {
     const data = Buffer.alloc(bytes, 'grüße');
-    const world = setUpDelay();
+    const world = setUpDelay(unentered);
     expect(await world.delay(testMessage({ data, attributes: delayed, orderingKey: 'o' }), context)).toEqual({
       kind: 'ack',
       reason: 'scheduled',
@@ -151,7 +152,7 @@ describe('a message that no task holds', () => {
   });
 
   test('goes with the task as long as it fits', async () => {
-    const { bodies, delay } = setUpDelay();
+    const { bodies, delay } = setUpDelay(unentered);
     // In base64 84,920 and 84,924 bytes, beside 80 of its attributes; a task carries 85,000.
     await delay(testMessage({ data: Buffer.alloc(63_690), attributes: delayed }), context);
     await delay(testMessage({ messageId: '2', data: Buffer.alloc(63_691), attributes: { ...delayed, 'ptk-key': 'l' } }), context);
@@ -190,10 +191,32 @@ describe('a message that no task holds', () => {
     [9_999_875, 'scheduled'],
     [9_999_876, 'tooLarge'],
   ])('is delayed with %i bytes of data: %s, for Pub/Sub takes 10 MB with what is added', async (bytes, reason) => {
-    const { delay, task, release, topics } = setUpDelay();
+    const { delay, task, release, topics } = setUpDelay(unentered);
     expect(await delay(testMessage({ data: Buffer.alloc(bytes), attributes: delayed }), context)).toMatchObject({ reason });
     if (reason === 'tooLarge') return expect(task(0)).toBe(undefined);
     await release(task(0));
     expect(topics.map(([, message]) => sizeOf(message))).toEqual([9_999_952]);
   });
+});
+
+test('of payloads of 9 MB two are in hand at a time, and a small message waits for none', async () => {
+  const published: string[] = [];
+  const opened = gate();
+  const publisher: Publisher = {
+    async publish(_, [message]) {
+      published.push(message?.attributes['ptk-key'] ?? '');
+      await opened.opened;
+      return ['m'];
+    },
+  };
+  const { delay, task, dispatched, system } = setUpDelay(unentered, { publisher });
+  const data = Buffer.alloc(9_000_000);
+  for (const [key, bytes] of Object.entries({ a: data, b: data, c: data, small: Buffer.from('x') }))
+    await delay(testMessage({ messageId: key, attributes: { ...delayed, 'ptk-key': key }, data: bytes }), context);
+  const released = Promise.all([0, 1, 2, 3].map((index) => dispatched(task(index) ?? expect.fail())));
+  await expect.poll(() => published).toHaveLength(3);
+  await system.time.settled();
+  expect(published.toSorted()).toEqual(['a', 'b', 'small']);
+  opened.open();
+  expect((await released).map(({ kind }) => kind)).toEqual(Array(4).fill('published'));
 });

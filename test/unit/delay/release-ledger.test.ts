@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import type { OutgoingMessage, Task } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { createRelease } from '../../../src/shared/delay/release.ts';
-import type { OutgoingMessage, Task } from '../../../src/shared/entry/index.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { faultyStore, type StoreFault } from '../../support/faulty-store.ts';
 import { gate, settled } from '../../support/manual-system.ts';
@@ -188,12 +188,16 @@ describe('under an id', () => {
     expect(await payloads.get(payload)).toBeUndefined();
   });
 
-  test('400 days are sixteen tasks, and a new due time ends the older ones', async () => {
-    const { topics, delays, task, release } = setUpDelay();
+  test('400 days are 23 tasks, each of a generation of its own, and a new due time ends the older ones', async () => {
+    const { topics, delays, task, release, system } = setUpDelay();
     await delays.schedule(draft, { id: 'order 7', inMs: 400 * day });
-    for (let hop = 2; hop <= 16; hop++) expect(await release(task(0))).toEqual({ kind: 'hop', hop });
+    for (let hop = 1; hop < 23; hop++) {
+      await system.time.advance(18 * day);
+      expect(await release(task(0))).toEqual({ kind: 'hop', hop: 1 });
+    }
+    expect(await delays.get('order 7')).toMatchObject({ state: 'pending', generation: 23 });
     const last = task(0);
-    await delays.reschedule('order 7', Date.UTC(2026, 0, 2));
+    await delays.reschedule('order 7', system.clock.nowMs() + day);
     expect(await release(last)).toEqual({ kind: 'ended' });
     expect(topics).toEqual([]);
     expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });

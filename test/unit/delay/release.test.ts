@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import type { OutgoingMessage } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import type { OutgoingMessage } from '../../../src/shared/entry/index.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { gate } from '../../support/manual-system.ts';
-import { setUpDelay } from '../../support/memory-delay-layer.ts';
+import { setUpDelay, unentered } from '../../support/memory-delay-layer.ts';
 
 const context = { signal: new AbortController().signal };
 const day = 86_400_000;
@@ -14,7 +14,7 @@ const number = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
 
 describe('release', () => {
   test('publishes what was delayed as it was, without the instruction, and with how often it was delayed', async () => {
-    const { topics, task, delay, release } = setUpDelay();
+    const { topics, task, delay, release } = setUpDelay(unentered);
     const attributes = { a: 'é', 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': '1' };
     const message = testMessage({
       messageId: '5',
@@ -29,7 +29,7 @@ describe('release', () => {
   });
 
   test('a released message that is delayed again gets a new task and counts on', async () => {
-    const { topics, task, names, delay, release } = setUpDelay();
+    const { topics, task, names, delay, release } = setUpDelay(unentered);
     await delay(testMessage({ attributes: delayed }), context);
     await release(task(0));
     await delay(testMessage({ attributes: { ...topics[0]?.[1].attributes, 'ptk-delay-ms': '5000' } }), context);
@@ -44,7 +44,7 @@ describe('release', () => {
     [40, 40],
   ])('tells how late it is: %i ms after the due time by the clock here it is late by %i', async (afterMs, latenessMs) => {
     const late: number[] = [];
-    const { task, delay, release, system } = setUpDelay({}, { onPublished: (ms) => void late.push(ms) });
+    const { task, delay, release, system } = setUpDelay(unentered, { onPublished: (ms) => void late.push(ms) });
     await delay(testMessage({ attributes: delayed }), context);
     await system.time.advance(5_000 + afterMs);
     await release(task(0));
@@ -54,10 +54,10 @@ describe('release', () => {
 
 describe('a task of several hops', () => {
   test.each([
-    ['60 days', '2026-03-02T00:00:00Z', [25, 50, 60]],
-    ['400 days', '2027-02-05T00:00:00Z', [25, 50, 75, 100, 125, 150, 175, 200, 225, 250, 275, 300, 325, 350, 375, 400]],
+    ['60 days', '2026-03-02T00:00:00Z', [18, 36, 54, 60]],
+    ['400 days', '2027-02-05T00:00:00Z', Array.from({ length: 23 }, (_, hop) => Math.min(18 * (hop + 1), 400))],
   ])('makes one after the other until its %s are over, and publishes once', async (_, text, days) => {
-    const { topics, task, tasks, delay, release, dispatched } = setUpDelay();
+    const { topics, task, tasks, delay, release, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-deliver-at': text } }), context);
     const scheduled: number[] = [];
     for (let hop = 1; hop < days.length; hop++) {
@@ -74,7 +74,7 @@ describe('a task of several hops', () => {
   });
 
   test('is dispatched again where the next one could not be made', async () => {
-    const { failure, task, tasks, delay, release, dispatched } = setUpDelay();
+    const { failure, task, tasks, delay, release, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ attributes: { 'ptk-key': 'k', 'ptk-deliver-at': '2026-03-02T00:00:00Z' } }), context);
     failure.schedule = later;
     await expect(dispatched(task(0) ?? expect.fail())).rejects.toThrow(later);
@@ -86,7 +86,7 @@ describe('a task of several hops', () => {
 
 describe('a task that is dispatched again', () => {
   test('after its answer was lost publishes nothing', async () => {
-    const { topics, task, delay, dispatched } = setUpDelay();
+    const { topics, task, delay, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ attributes: delayed }), context);
     const only = task(0) ?? expect.fail();
     await dispatched(only);
@@ -104,7 +104,7 @@ describe('a task that is dispatched again', () => {
         return ['m1'];
       },
     };
-    const { task, delay, dispatched, system } = setUpDelay({}, { publisher });
+    const { task, delay, dispatched, system } = setUpDelay(unentered, { publisher });
     await delay(testMessage({ attributes: delayed }), context);
     const only = task(0) ?? expect.fail();
     const first = dispatched(only);
@@ -117,7 +117,7 @@ describe('a task that is dispatched again', () => {
   });
 
   test('after a failed publish may publish at once, and is never busy', async () => {
-    const { topics, failure, task, delay, dispatched } = setUpDelay();
+    const { topics, failure, task, delay, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ attributes: delayed }), context);
     const only = task(0) ?? expect.fail();
     failure.publish = later;
@@ -128,7 +128,7 @@ describe('a task that is dispatched again', () => {
   });
 
   test('after a publish that was not answered publishes a copy under the same key', async () => {
-    const { topics, failure, task, delay, dispatched } = setUpDelay();
+    const { topics, failure, task, delay, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ attributes: delayed }), context);
     const only = task(0) ?? expect.fail();
     failure.answer = later;
@@ -142,7 +142,7 @@ describe('a task that is dispatched again', () => {
 
 describe('attempts', () => {
   test.each([1, 2])('%i of 3 fail, and the task is dispatched again', async (attempt) => {
-    const { failure, deadLetters, task, delay, dispatched } = setUpDelay({}, { options: { maxAttempts: 3 } });
+    const { failure, deadLetters, task, delay, dispatched } = setUpDelay(unentered, { options: { maxAttempts: 3 } });
     await delay(testMessage({ attributes: delayed }), context);
     failure.publish = later;
     await expect(dispatched(task(0) ?? expect.fail(), attempt)).rejects.toThrow(later);
@@ -150,7 +150,7 @@ describe('attempts', () => {
   });
 
   test.each([3, 4])('%i of 3 fail, and the message is a dead letter with its own attributes', async (attempt) => {
-    const { failure, deadLetters, task, delay, dispatched } = setUpDelay({}, { options: { maxAttempts: 3 } });
+    const { failure, deadLetters, task, delay, dispatched } = setUpDelay(unentered, { options: { maxAttempts: 3 } });
     const message = testMessage({ messageId: '5', data: 'x', attributes: { a: 'b', ...delayed }, orderingKey: 'o' });
     await delay(message, context);
     failure.publish = later;
@@ -172,21 +172,21 @@ describe('attempts', () => {
   });
 
   test('that succeed at last are no dead letter', async () => {
-    const { deadLetters, task, delay, dispatched } = setUpDelay({}, { options: { maxAttempts: 3 } });
+    const { deadLetters, task, delay, dispatched } = setUpDelay(unentered, { options: { maxAttempts: 3 } });
     await delay(testMessage({ attributes: delayed }), context);
     expect(await dispatched(task(0) ?? expect.fail(), 3)).toEqual({ kind: 'published', messageId: 'out-0' });
     expect(deadLetters.kept).toEqual([]);
   });
 
   test('are not counted without a limit', async () => {
-    const { failure, task, delay, dispatched } = setUpDelay();
+    const { failure, task, delay, dispatched } = setUpDelay(unentered);
     await delay(testMessage({ attributes: delayed }), context);
     failure.publish = later;
     await expect(dispatched(task(0) ?? expect.fail(), 1_000)).rejects.toThrow(later);
   });
 
   test('that are used up leave the number of the message to its stream', async () => {
-    const { topics, failure, task, delay, dispatched } = setUpDelay({}, { options: { maxAttempts: 3 } });
+    const { topics, failure, task, delay, dispatched } = setUpDelay(unentered, { options: { maxAttempts: 3 } });
     await delay(testMessage({ attributes: { ...delayed, ...number } }), context);
     failure.answer = later;
     expect(await dispatched(task(0) ?? expect.fail(), 3)).toEqual({ kind: 'deadLettered', reason: 'attempts' });
@@ -198,7 +198,7 @@ describe('attempts', () => {
 });
 
 describe('the last attempt', () => {
-  const setUp = () => setUpDelay({}, { options: { maxAttempts: 3 } });
+  const setUp = () => setUpDelay(unentered, { options: { maxAttempts: 3 } });
 
   test('that finds another dispatch at it leaves the number to that one', async () => {
     const opened = gate();
@@ -210,7 +210,7 @@ describe('the last attempt', () => {
         return ['m1'];
       },
     };
-    const { deadLetters, task, delay, dispatched, system } = setUpDelay({}, { options: { maxAttempts: 3 }, publisher });
+    const { deadLetters, task, delay, dispatched, system } = setUpDelay(unentered, { options: { maxAttempts: 3 }, publisher });
     await delay(testMessage({ attributes: { ...delayed, ...number } }), context);
     const first = dispatched(task(0) ?? expect.fail(), 2);
     await system.time.settled();

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
 import { createRepair, type Repaired } from '../../../src/shared/delay/repair.ts';
@@ -30,6 +30,21 @@ describe('a repair', () => {
     expect(await dispatched(only)).toEqual({ kind: 'ended' });
     expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
     expect([topics.length, await delays.get('order 7')]).toMatchObject([1, { state: 'fired', generation: 2 }]);
+  });
+
+  test('keeps a stored payload for as long as the new task may be tried', async () => {
+    const { delays, system, tasks, repair, payloads } = setUpDelay();
+    const kept: number[] = [];
+    const { put } = payloads;
+    payloads.put = (ref, bytes, keepMs) => {
+      kept.push(system.clock.nowMs() + keepMs);
+      return put(ref, bytes, keepMs);
+    };
+    await delays.schedule({ ...draft, data: Buffer.alloc(100_000) }, { id: 'order 7', inMs: 0 });
+    tasks.clear();
+    await system.time.advance(40 * 86_400_000);
+    expect(await repair()).toMatchObject({ rearmed: 1 });
+    expect((kept[1] ?? 0) - (kept[0] ?? 0)).toBe(40 * 86_400_000);
   });
 
   test('finds nothing to do a second time, also a minute later', async () => {
@@ -82,6 +97,23 @@ describe('a repair', () => {
     expect([tasks.size, names.size, (await delays.get('order 7'))?.generation]).toEqual([1, 1, 1]);
   });
 
+  test('counts an entry once whose new task is dispatched at once, and is being released while the repair goes on', async () => {
+    const { tasks, scheduler, repair, system, delays, ledger, dispatched } = setUpDelay(
+      {},
+      { publisher: { publish: () => new Promise(() => {}) } },
+    );
+    await delays.schedule(draft, { id: 'order 7', inMs: 0 });
+    tasks.clear();
+    await system.time.advance(10 * minute);
+    const { schedule } = scheduler;
+    scheduler.schedule = async (task) => {
+      await schedule(task);
+      void dispatched(task);
+      await vi.waitFor(async () => expect(await ledger.count('releasing')).toBe(1), { interval: 1 });
+    };
+    expect(await repair()).toEqual(found({ checked: 1, rearmed: 1 }));
+  });
+
   test('leaves alone what ended', async () => {
     const { tasks, repair, system, delays, release, only } = await setUp();
     await release(only);
@@ -92,10 +124,10 @@ describe('a repair', () => {
     expect(tasks.size).toBe(0);
   });
 
-  test('finds the task of a later hop', async () => {
+  test('finds the task of the next hop', async () => {
     const { tasks, repair, system, release, only, delays } = await setUp(30 * 24 * 60 * minute);
-    expect(await release(only)).toEqual({ kind: 'hop', hop: 2 });
-    await system.time.advance(26 * 24 * 60 * minute);
+    expect(await release(only)).toEqual({ kind: 'hop', hop: 1 });
+    await system.time.advance(17 * 24 * 60 * minute);
     expect(await repair()).toEqual(found({ checked: 1 }));
     tasks.clear();
     expect(await repair()).toEqual(found({ checked: 1, rearmed: 1 }));

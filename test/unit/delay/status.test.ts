@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { planQueues } from '../../../src/cli/delay/plan.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { QueueState } from '../../../src/shared/core/ports.ts';
 import { createDelayStatus, type DelayStatus, isOnTime } from '../../../src/shared/delay/status.ts';
 import { memoryLatenessStore } from '../../../src/testing/memory-delays.ts';
@@ -58,6 +59,35 @@ describe('the status of the delay layer', () => {
     const clock = { ...system.clock, nowMs: () => system.clock.nowMs() + 10 * minute };
     const status = createDelayStatus({ ledger, lateness, scheduler, queues, system: { ...system, clock } });
     expect((await status(24)).ledger).toMatchObject({ pending: 1, overdue: 0 });
+  });
+
+  test('tells of tasks that are gone long before they are due, and not of those that may be under way', async () => {
+    const { status, schedule, tasks, system, repair } = setUp();
+    for (let days = 1; days <= 100; days++) await schedule(`day ${days}`, days * 24 * hour);
+    await system.time.advance(minute);
+    expect(await status(24)).toMatchObject({ ledger: { pending: 100, overdue: 0 }, tasks: { lookedFor: 27, missing: 0 } });
+    tasks.clear();
+    await schedule('since', hour);
+    const purged = await status(24);
+    expect([purged.tasks, isOnTime(purged)]).toEqual([{ lookedFor: 28, missing: 27 }, false]);
+    tasks.clear();
+    expect((await status(24)).tasks).toMatchObject({ missing: 27 });
+    await system.time.advance(minute);
+    expect((await status(24)).tasks).toMatchObject({ missing: 28 });
+    await repair();
+    const repaired = await status(24);
+    expect([repaired.tasks, isOnTime(repaired)]).toEqual([{ lookedFor: 28, missing: 0 }, true]);
+  });
+
+  test.each([
+    ['has no way to', {}],
+    ['may not', { exists: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'PERMISSION_DENIED')) }],
+  ])('tells all but the tasks where it %s look for them', async (_, able) => {
+    const { ledger, lateness, system, schedule } = setUp();
+    await schedule('a', hour);
+    const status = createDelayStatus({ ledger, lateness, scheduler: { stateOf: async () => 'running', ...able }, queues, system });
+    const told = await status(24);
+    expect([told.tasks, told.ledger.pending, isOnTime(told)]).toEqual([undefined, 1, true]);
   });
 
   test('tells how late messages were in the hours asked for, the first of them as a whole', async () => {

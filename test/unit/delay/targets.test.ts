@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import type { OutgoingMessage } from '../../../src/entry/index.ts';
 import { targetOf } from '../../../src/shared/delay/attributes.ts';
 import { type DelayParts, fullTopic, passOf } from '../../../src/shared/delay/on-message.ts';
-import type { OutgoingMessage } from '../../../src/shared/entry/index.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 

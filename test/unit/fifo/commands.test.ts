@@ -3,7 +3,9 @@ import { ack } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
+import { createFifo, type FifoHandler } from '../../../src/shared/fifo/fifo.ts';
+import { parkedFor } from '../../../src/shared/fifo/store.ts';
+import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { gate, settled } from '../../support/manual-system.ts';
 import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
@@ -23,7 +25,20 @@ describe('status', () => {
   test('of a stream that nobody has seen', async () => {
     const { commands } = fifoProcesses();
     expect(await commands().status('s')).toEqual({
-      ...{ stream: 's', state: 'unknown', last: 0, epoch: 0, round: 0, attempts: 0, heldMs: 0, blocked: null, skipped: 0, parked: 0 },
+      ...{
+        consumer: 'c',
+        stream: 's',
+        state: 'unknown',
+        last: 0,
+        epoch: 0,
+        round: 0,
+        attempts: 0,
+        heldMs: 0,
+        triedMs: 0,
+        blocked: null,
+        skipped: 0,
+        parked: 0,
+      },
       lowestParked: null,
     });
   });
@@ -118,7 +133,7 @@ describe('skip', () => {
     await store.unpark({ consumer: 'c', stream: 's', epoch: 100, seq: 1 });
     const look: typeof store.look = async (...args) => {
       const seen = await store.look(...args);
-      expect(await worker(numbered(1), context())).toEqual(ack('parked'));
+      if (parked().length === 0) expect(await worker(numbered(1), context())).toEqual(ack('parked'));
       return seen;
     };
     expect(await commands({ store: { ...store, look } }).skip('s', 1)).toMatchObject({ kind: 'done' });
@@ -134,11 +149,23 @@ describe('skip', () => {
     expect(await cursor()).toMatchObject({ last: 0, skipped: [] });
   });
 
+  test('makes no dead letter where another process changes the stream meanwhile', async () => {
+    const { store, commands, deadLetters } = await blockedStream();
+    let others = 0;
+    const put: typeof store.put = async (...args) => {
+      if (others++ === 0) await commands().resume('s');
+      return store.put(...args);
+    };
+    const reason = 'stream s was changed by another process; try again';
+    expect(await commands({ store: { ...store, put } }).skip('s', 1)).toEqual({ kind: 'refused', reason });
+    expect(deadLetters.kept).toEqual([]);
+  });
+
   test('leaves everything as it is where the dead letter cannot be stored', async () => {
     const { commands, cursor, parked } = await blockedStream();
     const deadLetters = { publish: () => Promise.reject(new Error('topic down')) };
     await expect(commands({ deadLetters }).skip('s', 1)).rejects.toThrow('topic down');
-    expect([(await cursor())?.last, parked()]).toEqual([0, [1, 2, 3]]);
+    expect([await cursor(), parked()]).toMatchObject([{ last: 0, runId: '', blocked: { seq: 1 } }, [1, 2, 3]]);
   });
 });
 
@@ -193,6 +220,33 @@ describe('replay', () => {
     await commands().replay('s', 1);
     for (const number of [1, 2, 1, 2]) await worker(numbered(number), context());
     expect(handle.runs).toEqual([1, 2, 1, 2]);
+  });
+
+  test.each<[string, (worker: FifoHandler) => Promise<unknown>]>([
+    ['copy', (worker) => worker(numbered(3), context())],
+    ['sweep', (worker) => worker.sweep()],
+  ])('loses no message to a %s that took its number for done before', async (_, begins) => {
+    const { system, process, commands, store } = fifoProcesses('park');
+    const handle = recording();
+    const worker = process()(handle);
+    for (const number of [1, 2, 3]) await worker(numbered(number), context());
+    // A process that died has left a copy behind.
+    const place = { consumer: 'c', stream: 's', epoch: 100, seq: 3 };
+    await store.park(parkedFor(place, numbered(3), 'early', system.clock.nowMs(), 0));
+    const hold = gate();
+    const unpark: typeof store.unpark = async (...args) => {
+      await hold.opened;
+      await store.unpark(...args);
+    };
+    const parts = { consumer: 'c', system, log: silentLog, deadLetters: keptDeadLetters() };
+    const late = begins(createFifo({ ...parts, store: { ...store, unpark } })(handle));
+    await system.time.advance(0);
+    await commands().replay('s', 2);
+    expect(await worker(numbered(3), context())).toEqual(ack('parked'));
+    hold.open();
+    await late;
+    await worker(numbered(2), context());
+    expect(handle.runs).toEqual([1, 2, 3, 2, 3]);
   });
 
   test.each([0, 3, 1.5])('from %s of a stream whose next number is 2 is refused', async (from) => {

@@ -141,14 +141,14 @@ describe('what becomes of a cursor', () => {
     const next = moved(held, 30, many);
     expect(next).toMatchObject({ last: 30, attempts: 0, runId: 'mine' });
     expect([next.recent.length, next.recent[0]?.seq]).toEqual([20, 11]);
-    expect(keptFor(next, 4)).toMatchObject({ by: 4, started: 31, runId: 'mine' });
+    expect(keptFor(next, 4, 90)).toMatchObject({ by: 4, started: 31, tried: { seq: 31, sinceMs: 90 }, runId: 'mine' });
   });
 
   test('released it stays where it was, and only a failure counts', () => {
     expect(released(held)).toMatchObject({ last: 5, runId: '', opId: 'mine', by: 0, attempts: 2 });
     expect(released(released(held))).toMatchObject({ runId: '', opId: 'mine' });
     expect(failed(held)).toMatchObject({ last: 5, runId: '', by: 0, attempts: 3 });
-    expect(stopped(held, 7)).toMatchObject({ last: 5, runId: '', by: 0, blocked });
+    expect(stopped(held, { sinceMs: 7 })).toMatchObject({ last: 5, runId: '', by: 0, blocked });
   });
 
   test('a skip goes one number on and remembers it, of the last thousand', () => {

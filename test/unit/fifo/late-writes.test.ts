@@ -46,6 +46,30 @@ const unused = { marker: async () => undefined, mark: () => {}, isStale: () => f
 const anyPut = Array.from({ length: 12 }, (_, index) => index + 1);
 
 describe('a store that applies writes late, under fifo', () => {
+  test('for a quarter of an hour uses up no attempts: no handler has begun', async () => {
+    const world = fifoProcesses();
+    const { clock } = world.system;
+    let isSlow = true;
+    const store = lateStore(world.records, () => (isSlow ? pause(clock, 1_200) : undefined));
+    const runs: number[] = [];
+    const handle = world.process({ store, options: { ...options, maxAttempts: 3 } })(async () => void runs.push(1));
+    const first = handle(numbered(1), context());
+    for (let turn = 0; turn < 200; turn++) await world.system.time.advance(100);
+    expect((await first).kind).toBe('nack');
+    for (let tries = 0; tries < 8; tries++) {
+      const again = handle(numbered(1), context());
+      for (let turn = 0; turn < 60; turn++) await world.system.time.advance(100);
+      expect(await again).toMatchObject({ kind: 'nack' });
+    }
+    isSlow = false;
+    await world.system.time.advance(10_000);
+    const last = handle(numbered(1), context());
+    for (let turn = 0; turn < 60; turn++) await world.system.time.advance(100);
+    expect(await last).toMatchObject({ kind: 'ack' });
+    expect(runs).toHaveLength(1);
+    expect(await world.cursor()).toMatchObject({ last: 1, blocked: null });
+  });
+
   test.each(lateness)(
     'by %i ms, whichever write it is: no number is acked before the cursor has passed it, and none is lost',
     async (lateMs) => {

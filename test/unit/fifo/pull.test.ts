@@ -55,6 +55,41 @@ describe('a pull', () => {
     await pull.close();
   });
 
+  test('gives places to deliveries and to a sweep in turn, however much either has to do', async () => {
+    const begun: string[] = [];
+    const run = async (name: string) => {
+      begun.push(name);
+      await new Promise<void>((resolve) => void system.clock.after(1_000, resolve));
+      return ack('processed');
+    };
+    const sweep = (_: undefined, { inPlace }: SweepPlaces) => Promise.all(['a', 'b', 'c'].map((name) => inPlace(() => run(name))));
+    const handle = Object.assign(({ messageId }: { messageId: string }) => run(messageId), { sweep });
+    const { fake, system, pull } = fakePull(handle, { options: { concurrency: 1, sweepEveryMs: 60_000 } });
+    await system.time.advance(44_500);
+    for (const id of ['1', '2', '3']) fake.deliver(id);
+    await system.time.advance(10_000);
+    expect(begun).toEqual(['1', 'a', '2', 'b', '3', 'c']);
+    await pull.close();
+  });
+
+  test('that is closed waits for what a sweep has left running', async () => {
+    const hold = gate();
+    const sweep = async (_: undefined, { inPlace }: SweepPlaces) => void inPlace(() => hold.opened);
+    const { system, pull } = fakePull(
+      Object.assign(async () => ack('processed'), { sweep }),
+      { options: { sweepEveryMs: 60_000 } },
+    );
+    await system.time.advance(45_000);
+    let isClosed = false;
+    const closed = pull.close().then(() => {
+      isClosed = true;
+    });
+    await system.time.advance(10_000);
+    expect(isClosed).toBe(false);
+    hold.open();
+    await closed;
+  });
+
   test('that is closed stops a sweep as it stops its handlers, and leaves one that does not stop', async () => {
     const seen: AbortSignal[] = [];
     const sweep = (_: undefined, { signal, inPlace }: SweepPlaces) =>

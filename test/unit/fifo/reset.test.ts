@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ack } from '../../../src/shared/core/delivery.ts';
+import { gate } from '../../support/manual-system.ts';
 import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
 
 const epoch = (value: number) => ({ 'ptk-epoch': String(value) });
@@ -38,6 +39,21 @@ describe('reset', () => {
       ['skipped', 'm2'],
     ]);
     expect(await worker(numbered(2), context())).toMatchObject({ kind: 'deadLetter', reason: 'skipped' });
+  });
+
+  test('lets the stream go on at once, however long it takes to clear what was passed over', async () => {
+    const { system, process, commands, deadLetters, cursor, parked } = fifoProcesses('park');
+    const handle = recording();
+    const hold = gate();
+    const slow = { publish: (...args: Parameters<typeof deadLetters.publish>) => hold.opened.then(() => deadLetters.publish(...args)) };
+    const worker = process({ deadLetters: slow })(handle);
+    for (const number of [1, 3, 4, 5, 6]) await worker(numbered(number), context());
+    await commands().reset('s', { to: 4 });
+    const swept = worker.sweep();
+    await system.time.advance(0);
+    expect([handle.runs, await cursor(), parked()]).toMatchObject([[1, 5, 6], { last: 6, runId: '' }, [3, 4]]);
+    hold.open();
+    expect([await swept, parked()]).toEqual([{ run: 2, removed: 2, gaps: 0, blocked: 0 }, []]);
   });
 
   test('to a number of a newer epoch makes dead letters of those up to it', async () => {

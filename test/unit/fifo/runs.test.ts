@@ -2,6 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
+import { createFifo } from '../../../src/shared/fifo/fifo.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
 import { silentStore } from '../../support/faulty-store.ts';
 import { gate, settled } from '../../support/manual-system.ts';
 import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
@@ -146,6 +148,29 @@ describe('a run', () => {
     expect([handle.runs, parked(), looks]).toEqual([upTo(5), [], 2]);
     expect(await cursor()).toMatchObject({ last: 5, runId: '' });
     expect((await records.get('c~s'))?.record.rev).toBe(2 + 1 + 4);
+  });
+
+  test('reads ahead only what is not in hand, first little and then more, with no read for what was found before', async () => {
+    const { system, store, deadLetters, process } = fifoProcesses('park');
+    for (const number of [2, ...upTo(20).map((index) => index + 5)]) await process()(recording())(numbered(number), context());
+    const asked: number[][] = [];
+    const ahead: typeof store.ahead = (place, limit) => {
+      asked.push([place.seq, limit]);
+      return store.ahead(place, limit);
+    };
+    const handle = recording();
+    const parts = { consumer: 'c', store: { ...store, ahead }, system, log: silentLog, deadLetters };
+    const deliver = createFifo({ ...parts, options: { holdMs: 5_000 } })(handle);
+    const deliveries = [5, 3, 4].map((number) => deliver(numbered(number), context()));
+    await system.time.advance(0);
+    await settled(system, Promise.all([...deliveries, deliver(numbered(1), context())]));
+    expect(handle.runs).toEqual(upTo(25));
+    expect(asked).toEqual([
+      [6, 4],
+      [10, 8],
+      [18, 16],
+      [26, 16],
+    ]);
   });
 
   test('is not begun with a store that is silent: what waits in hand is parked or given back in its time', async () => {

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
+import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
 import { gate, settled } from '../../support/manual-system.ts';
 import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
@@ -20,10 +21,20 @@ describe('a newer epoch', () => {
     await deliver(numbered(1), context());
     expect(await deliver(numbered(1, epoch(200)), context())).toEqual(ack('parked'));
     expect(await deliver(numbered(2, epoch(200)), context())).toEqual(ack('parked'));
-    expect(await deliver(numbered(2), context())).toEqual(ack('parked'));
     expect(await cursor()).toMatchObject({ last: 1, epoch: 100, blocked: { seq: 1, reason: 'epoch' } });
-    expect([handle.runs, parked(), meter.counts.get('ptk.fifo.blocked epoch')]).toEqual([[1], [1, 2, 2], 1]);
+    expect([handle.runs, parked(), meter.counts.get('ptk.fifo.blocked epoch')]).toEqual([[1], [1, 2], 1]);
     expect(logged).toHaveLength(1);
+  });
+
+  test('lets numbers of the one before that are still on their way be handled, in their order', async () => {
+    const { system, process, cursor, parked, commands } = parking();
+    const handle = recording();
+    const deliver = process()(handle);
+    for (const message of [numbered(1), numbered(1, epoch(200)), numbered(3), numbered(2), numbered(4)]) await deliver(message, context());
+    expect([handle.runs, parked()]).toEqual([[1, 2, 3, 4], [1]]);
+    expect(await cursor()).toMatchObject({ last: 4, epoch: 100, blocked: { reason: 'epoch' } });
+    await system.time.advance(60_000);
+    expect(await commands({ sweep: deliver.sweep }).reset('s', {})).toMatchObject({ kind: 'done', status: { epoch: 200, last: 1 } });
   });
 
   test('is followed at once where that was chosen, and copies of the one before are still known', async () => {
@@ -106,6 +117,16 @@ describe('an old number that nobody has seen', () => {
     await records.put('c~s', done, 'absent', 'forever');
     await system.time.advance(60_000);
     expect(await process()(recording()).sweep()).toEqual({ ...nothing, removed: 1 });
+    expect([deadLetters.kept, parked()]).toMatchObject([[{ reason: 'sequenceReused' }], []]);
+  });
+
+  test('and so does a copy of the message that had the number, which finds the other one parked', async () => {
+    const { process, store, deadLetters, parked } = parking();
+    const deliver = process()(recording());
+    for (const number of [1, 2, 3]) await deliver(numbered(number, at(number)), context());
+    const place = { consumer: 'c', stream: 's', epoch: 100, seq: 2 };
+    await store.park(parkedFor(place, numbered(2, { ...at(9), 'ptk-key': 'another' }), 'early', 0, 0));
+    expect(await deliver(numbered(2, at(2)), context())).toEqual(ack('old'));
     expect([deadLetters.kept, parked()]).toMatchObject([[{ reason: 'sequenceReused' }], []]);
   });
 });

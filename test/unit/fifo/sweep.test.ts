@@ -3,16 +3,17 @@ import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
+import { gate, settled } from '../../support/manual-system.ts';
 import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 const nothing = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 
-/** Number 2 is parked, and who ended number 1 died before it looked for it. */
-async function forgotten() {
+/** Number 2 is parked, or more, and who ended number 1 died before it looked for it. */
+async function forgotten(...numbers: readonly number[]) {
   const world = fifoProcesses('park');
   const { process, records, cursor } = world;
-  await process()(recording())(numbered(2), context());
+  for (const number of [2, ...numbers]) await process()(recording())(numbered(number), context());
   const write = { ...freshCursor(100, 1), rev: 2, last: 1, started: 1, leaseMs };
   await records.put('c~s', write, 'absent', 'forever');
   return { ...world, cursor };
@@ -20,10 +21,9 @@ async function forgotten() {
 
 describe('a sweep', () => {
   test('runs what was forgotten and all that follows it, a minute after it was parked and not before', async () => {
-    const { system, process, cursor, parked } = await forgotten();
+    const { system, process, cursor, parked } = await forgotten(3);
     const handle = recording();
     const worker = process()(handle);
-    await worker(numbered(3), context());
     await system.time.advance(59_999);
     expect(await worker.sweep()).toEqual(nothing);
     await system.time.advance(1);
@@ -45,6 +45,17 @@ describe('a sweep', () => {
     await system.time.advance(1);
     expect(await worker.sweep()).toEqual({ ...nothing, run: 1 });
     expect(handle.runs).toEqual([2]);
+  });
+
+  test('counts what it runs in several streams at once', async () => {
+    const { system, process, records } = fifoProcesses('park');
+    const worker = process()(() => new Promise<void>((resolve) => void system.clock.after(10, resolve)));
+    for (const stream of ['a', 'b']) {
+      for (const number of [2, 3]) await worker(numbered(number, { 'ptk-stream': stream }), context());
+      await records.put(`c~${stream}`, { ...freshCursor(100, 1), rev: 1, last: 1 }, 'absent', 'forever');
+    }
+    await system.time.advance(60_000);
+    expect(await settled(system, worker.sweep())).toEqual({ ...nothing, run: 4 });
   });
 
   test('of two at once runs a number once', async () => {
@@ -193,6 +204,27 @@ describe('a sweep', () => {
     expect([await swept, runs]).toEqual([{ ...nothing, run: 1 }, ['a', 's']]);
   });
 
+  test('keeps the place of a stream until its handler has ended, and goes on with others after a minute', async () => {
+    const { system, process, records } = await forgotten();
+    await process()(recording())(numbered(2, { 'ptk-stream': 'a' }), context());
+    await records.put('c~a', { ...freshCursor(100, 1), rev: 2, last: 1 }, 'absent', 'forever');
+    await system.time.advance(60_000);
+    const hold = gate();
+    const worker = process()(({ attributes }) => (attributes['ptk-stream'] === 'a' ? hold.opened : Promise.resolve()));
+    let places = 0;
+    const inPlace = async (work: () => Promise<unknown>) => {
+      places += 1;
+      await work();
+      places -= 1;
+    };
+    const swept = worker.sweep(undefined, { signal: new AbortController().signal, inPlace });
+    await system.time.advance(60_000);
+    expect([await swept, places]).toEqual([{ ...nothing, run: 1 }, 1]);
+    hold.open();
+    await system.time.advance(0);
+    expect(places).toBe(0);
+  });
+
   test('that was cut off is followed by one that goes on with the streams behind', async () => {
     const { system, store, deadLetters } = fifoProcesses('park');
     const begun: (string | undefined)[] = [];
@@ -210,11 +242,11 @@ describe('a sweep', () => {
     await system.time.advance(1);
     expect(await worker.sweep()).toEqual(nothing);
     expect(await worker.sweep()).toEqual(nothing);
-    expect(begun).toEqual(['', 'b', '', '']);
+    expect(begun).toEqual([undefined, 'b', undefined, undefined]);
   });
 
   test('runs a stream where there is a place for it, and begins nothing more once it is told to stop', async () => {
-    const { system, process, parked } = await forgotten();
+    const { system, process, parked } = await forgotten(3);
     const handle = recording();
     const stop = new AbortController();
     const worker = process()(async (message, { signal }) => {
@@ -222,7 +254,6 @@ describe('a sweep', () => {
       expect(signal.aborted).toBe(true);
       return handle(message, context());
     });
-    await worker(numbered(3), context());
     await system.time.advance(60_000);
     let places = 0;
     const inPlace = async (work: () => Promise<unknown>) => {

@@ -56,6 +56,17 @@ describe('planNumbers', () => {
     expect(plan.entries.map(({ message }) => message?.attributes['ptk-seq'])).toEqual(['7', '8', '9']);
   });
 
+  test('gives the numbers below 2^53 - 1 and no other: above, two of them are one', () => {
+    const plan = (next: number, count: number) =>
+      planNumbers({ counter: { next, epoch: 5, rev: 6 }, version: 'v' }, Array(count).fill(unnumbered('k')), { nowMs, handoffMs: 1 });
+    expect(plan(9_007_199_254_740_989, 2).counter.next).toBe(9_007_199_254_740_991);
+    const why = /^stream s has no 2 numbers left below 2\^53; delete its counter: a new one begins at 1, in a new epoch$/;
+    expect(() => plan(9_007_199_254_740_990, 2)).toThrow(
+      expect.objectContaining({ code: 'RECORD_UNREADABLE', message: expect.stringMatching(why) }),
+    );
+    expect(() => plan(9_007_199_254_740_991, 1)).toThrow('no 1 numbers left');
+  });
+
   test('writes its own place over one that the message brought, and keeps where the message came from', () => {
     const attributes = { 'ptk-stream': 'old', 'ptk-seq': '99', 'ptk-epoch': '9', 'ptk-origin-time': '2025-01-01T00:00:00.000Z' };
     const moved = { ...unnumbered('k'), message: { data: Buffer.of(), attributes } };
@@ -109,6 +120,12 @@ describe('decideRelay', () => {
     const resting = (atMs: number) => ({ ...held(atMs, ''), record: { rev: 3, runId: '', leaseMs: 1_000, restMs: 4_000 } });
     expect(decideRelay(resting(13_999), mine)).toBeUndefined();
     expect(decideRelay(resting(14_000), mine)).toEqual({ v: 1, rev: 4, runId: 'me', leaseMs: 500 });
+  });
+
+  test('takes a stream that it is asked for though its lowest entry backs off, and never from its holder', () => {
+    const resting = { ...held(10_000, ''), record: { rev: 3, runId: '', leaseMs: 1_000, restMs: 4_000 } };
+    expect(decideRelay(resting, mine, true)).toEqual({ v: 1, rev: 4, runId: 'me', leaseMs: 500 });
+    expect(decideRelay(held(10_999), mine, true)).toBeUndefined();
   });
 
   test('takes a stream that was given back at once', () => {

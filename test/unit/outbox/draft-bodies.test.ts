@@ -140,6 +140,9 @@ describe('what else a draft says', () => {
 
   test('may be absent as null where it then means the same as nothing, and be a delay in digits', () => {
     const { attributes, ...rest } = published({ data: '', key: 'k', attributes: null, orderingKey: null, delayMs: '60000' });
-    expect([attributes, Object.keys(rest)]).toEqual([{ 'ptk-key': 'k', 'ptk-deliver-at': '2026-01-01T00:01:00.000Z' }, ['data']]);
+    expect([attributes, Object.keys(rest)]).toEqual([
+      { 'ptk-key': 'k', 'ptk-deliver-at': '2026-01-01T00:01:00.000Z', 'ptk-delay-from': '2026-01-01T00:00:00.000Z' },
+      ['data'],
+    ]);
   });
 });

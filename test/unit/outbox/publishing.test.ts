@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { dueOf } from '../../../src/shared/core/due.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import { createPublisher, type Draft, stamped } from '../../../src/shared/core/publishing.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
@@ -28,12 +29,22 @@ describe('stamped', () => {
   });
 
   test('turns a delay into an instant, so that a second try is not due later', () => {
-    expect(attributesOf({ key: 'k', delayMs: 60_500 })).toEqual({ 'ptk-key': 'k', 'ptk-deliver-at': '2026-01-01T00:01:00.500Z' });
-    expect(attributesOf({ key: 'k', attributes: { 'ptk-delay-ms': '60500' } })).toEqual({
-      'ptk-key': 'k',
-      'ptk-deliver-at': '2026-01-01T00:01:00.500Z',
-    });
+    const counted = { 'ptk-key': 'k', 'ptk-deliver-at': '2026-01-01T00:01:00.500Z', 'ptk-delay-from': '2026-01-01T00:00:00.000Z' };
+    expect(attributesOf({ key: 'k', delayMs: 60_500 })).toEqual(counted);
+    expect(attributesOf({ key: 'k', attributes: { 'ptk-delay-ms': '60500' } })).toEqual(counted);
+    expect(attributesOf({ key: 'k', attributes: { 'ptk-deliver-at': 'PT60.5S' } })).toEqual(counted);
   });
+
+  test.each([-600_000, -1, 0, 90_000])(
+    'whose clock is wrong by %i ms delays for as long as it says, from the publish time on',
+    (wrongMs) => {
+      const system = manualSystem();
+      const publishTimeMs = system.clock.nowMs();
+      const clock = { ...system.clock, nowMs: () => publishTimeMs + wrongMs };
+      const { attributes } = stamped({ data, delayMs: 60_000 }, { ...system, clock });
+      expect(dueOf({ attributes, publishTimeMs })?.dueAtMs).toBe(publishTimeMs + 60_000);
+    },
+  );
 
   test('rounds up, so that nothing is early', () => {
     expect(attributesOf({ key: 'k', delayMs: 0.2 })).toMatchObject({ 'ptk-deliver-at': '2026-01-01T00:00:00.001Z' });

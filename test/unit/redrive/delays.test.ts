@@ -5,7 +5,7 @@ import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts'
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { givenUp } from '../../support/given-up.ts';
-import { setUpDelay } from '../../support/memory-delay-layer.ts';
+import { setUpDelay, unentered } from '../../support/memory-delay-layer.ts';
 import { redriving } from '../../support/memory-redriving.ts';
 
 const hour = 3_600_000;
@@ -109,7 +109,7 @@ async function afterOneAttempt(message: Partial<Message>, dispatchMs: number, fa
   const { letters, ask, publisher, told } = redriving();
   const payloads = memoryPayloadStore();
   const deadLetters = deadLetterTopic(letters.topic, 'dead');
-  const world = setUpDelay({ payloads }, { payloads, deadLetters, options: { maxAttempts: 1 } });
+  const world = setUpDelay({ ...unentered, payloads }, { payloads, deadLetters, options: { maxAttempts: 1 } });
   const { data = Buffer.from('x'), attributes } = message;
   await world.delay(testMessage({ data, attributes: { 'ptk-key': 'v1', ...attributes } }), context);
   await world.system.time.advance(dispatchMs);

@@ -77,6 +77,21 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     expect([deliverAt, delayMs]).toEqual(['2026-01-01T00:01:00.000Z', undefined]);
   });
 
+  test('is due when its publisher said, and not so long after the redrive', async () => {
+    const { ask, letters, publisher } = redriving();
+    const counted = { 'ptk-deliver-at': '2026-01-01T00:01:00.000Z', 'ptk-delay-from': '2026-01-01T00:00:00.000Z' };
+    await letters.topic.publish('dead', [
+      givenUp('a', { 'ptk-key': 'k', ...counted }),
+      givenUp('b', { 'ptk-key': 'l', 'ptk-deliver-at': 'PT2M' }),
+    ]);
+    await ask('accept-new');
+    const due = publisher.published.map(({ message: { attributes } }) => [attributes['ptk-deliver-at'], attributes['ptk-delay-from']]);
+    expect(due).toEqual([
+      ['2026-01-01T00:01:00.000Z', undefined],
+      ['2026-01-01T00:02:00.000Z', undefined],
+    ]);
+  });
+
   test('is nothing for --as keep-old, which would lose it', async () => {
     const { ask, letters, told } = redriving();
     await letters.topic.publish('dead', [givenUp('a')]);

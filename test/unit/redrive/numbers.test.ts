@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { redrive } from '../../../src/cli/redrive/redriving.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
+import { redrive } from '../../../src/shell/redrive/redriving.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem, settled } from '../../support/manual-system.ts';

@@ -1,13 +1,19 @@
 import { expect, test } from 'vitest';
+import { createVersioned } from '../../../src/documents/versioned.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
-import { createVersioned } from '../../../src/shared/dedup/versioned.ts';
+import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
+import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
+import { createSink } from '../../../src/shell/sink.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
+import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { memoryVersionedDocuments } from '../../../src/testing/memory-documents.ts';
 import { manualSystem, settled } from '../../support/manual-system.ts';
 import { redriving } from '../../support/memory-redriving.ts';
+import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 const day = 86_400_000;
+const { signal } = new AbortController();
 
 /** A document that remembers one event, an operator, and the same clock for both. */
 function setUp() {
@@ -23,7 +29,7 @@ function setUp() {
     return { last: applied.join() };
   });
   const deliver = async (message: Message) => {
-    const verdict = await settled(system, handle(message, { signal: new AbortController().signal }));
+    const verdict = await settled(system, handle(message, { signal }));
     if (verdict.kind === 'deadLetter') await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
     return verdict.reason;
   };
@@ -37,7 +43,17 @@ function setUp() {
       reasons.push(await event(Buffer.from(message.data).toString(), { messageId, attributes: message.attributes }));
     return reasons;
   };
-  return { system, applied, event, letters, redrive: (more = {}) => ask('accept-new', { system, ...more }), publisher, deliverPublished };
+  return {
+    system,
+    applied,
+    event,
+    versioned: handle,
+    letters,
+    ask,
+    redrive: (more = {}) => ask('accept-new', { system, ...more }),
+    publisher,
+    deliverPublished,
+  };
 }
 
 async function withTooOld() {
@@ -83,6 +99,40 @@ test('of two operators who accept a letter at once one sends it, and the other o
   const counts = await Promise.all([redrive({ letters: box() }), redrive({ letters: box() })]);
   expect(counts.map(({ accepted }) => accepted).toSorted()).toEqual([0, 1]);
   expect([await deliverPublished(), applied]).toEqual([['processed'], ['a', 'b', 'late']]);
+});
+
+test.each([
+  ['the next consumer', 'remembers the other one', 0],
+  ['the next consumer', 'has forgotten its time', 2],
+  ['the same one', 'remembers the other one', 0],
+  ['the same one', 'has forgotten its time', 2],
+])('what an operator accepted in place of another message changes the versioned document of %s, which %s', async (whose, _, later) => {
+  const { event, versioned, letters, ask, applied, system } = setUp();
+  const store = memoryRecordStore<DedupRecord>(system.clock);
+  const next = recordingPublisher();
+  const first = createDedup({ consumer: 'first', store, system, log: silentLog })(
+    whose === 'the next consumer' ? await createSink('topic:next', next, '.') : versioned,
+  );
+  const order = async (messageId: string, { data, attributes }: Pick<Message, 'data' | 'attributes'>) => {
+    const message = testMessage({ messageId, data, attributes, publishTimeMs: system.clock.nowMs() });
+    const verdict = await settled(system, first(message, { signal }));
+    if (verdict.kind === 'deadLetter') await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
+    for (const sent of next.published.splice(0)) await settled(system, versioned({ ...message, ...sent.message }, { signal }));
+    return verdict.reason;
+  };
+  const attributes = { 'ptk-key': 'order' };
+  expect(await order('1', { data: Buffer.from('10 EUR'), attributes })).toBe('processed');
+  expect(await order('2', { data: Buffer.from('12 EUR'), attributes })).toBe('conflict');
+  await system.time.advance(day);
+  for (const data of ['a', 'b'].slice(0, later)) {
+    await event(data);
+    await system.time.advance(1);
+  }
+  const publisher = recordingPublisher();
+  expect(await ask('accept-new', { store, system, publisher })).toEqual({ accepted: 1, kept: 0, left: 0 });
+  const [sent] = publisher.published;
+  if (sent) expect(await order('3', { ...sent.message, data: Buffer.from(sent.message.data) })).toBe('processed');
+  expect([applied[0], applied.slice(later + 1)]).toEqual(['10 EUR', ['12 EUR']]);
 });
 
 test('a message that was delayed on purpose happens when it is released', async () => {

@@ -142,13 +142,21 @@ describe('POST /tasks/release', () => {
     ['a hop', { kind: 'hop', hop: 2 }, 200],
     ['a task that is over', { kind: 'ended' }, 200],
     ['a dead letter that is stored', { kind: 'deadLettered', reason: 'refused' }, 200],
-    ['another dispatch at work, which must not slow the queue', { kind: 'busy' }, 429],
+    ['another dispatch at work', { kind: 'busy' }, 429],
     ['a service that is down', new ToolkitError('SERVICE_UNAVAILABLE', 'later'), 503],
+    ['a topic that is not there', new ToolkitError('SERVICE_UNAVAILABLE', 'later', { code: 5 }), 500],
+    ['a topic that it may not publish to', new ToolkitError('SERVICE_UNAVAILABLE', 'later', { code: 7 }), 500],
+    ['a store that it may not read', new ToolkitError('STORE_UNAVAILABLE', 'later', { code: 7 }), 503],
     ['a store that is down', new ToolkitError('STORE_UNAVAILABLE', 'later'), 503],
     ['anything else', new Error('boom'), 500],
   ])('answers %s', async (_, outcome, status) => {
     const { post } = await setUp({ outcome });
     expect(await post('{}', task)).toBe(status);
+  });
+
+  test('answers another dispatch at work by 409 where Cloud Tasks calls a URL: there 429 would slow the queue', async () => {
+    const { post } = await setUp({ outcome: { kind: 'busy' }, verify: async () => {} });
+    expect(await post('{}', { 'X-CloudTasks-QueueName': 'q', Authorization: 'Bearer good' })).toBe(409);
   });
 
   test.each([

@@ -90,6 +90,15 @@ test('a wrapped push is read as before, compressed as well', async () => {
   expect(handled.map(({ messageId, data }) => [messageId, data.toString()])).toEqual(Array(2).fill(['5', 'x']));
 });
 
+test.each<[string, Buffer]>([
+  ['gzip', gzipSync('{"id": 17}')],
+  ['gzip', Buffer.from('no gzip')],
+  ['zstd', Buffer.from([0, 255])],
+])('a body that is no push is kept as it came, sent as %s', async (encoding, body) => {
+  expect(await posted(body, { 'content-type': 'application/json', 'content-encoding': encoding })).toBe(204);
+  expect(strays.kept.map(({ message }) => [...message.data])).toEqual([[...body]]);
+});
+
 test('a body that is cut is kept as it came', async () => {
   expect(await posted(Buffer.from('{"message":'), { 'content-type': 'application/json' })).toBe(204);
   expect(strays.kept.map(({ message }) => message.data.toString())).toEqual(['{"message":']);

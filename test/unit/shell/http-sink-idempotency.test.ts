@@ -23,7 +23,7 @@ async function service(key = 'k') {
   const [sink, quoting] = [await sinkOf(), await sinkOf('quoted')];
   const post = (deliveryAttempt: number, signal = new AbortController().signal, isQuoted = false) =>
     (isQuoted ? quoting : sink)(testMessage({ data: 'x', deliveryAttempt }), { signal, idempotencyKey: key });
-  return { post, begun, hold, attempts, runs: () => runs };
+  return { post, sink, begun, hold, attempts, runs: () => runs };
 }
 
 describe('an HTTP sink in front of a service that heeds its idempotency key', () => {
@@ -38,6 +38,21 @@ describe('an HTTP sink in front of a service that heeds its idempotency key', ()
     hold.open();
     await expect.poll(() => post(3).then(() => 'handled', String)).toBe('handled');
     expect(attempts).toEqual([1]);
+  });
+
+  test('has handled a message that its publisher sends again, with another id and the attributes of another trace', async () => {
+    const { sink, hold, runs } = await service();
+    hold.open();
+    const context = { signal: new AbortController().signal, idempotencyKey: 'k' };
+    const sent = (messageId: string, data: string) =>
+      sink(
+        testMessage({ messageId, data, attributes: { trace: messageId }, publishTimeMs: Number(messageId), deliveryAttempt: 1 }),
+        context,
+      );
+    await sent('1', 'x');
+    await sent('2', 'x');
+    expect(runs()).toBe(1);
+    await expect(sent('3', 'y')).rejects.toMatchObject({ code: 'REFUSED' });
   });
 
   test.each([

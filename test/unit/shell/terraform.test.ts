@@ -50,6 +50,7 @@ describe('Terraform', () => {
       ['ptk-outbox', 'expireAt'],
       ['ptk-lateness', 'expireAt'],
       ['ptk-dedup', 'expireAt'],
+      ['ptk-duplicates', 'expireAt'],
       ['ptk-delays', 'expireAt'],
       ['ptk-payloads', 'expireAt'],
     ]);

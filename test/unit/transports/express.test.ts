@@ -1,7 +1,7 @@
 import { request } from 'node:http';
 import express from 'express';
 import { describe, expect, test } from 'vitest';
-import { idempotencyKey } from '../../../src/shared/express/express.ts';
+import { idempotencyKey } from '../../../src/express/express.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { guard, guardedApp, serve } from '../../support/express-app.ts';
 

@@ -22,13 +22,21 @@ describe('messageOf reads', () => {
     expect(messageOf({ headers: json, body: envelope })).toEqual(message);
   });
 
+  test.each<[string, unknown]>([
+    ['bytes', Buffer.from(JSON.stringify(envelope))],
+    ['a text', JSON.stringify(envelope)],
+    ['an ArrayBuffer', new Uint8Array(Buffer.from(JSON.stringify(envelope))).buffer],
+  ])('a push body that a parser left as %s', (_, body) => {
+    expect(messageOf({ headers: json, body })).toEqual(message);
+  });
+
   test('a CloudEvent in binary mode, whose body is the push body', () => {
     const headers = { ...json, 'ce-id': '5', 'ce-source': '//pubsub/t', 'ce-type': 'google.cloud.pubsub.topic.v1.messagePublished' };
     expect(messageOf({ headers, body: envelope })).toEqual(message);
     expect(messageOf({ headers, body: { message: { data: 'AP8=' }, subscription: 's' } }).messageId).toBe('5');
   });
 
-  test.each(['application/cloudevents+json', 'application/cloudevents+json; charset=utf-8'])(
+  test.each(['application/cloudevents+json', 'Application/CloudEvents+JSON; charset=utf-8'])(
     'a CloudEvent in structured mode: %s',
     (type) => {
       const event = { specversion: '1.0', id: '5', source: '//pubsub/t', data: envelope };
@@ -82,7 +90,7 @@ describe('messageOf reads', () => {
 });
 
 describe('messageOf refuses', () => {
-  test.each([undefined, null, '', 'text', 7, [], Buffer.from('{}')])('the body %o', (body) => {
+  test.each([undefined, null, '', 'text', 7, [], Buffer.from('text')])('the body %o', (body) => {
     expect(() => messageOf({ headers: json, body })).toThrow(malformed(/^the push body is missing or no object$/));
   });
 

@@ -48,6 +48,20 @@ describe('a push without wrapper, whose metadata are headers,', () => {
     expect(dedupKeyOf(message)).toBe(`${subscription}/5`);
   });
 
+  test('is the same message in an app of the web kind, whose requests have Headers', () => {
+    const headers = new Headers({ ...metadata, 'ptk-key': 'order-17', 'content-length': '42' });
+    expect(messageOf({ headers, rawBody: order })).toMatchObject({ messageId: '5', subscription, attributes: { 'ptk-key': 'order-17' } });
+    expect(() => messageOf({ headers })).toThrow(/give its bytes as rawBody/);
+  });
+
+  test.each<[string, Uint8Array | ArrayBuffer]>([
+    ['bytes', new Uint8Array(order)],
+    ['an ArrayBuffer', new Uint8Array(order).buffer],
+  ])('has its data as every message has it, also of %s', (_, rawBody) => {
+    expect(messageOf({ headers: metadata, rawBody }).data).toEqual(order);
+    expect(messageOf({ headers: metadata, rawBody }).data.toString()).toBe(order.toString());
+  });
+
   test('has its ordering key and its delivery attempt, where it has them', () => {
     const headers = { ...metadata, 'x-goog-pubsub-ordering-key': 'customer-1', 'x-goog-pubsub-delivery-attempt': '3' };
     expect(messageOf({ headers, rawBody: order })).toMatchObject({ orderingKey: 'customer-1', deliveryAttempt: 3 });

@@ -1,0 +1,92 @@
+import { posix } from 'node:path';
+import { nameOf, nodesOf, type SyntaxNode, textOf } from '../test/rules/source.ts';
+
+/** Something that a file declares. */
+export type Declaration = {
+  readonly name: string;
+  readonly file: string;
+  /** The whole statement, or of several `const` in one the declarator. */
+  readonly node: SyntaxNode;
+  /** Its docstring without the frame. */
+  readonly doc: string;
+  readonly isDeprecated: boolean;
+};
+
+type Place = { readonly file: string; readonly name: string };
+type Source = {
+  readonly declared: ReadonlyMap<string, Declaration>;
+  /** What a name means that comes from another file, or goes out under another name. */
+  readonly places: ReadonlyMap<string, Place>;
+  readonly exported: ReadonlyMap<string, { readonly isDeprecated: boolean }>;
+  /** The files of `export *`. */
+  readonly stars: readonly string[];
+};
+
+const listOf = (value: unknown): readonly SyntaxNode[] => (Array.isArray(value) ? value : []);
+export const startOf = (node: unknown): number => Number((node as SyntaxNode).start);
+export const endOf = (node: unknown): number => Number((node as SyntaxNode).end);
+
+const sources = new Map<string, Source>();
+
+function sourceOf(file: string): Source {
+  const known = sources.get(file);
+  if (known) return known;
+  const text = textOf(file);
+  const [declared, places, exported] = [new Map<string, Declaration>(), new Map<string, Place>(), new Map()];
+  const stars: string[] = [];
+  let before = 0;
+  for (const statement of listOf(nodesOf(text)[0]?.body)) {
+    const above = text.slice(before, startOf(statement));
+    before = endOf(statement);
+    let beforeSpecifier = startOf(statement);
+    const from = (statement.source as SyntaxNode | null | undefined)?.value;
+    const target = typeof from === 'string' && from.startsWith('.') ? posix.join(posix.dirname(file), from) : undefined;
+    if (from !== undefined && target === undefined) continue;
+    if (statement.type === 'ExportAllDeclaration' && target) stars.push(target);
+    for (const specifier of listOf(statement.specifiers)) {
+      const isImport = statement.type === 'ImportDeclaration';
+      const [name, there] = (isImport ? [specifier.local, specifier.imported] : [specifier.exported, specifier.local]).map(nameOf);
+      if (name === undefined || there === undefined) continue;
+      // What is imported and then exported under its own name comes from where it was imported.
+      if (target !== undefined || name !== there) places.set(name, { file: target ?? file, name: there });
+      if (!isImport) exported.set(name, { isDeprecated: text.slice(beforeSpecifier, startOf(specifier)).includes('@deprecated') });
+      beforeSpecifier = endOf(specifier);
+    }
+    const node = (statement.declaration as SyntaxNode | null | undefined) ?? statement;
+    const doc = /\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\s*$/.exec(above)?.[1] ?? '';
+    for (const each of node.type === 'VariableDeclaration' ? listOf(node.declarations) : [node]) {
+      const name = nameOf(each.id);
+      if (name === '') continue;
+      const isDeprecated = doc.includes('@deprecated');
+      declared.set(name, { name, file, node: each, doc: doc.replace(/^\s*\* ?/gm, '').trim(), isDeprecated });
+      if (statement.type === 'ExportNamedDeclaration') exported.set(name, { isDeprecated });
+    }
+  }
+  const source = { declared, places, exported, stars };
+  sources.set(file, source);
+  return source;
+}
+
+/** Where a name that a file uses or exports is declared; `undefined` for what is not ours. */
+export function declarationOf(file: string, name: string): Declaration | undefined {
+  const { declared, places, stars } = sourceOf(file);
+  const own = declared.get(name);
+  if (own) return own;
+  const place = places.get(name);
+  if (place) return declarationOf(place.file, place.name);
+  for (const star of stars) {
+    const found = exportsOf(star).some((each) => each.name === name) && declarationOf(star, name);
+    if (found) return found;
+  }
+  return undefined;
+}
+
+/** Everything that a file exports, in its order. */
+export function exportsOf(file: string): readonly Declaration[] {
+  const { exported, stars } = sourceOf(file);
+  const own = [...exported].flatMap(([name, { isDeprecated }]) => {
+    const found = declarationOf(file, name);
+    return found ? [{ ...found, isDeprecated: isDeprecated || found.isDeprecated }] : [];
+  });
+  return [...own, ...stars.flatMap(exportsOf)];
+}

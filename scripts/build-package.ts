@@ -1,0 +1,89 @@
+import { execFileSync } from 'node:child_process';
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { type RenderedChunk, rolldown } from 'rolldown';
+
+/** Whether an import is of a package, or of Node, and no file of ours. */
+export const isPackage = (id: string): boolean => !id.startsWith('.') && !id.startsWith('/');
+
+type Manifest = { readonly engines: { readonly node: string }; readonly exports: Readonly<Record<string, { readonly source: string }>> };
+
+/**
+ * Writes what users import and run into `dist/src/`, and the demo into `dist/demo/`.
+ *
+ * The modules that nearly every program loads are one file: a hundred files take six times as long to import. Each module is in one file only, so
+ * that a class or a `WeakMap` is the same by whichever entry point it is reached. Beside them stand the declarations, file by file.
+ */
+export async function buildPackage(root: string, dist: string): Promise<void> {
+  const tsc = join(root, 'node_modules/typescript/bin/tsc');
+  execFileSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json'), '--outDir', dist], { stdio: 'inherit' });
+  const { engines, exports }: Manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const library = Object.values(exports).map(({ source }) => source.replace(/^\.\/(.*)\.ts$/, '$1'));
+  const programs = ['src/cli/main', 'demo/demo', 'demo/sink'];
+  const built = await rolldown({
+    input: Object.fromEntries([...library, ...programs].map((name) => [name, join(root, `${name}.ts`)])),
+    platform: 'node',
+    external: isPackage,
+    plugins: [{ name: 'texts', transform: (code, id) => ({ code: withTexts(code, dirname(id)), map: null }) }],
+  });
+  // The first import is the first to run.
+  const checkFirst = ({ name }: RenderedChunk) =>
+    library.includes(name) ? `import '${'../'.repeat(name.split('/').length - 2)}node-version.js';` : '';
+  await built.write({
+    dir: dist,
+    format: 'esm',
+    entryFileNames: '[name].js',
+    // What only the demo uses stays beside it, since the package does not contain it.
+    chunkFileNames: ({ moduleIds }) => `${moduleIds.some((id) => id.startsWith(join(root, 'demo/'))) ? 'demo' : 'src/chunks'}/[name].js`,
+    codeSplitting: { groups: [{ name: 'library', test: /\/src\/shared\/(core|dedup|delay|fifo|outbox|transports)\// }] },
+    banner: checkFirst,
+    plugins: [{ name: 'late-modules', renderChunk: (code) => ({ code: inLatin(late(code)), map: null }) }],
+    minify: false,
+    minifyInternalExports: false,
+    comments: { jsdoc: false },
+    sourcemap: true,
+    sourcemapExcludeSources: true,
+  });
+  await built.close();
+  const check = versionCheck(engines.node);
+  writeFileSync(join(dist, 'src/node-version.js'), check);
+  for (const name of library) {
+    const own = name.slice(name.lastIndexOf('/') + 1);
+    writeFileSync(join(dist, `${name}.cjs`), `${check}module.exports = require('./${own}.js');\n`);
+  }
+  chmodSync(join(dist, 'src/cli/main.js'), 0o755);
+}
+
+/** Texts that a module reads from beside itself are written into it: users bundle the package too. */
+const withTexts = (code: string, folder: string): string =>
+  code.replace(/readFileSync\(new URL\('(\.\/[^']+)', import\.meta\.url\), 'utf8'\)/g, (_, file: string) =>
+    JSON.stringify(readFileSync(join(folder, file), 'utf8')),
+  );
+
+/**
+ * What an older Node lacks is asked for when a module runs, and no longer when it is linked: before that nothing can run, the check of the version
+ * neither. Digests and ids are first asked for when one is needed: Node's cryptography takes as long to load as all of the library.
+ */
+const late = (code: string): string =>
+  code.replace(/^import \{ ([^}]*) \} from "(node:(?:buffer|crypto|sqlite))";$/gm, (_, list: string, module: string) => {
+    const load = `process.getBuiltinModule("${module}")`;
+    const names = list.split(', ').map((name) => name.split(' as '));
+    if (!names.every(([name = '']) => ['hash', 'randomUUID'].includes(name)))
+      return `const { ${list.replaceAll(' as ', ': ')} } = ${load};`;
+    const lazy = names.map(([name, own = name]) => `${own} = (...given) => (lateCrypto ??= ${load}).${name}(...given)`);
+    return `let lateCrypto; const ${lazy.join(', ')};`;
+  });
+
+/** One character beyond Latin, be it an ellipsis, and V8 keeps and reads the whole file at two bytes a character. */
+const inLatin = (code: string): string =>
+  code.replace(/[^\0-\x7f]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
+/** For `import` and `require` alike, in a language that every Node reads. */
+function versionCheck(engines: string): string {
+  const [, major, minor] = /^>=(\d+)\.(\d+)$/.exec(engines) ?? [];
+  if (major === undefined) throw new Error(`engines.node is "${engines}"; it must be one such as >=22.13`);
+  return `const [major, minor] = process.versions.node.split('.').map(Number);
+if (major < ${major} || (major === ${major} && minor < ${minor}))
+  throw new Error('pubsub-toolkit needs Node.js ${major}.${minor} or later, and this is ' + process.versions.node);
+`;
+}

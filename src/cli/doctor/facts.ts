@@ -1,0 +1,105 @@
+import type { DelayStatus } from '../../shared/delay/status.ts';
+import type { StreamStatus } from '../../shared/fifo/commands.ts';
+import type { FifoSubscriptionRules, SubscriptionFacts } from '../../shared/transports/subscription.ts';
+
+/** What a service answered, or why that could not be found out. */
+export type Told<T> = { readonly value: T } | { readonly unchecked: string };
+
+/** Where the toolkit runs. */
+export type Place = {
+  readonly projectId: string;
+  readonly database: string;
+  readonly prefix: string;
+  /** Empty where nobody named one. */
+  readonly consumer: string;
+  /** Address of each service that is an emulator. */
+  readonly emulators: { readonly [Name in ServiceName]?: string };
+  /** Folder of this package. */
+  readonly folder: string;
+};
+
+export type ServiceName = 'pubsub' | 'firestore' | 'tasks';
+
+/**
+ * `silent`: an emulator that gives no answer. `stranger`: it does not know who asks. `disabled`: the project does not use it. `missing`: there is no
+ * such database. `elsewhere`: it is the one in the cloud, though others are emulators, so it was not asked.
+ */
+export type Reach = 'answers' | 'silent' | 'stranger' | 'disabled' | 'missing' | 'elsewhere';
+
+export type WrongSetting = { readonly name: string; readonly why: string };
+
+/** A package of Google's as the program in this folder finds it, and the versions that the toolkit is made for. */
+export type Client = { readonly name: string; readonly installed: string; readonly range: string };
+
+export type Topic = {
+  readonly name: string;
+  /** Who needs it, as the end of a sentence. */
+  readonly need: string;
+  /** Dead letters go there, so somebody must keep them. */
+  readonly isForLetters: boolean;
+  /** Short names of its subscriptions; `undefined` where there is no such topic. */
+  readonly subscriptions: Told<readonly string[] | undefined>;
+};
+
+export type FoundSubscription = {
+  readonly topic: string;
+  /** Empty without a dead-letter policy. */
+  readonly deadLetterTopic: string;
+  readonly facts: SubscriptionFacts;
+};
+
+export type Subscription = {
+  readonly name: string;
+  /** `undefined` where there is none of the name. */
+  readonly found: Told<FoundSubscription | undefined>;
+};
+
+export type Index = { readonly collection: string; readonly fields: readonly string[]; readonly isThere: Told<boolean> };
+
+/** A stream with outbox entries, whose name is empty for those that have none: the topic of the first, and when a relay should have looked at it. */
+export type OutboxStream = { readonly stream: string; readonly topic: string; readonly dueAtMs: number };
+
+/** A stream with parked messages, and when a sweep should have looked at the lowest. */
+export type ParkedStream = { readonly status: StreamStatus; readonly dueAtMs: number };
+
+export type Facts = {
+  readonly nowMs: number;
+  readonly place: Place;
+  readonly settings: readonly WrongSetting[];
+  readonly clients: readonly Client[];
+  /** Cloud Tasks is asked where settings name a queue. */
+  readonly services: { readonly pubsub: Told<Reach>; readonly firestore: Told<Reach>; readonly tasks?: Told<Reach> };
+  readonly topics: readonly Topic[];
+  readonly subscriptions: readonly Subscription[];
+  /** How the consumer, its relays and sweeps are set. */
+  readonly consuming: {
+    readonly leaseMs: number;
+    readonly ttlSeconds: number;
+    readonly gapTimeoutMs: number;
+    /** The first number of a stream; infinite where any may be. */
+    readonly startAt: number;
+    readonly sweepEveryMs: number;
+    readonly relayPollMs: number;
+    /** Undefined where nothing says that it is a fifo consumer. */
+    readonly fifo: FifoSubscriptionRules | undefined;
+  };
+  readonly indexes: readonly Index[];
+  readonly outbox: Told<readonly OutboxStream[]>;
+  readonly blocked: Told<readonly StreamStatus[]>;
+  readonly parked: Told<readonly ParkedStream[]>;
+  readonly delay: Told<DelayStatus>;
+  readonly usesRedis: boolean;
+  /** Whether a setting says whom tasks call. */
+  readonly hasRelease: boolean;
+};
+
+export type Finding = {
+  readonly level: 'error' | 'warning';
+  readonly what: string;
+  readonly why: string;
+  /** Mends it. */
+  readonly command: string;
+};
+
+/** What nobody may take for fine; the command, where there is one, shows it. */
+export type Unchecked = { readonly what: string; readonly why: string; readonly command?: string };

@@ -1,0 +1,282 @@
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { Firestore } from '@google-cloud/firestore';
+import { PubSub } from '@google-cloud/pubsub';
+import { textOf } from '../../shared/core/errors.ts';
+import { system, within } from '../../shared/core/time.ts';
+import { createDelayStatus } from '../../shared/delay/status.ts';
+import { createFifoCommands } from '../../shared/fifo/commands.ts';
+import { firestoreClient } from '../../shared/firestore/client.ts';
+import { firestoreFifoStore } from '../../shared/firestore/fifo.ts';
+import { firestoreStreamStore } from '../../shared/firestore/streams.ts';
+import { codeOf, grpcCode, keepalive } from '../../shared/google/grpc.ts';
+import { pullOptions } from '../../shared/transports/pull.ts';
+import { subscriptionOf } from '../../shared/transports/subscription.ts';
+import { connectDelay } from '../../shell/delay-parts.ts';
+import type { Environment, Settings } from '../../shell/settings.ts';
+import { manifestIn, type ownPackage } from '../package-folder.ts';
+import type { Facts, FoundSubscription, OutboxStream, Place, Reach, ServiceName, Subscription, Told, Topic } from './facts.ts';
+import type { soundSettings } from './sound-settings.ts';
+
+export type Asked = {
+  readonly sound: ReturnType<typeof soundSettings>;
+  /** Those that are looked at; with none on an emulator all are. */
+  readonly subscriptions: readonly string[];
+  readonly own: ReturnType<typeof ownPackage>;
+  /** Where the program lies that uses the toolkit. */
+  readonly folder: string;
+  readonly say: (step: string) => void;
+};
+
+/** Each answer may take so long. */
+const answerMs = 5_000;
+const closeMs = 1_000;
+/** So many streams are looked at: whatever is wrong shows in the first of them. */
+const mostStreams = 50;
+/** Entries that a relay could not publish rest for five minutes at most. */
+const restMs = 600_000;
+/** Parked messages are due again and again: by then each is. */
+const farMs = 365 * 86_400_000;
+
+/** Asks the services side by side, and changes nothing. */
+export async function gatherFacts({ sound, subscriptions: named, own, folder, say }: Asked): Promise<Facts> {
+  const { settings, numbers, environment } = sound;
+  const place = placeOf(settings, environment, own.folder);
+  const pubsub = new PubSub({ projectId: place.projectId, ...keepalive });
+  const db = firestoreClient({ projectId: place.projectId, databaseId: place.database });
+  try {
+    say('asking whether Pub/Sub and Firestore answer');
+    const [pubsubReach, firestoreReach] = await Promise.all([
+      reachOf('pubsub', place, () => pubsub.getTopics({ autoPaginate: false, pageSize: 1 })),
+      reachOf('firestore', place, () => db.collection(`${place.prefix}ptk-dedup`).doc('ready').get()),
+    ]);
+    const [isPubsub, isFirestore] = [answers(pubsubReach), answers(firestoreReach)];
+    say('asking for subscriptions, indexes, streams and queues');
+    const silent = { unchecked: 'Firestore was not reached' };
+    const [subscriptions, indexes, outbox, streams, delay] = await Promise.all([
+      isPubsub ? subscriptionsOf(pubsub, named, place) : [],
+      isFirestore ? indexesOf(db, place) : [],
+      isFirestore ? told(() => outboxOf(db, place)) : silent,
+      isFirestore ? streamsOf(db, place) : { blocked: silent, parked: silent },
+      isFirestore ? delayOf(settings, environment, place) : { status: silent, reach: undefined },
+    ]);
+    say('asking for topics');
+    const pending = 'value' in outbox ? outbox.value : [];
+    const needs = neededTopics(settings, subscriptions, pending, place);
+    const topics = isPubsub ? await Promise.all(needs.map((need) => topicOf(pubsub, need))) : [];
+    const letterTopics = new Set(needs.filter(({ isForLetters }) => isForLetters).map(({ name }) => name));
+    return {
+      nowMs: system.clock.nowMs(),
+      place,
+      settings: sound.wrong,
+      clients: clientsOf(own.manifest, folder),
+      services: { pubsub: pubsubReach, firestore: firestoreReach, ...(delay.reach && { tasks: delay.reach }) },
+      topics,
+      // Whoever reads dead letters is no consumer whose deadlines count.
+      subscriptions: subscriptions.filter(({ name, found }) => named.includes(name) || !letterTopics.has(topicIn(found, place))),
+      consuming: {
+        leaseMs: numbers.dedup.leaseMs,
+        ttlSeconds: numbers.dedup.ttlSeconds,
+        gapTimeoutMs: numbers.fifo.gapTimeoutMs,
+        startAt: settings.FIFO_START_AT === 'first-seen' ? Number.POSITIVE_INFINITY : Number(settings.FIFO_START_AT),
+        sweepEveryMs: pullOptions.sweepEveryMs.default,
+        relayPollMs: numbers.outbox.relayPollMs,
+        fifo: Object.keys(environment).some((name) => name.startsWith('FIFO_'))
+          ? { early: settings.FIFO_EARLY === 'nack' ? 'nack' : 'park', leaseMs: numbers.fifo.leaseMs }
+          : undefined,
+      },
+      indexes,
+      outbox,
+      ...streams,
+      delay: delay.status,
+      usesRedis: settings.STORE !== 'firestore',
+      hasRelease: settings.RELEASE_SERVICE !== '' || settings.RELEASE_URL !== '',
+    };
+  } finally {
+    await within(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', Promise.all([pubsub.close(), db.terminate()])).catch(() => {});
+  }
+}
+
+function placeOf(settings: Settings, environment: Environment, folder: string): Place {
+  const { GOOGLE_CLOUD_PROJECT: projectId, FIRESTORE_DATABASE: database, COLLECTION_PREFIX: prefix, CONSUMER: consumer } = settings;
+  const { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore, CLOUD_TASKS_EMULATOR_HOST: tasks } = environment;
+  const emulators = { ...(pubsub && { pubsub }), ...(firestore && { firestore }), ...(tasks && { tasks }) };
+  return { projectId, database, prefix, consumer, emulators, folder };
+}
+
+const timed = <T>(work: () => Promise<T>): Promise<T> => within(system.clock, answerMs, 'SERVICE_UNAVAILABLE', 'it', work());
+
+/** The status of the call that went wrong, however the library wrapped it. */
+function statusOf(error: unknown): unknown {
+  const { cause } = Object(error) as { readonly cause?: unknown };
+  return typeof codeOf(error) === 'number' || cause === undefined ? codeOf(error) : statusOf(cause);
+}
+
+/** The answer, or why there is none. @param otherwise answers that a service gives as an error, by its status */
+async function told<T>(work: () => Promise<T>, otherwise: readonly (readonly [status: number, answer: T])[] = []): Promise<Told<T>> {
+  try {
+    return { value: await timed(work) };
+  } catch (error) {
+    const known = otherwise.find(([status]) => status === statusOf(error));
+    return known ? { value: known[1] } : { unchecked: textOf(error) };
+  }
+}
+
+const [permissionDenied, unauthenticated] = [7, 16];
+
+async function reachOf(name: ServiceName, { emulators }: Place, probe: () => Promise<unknown>): Promise<Told<Reach>> {
+  if (emulators[name] === undefined && Object.keys(emulators).length > 0) return { value: 'elsewhere' };
+  try {
+    await timed(probe);
+    return { value: 'answers' };
+  } catch (error) {
+    const [status, text] = [statusOf(error), textOf(error)];
+    if (status === grpcCode.notFound) return { value: 'missing' };
+    if (status === unauthenticated || text.includes('default credentials')) return { value: 'stranger' };
+    // Whoever refuses one question may answer others.
+    if (status === permissionDenied) return { value: /has not been used|is disabled/.test(text) ? 'disabled' : 'answers' };
+    return emulators[name] === undefined ? { unchecked: text } : { value: 'silent' };
+  }
+}
+
+const answers = (reach: Told<Reach>): boolean => 'value' in reach && reach.value === 'answers';
+
+/** The short name of what is in the project; the full one of what is in another. */
+const nameIn = (full: string, { projectId }: Place): string =>
+  full.startsWith(`projects/${projectId}/`) ? full.slice(full.lastIndexOf('/') + 1) : full;
+
+async function subscriptionsOf(pubsub: PubSub, named: readonly string[], place: Place): Promise<readonly Subscription[]> {
+  const all = async () => (await pubsub.getSubscriptions())[0].map(({ name }) => nameIn(name, place));
+  const none = { unchecked: 'neither --subscription nor SUBSCRIPTION names it' };
+  // A project in the cloud may have those of many others.
+  const listed = named.length > 0 ? { value: named } : place.emulators.pubsub ? await told(all) : none;
+  if ('unchecked' in listed) return [{ name: 'of the consumer', found: listed }];
+  const read = async (name: string): Promise<FoundSubscription> => {
+    const subscription = pubsub.subscription(name);
+    const [[{ topic, deadLetterPolicy }], facts] = await Promise.all([subscription.getMetadata(), subscriptionOf(subscription)]);
+    return { topic: nameIn(topic ?? '', place), deadLetterTopic: nameIn(deadLetterPolicy?.deadLetterTopic ?? '', place), facts };
+  };
+  const found = (name: string) => told<FoundSubscription | undefined>(() => read(name), [[grpcCode.notFound, undefined]]);
+  return await Promise.all(listed.value.map(async (name) => ({ name, found: await found(name) })));
+}
+
+const topicIn = (found: Subscription['found'], place: Place): string =>
+  'value' in found && found.value ? nameIn(found.value.topic, place) : '';
+
+type Need = Omit<Topic, 'subscriptions'>;
+
+/** Each topic that something publishes to, once. */
+function neededTopics(settings: Settings, subscriptions: readonly Subscription[], outbox: readonly OutboxStream[], place: Place): Need[] {
+  const { DEAD_LETTER_TOPIC, FINAL_TOPIC, TARGET_TOPICS, FIFO_LANE_TOPIC, SINK } = settings;
+  const needs: readonly (readonly [name: string, need: string, isForLetters?: true])[] = [
+    [DEAD_LETTER_TOPIC, 'DEAD_LETTER_TOPIC sends dead letters there', true],
+    ...subscriptions.map(
+      ({ name, found }) =>
+        [('value' in found && found.value?.deadLetterTopic) || '', `subscription ${name} sends dead letters there`, true] as const,
+    ),
+    ...subscriptions.flatMap(({ name, found }) =>
+      'value' in found && !found.value ? [[name, `subscription ${name}, which is missing too, names no other`] as const] : [],
+    ),
+    [FINAL_TOPIC, 'FINAL_TOPIC is where delayed messages go when they are due'],
+    ...TARGET_TOPICS.split(',').map((name) => [name, 'TARGET_TOPICS lets messages name it'] as const),
+    [FIFO_LANE_TOPIC, 'FIFO_LANE_TOPIC is where diverted streams go'],
+    [/^topic:(.+)/.exec(SINK)?.[1] ?? '', 'SINK publishes to it'],
+    ...outbox.map(({ topic }) => [topic, 'messages for it wait in the outbox'] as const),
+  ];
+  const topics = new Map<string, Need>();
+  for (const [given, need, isForLetters = false] of needs) {
+    const name = nameIn(given, place);
+    if (name !== '' && !topics.has(name)) topics.set(name, { name, need, isForLetters });
+  }
+  return [...topics.values()];
+}
+
+async function topicOf(pubsub: PubSub, need: Need): Promise<Topic> {
+  const names = async () => (await pubsub.topic(need.name).getSubscriptions())[0].map(({ name }) => name.slice(name.lastIndexOf('/') + 1));
+  return { ...need, subscriptions: await told<readonly string[] | undefined>(names, [[grpcCode.notFound, undefined]]) };
+}
+
+type Definition = { readonly collectionGroup: string; readonly fields: readonly { readonly fieldPath: string }[] };
+
+/** For each index a query that no other index serves: all fields but the last are compared, and by the last it is sorted. */
+async function indexesOf(db: Firestore, { prefix, folder }: Place): Promise<Facts['indexes']> {
+  const file: { readonly indexes: readonly Definition[] } = JSON.parse(
+    readFileSync(join(folder, 'terraform/firestore.indexes.json'), 'utf8'),
+  );
+  return await Promise.all(
+    file.indexes.map(async ({ collectionGroup, fields: paths }) => {
+      const [collection, fields] = [`${prefix}${collectionGroup}`, paths.map(({ fieldPath }) => fieldPath)];
+      const compared = fields.slice(0, -1).reduce((query, field) => query.where(field, '==', ''), db.collection(collection).limit(1));
+      const query = compared.orderBy(fields.at(-1) ?? '');
+      const isThere = await told(async () => (await query.get()) !== undefined, [[grpcCode.failedPrecondition, false]]);
+      return { collection, fields, isThere };
+    }),
+  );
+}
+
+async function outboxOf(db: Firestore, { prefix }: Place): Promise<readonly OutboxStream[]> {
+  const store = firestoreStreamStore(db, system.clock, prefix);
+  const untilMs = system.clock.nowMs() + restMs;
+  const streams = await first(mostStreams, store.dueStreams(untilMs));
+  const lowest = await Promise.all(streams.map((stream) => (stream === '' ? store.dueUnordered(untilMs, 1) : store.pending(stream, 1))));
+  return lowest.flatMap(([found], index) =>
+    found ? [{ stream: streams[index] ?? '', topic: found.entry.topic, dueAtMs: found.entry.nextAttemptAtMs }] : [],
+  );
+}
+
+async function first<T>(most: number, items: AsyncIterable<T>): Promise<readonly T[]> {
+  const found: T[] = [];
+  for await (const item of items) if (found.push(item) === most) break;
+  return found;
+}
+
+async function streamsOf(db: Firestore, { consumer, prefix }: Place): Promise<Pick<Facts, 'blocked' | 'parked'>> {
+  if (consumer === '') {
+    const unnamed = { unchecked: 'neither --consumer nor CONSUMER says whose' };
+    return { blocked: unnamed, parked: unnamed };
+  }
+  const store = firestoreFifoStore(db, system.clock, prefix);
+  const log = { debug() {}, info() {}, warn() {}, error() {} };
+  const deadLetters = { publish: () => Promise.reject(new Error('nothing is changed')) };
+  const commands = createFifoCommands({ consumer, store, system, log, deadLetters });
+  const parked = async () => {
+    const lowest = await first(mostStreams, store.due(consumer, system.clock.nowMs() + farMs));
+    return await Promise.all(lowest.map(async ({ stream, dueAtMs }) => ({ status: await commands.status(stream), dueAtMs })));
+  };
+  const [blocked, others] = await Promise.all([told(() => commands.blocked()), told(parked)]);
+  return { blocked, parked: others };
+}
+
+async function delayOf(
+  settings: Settings,
+  environment: Environment,
+  place: Place,
+): Promise<{ readonly status: Facts['delay']; readonly reach: Told<Reach> | undefined }> {
+  if (settings.TASK_QUEUES === '') return { reach: undefined, status: { unchecked: 'TASK_QUEUES is not set' } };
+  const connected = await told(() => connectDelay(settings, environment));
+  if ('unchecked' in connected) return { reach: undefined, status: connected };
+  const { scheduler, queues, close, ...parts } = connected.value;
+  try {
+    const reach = await reachOf('tasks', place, () => scheduler.stateOf(queues[0] ?? ''));
+    if (!answers(reach)) return { reach, status: { unchecked: 'Cloud Tasks was not reached' } };
+    return { reach, status: await told(() => createDelayStatus({ ...parts, scheduler, queues, system })(1)) };
+  } finally {
+    await within(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', close()).catch(() => {});
+  }
+}
+
+const clients = ['@google-cloud/firestore', '@google-cloud/pubsub', '@google-cloud/tasks'];
+
+/** As Node looks for them: in the folder of the program, then in each one around it. */
+function clientsOf({ dependencies, peerDependencies }: Asked['own']['manifest'], folder: string): Facts['clients'] {
+  return clients.flatMap((name) => {
+    const range = peerDependencies?.[name] ?? dependencies?.[name];
+    const installed = installedIn(folder, name);
+    return range && installed ? [{ name, installed, range }] : [];
+  });
+}
+
+function installedIn(folder: string, name: string): string | undefined {
+  const version = manifestIn(join(folder, 'node_modules', name))?.version;
+  return version ?? (folder === dirname(folder) ? undefined : installedIn(dirname(folder), name));
+}

@@ -1,0 +1,111 @@
+import { quoted } from '../quoted.ts';
+import { emulatorFlags } from '../words.ts';
+import type { Place, ServiceName } from './facts.ts';
+
+/** Of each service: the flag of its port, the variable of its address, and its name in the cloud. */
+const names = {
+  pubsub: { flag: 'pubsub-port', variable: 'PUBSUB_EMULATOR_HOST', api: 'pubsub.googleapis.com' },
+  firestore: { flag: 'firestore-port', variable: 'FIRESTORE_EMULATOR_HOST', api: 'firestore.googleapis.com' },
+  tasks: { flag: 'tasks-port', variable: 'CLOUD_TASKS_EMULATOR_HOST', api: 'cloudtasks.googleapis.com' },
+} as const satisfies Readonly<Record<ServiceName, object>>;
+
+type Retries = { readonly minimumSeconds: number; readonly maximumSeconds: number };
+/** Waits that leave a lease its time: five attempts take two and a half minutes. */
+const retries: Retries = { minimumSeconds: 10, maximumSeconds: 600 };
+const retryFields = ({ minimumSeconds, maximumSeconds }: Retries): string =>
+  `retryPolicy: { minimumBackoff: { seconds: ${minimumSeconds} }, maximumBackoff: { seconds: ${maximumSeconds} } }`;
+const retryFlags = ({ minimumSeconds, maximumSeconds }: Retries): string =>
+  `--min-retry-delay=${minimumSeconds}s --max-retry-delay=${maximumSeconds}s`;
+
+/** A text as JavaScript writes it. */
+const js = (text: string): string => JSON.stringify(text);
+
+/**
+ * The commands that mend things, for the place: `gcloud` in the cloud. The emulator has no REST calls that `gcloud` could make, so Google's own clients
+ * are called there, which the variables of this shell lead to it.
+ */
+export function mendsFor(place: Place) {
+  const { projectId, emulators } = place;
+  const gcloud = (...words: readonly string[]) => ['gcloud', ...words, `--project=${quoted(projectId)}`].join(' ');
+  const pubsub = (call: string, ...words: readonly string[]) =>
+    emulators.pubsub === undefined
+      ? gcloud('pubsub', ...words)
+      : `node -e ${quoted(`const { PubSub } = require("@google-cloud/pubsub"); new PubSub().${call}`)}`;
+  const tasks = (call: string, ...words: readonly string[]) => {
+    if (emulators.tasks === undefined) return gcloud('tasks', ...words);
+    const client = `cloudTasksClient(${js(projectId)}, ${js(emulators.tasks)})`;
+    return `node --input-type=module -e ${quoted(`import { cloudTasksClient } from "pubsub-toolkit/tasks"; await ${client}.${call}`)}`;
+  };
+
+  return {
+    createTopic: (name: string) => pubsub(`createTopic(${js(name)})`, 'topics create', quoted(name)),
+
+    /** With waits between its attempts, as every consumer needs them. */
+    createSubscription: (name: string, topic: string) =>
+      pubsub(
+        `topic(${js(topic)}).createSubscription(${js(name)}, { ${retryFields(retries)} })`,
+        ...['subscriptions create', quoted(name), `--topic=${quoted(topic)}`, retryFlags(retries)],
+      ),
+
+    deleteSubscription: (name: string) => pubsub(`subscription(${js(name)}).delete()`, 'subscriptions delete', quoted(name)),
+
+    /** Sets those waits, and with `deadLetters` the dead-letter policy, too. */
+    changeSubscription(name: string, deadLetters?: { readonly topic: string; readonly attempts: number }) {
+      const [fields, flags] = [[retryFields(retries)], [retryFlags(retries)]];
+      if (deadLetters) {
+        const { topic, attempts } = deadLetters;
+        fields.push(`deadLetterPolicy: { deadLetterTopic: ${js(topic)}, maxDeliveryAttempts: ${attempts} }`);
+        flags.push(`--dead-letter-topic=${quoted(topic)}`, `--max-delivery-attempts=${attempts}`);
+      }
+      return pubsub(`subscription(${js(name)}).setMetadata({ ${fields.join(', ')} })`, 'subscriptions update', quoted(name), ...flags);
+    },
+
+    keepDeadLetters: (name: string) =>
+      pubsub(
+        `subscription(${js(name)}).setMetadata({ deadLetterPolicy: null })`,
+        ...['subscriptions update', quoted(name), '--clear-dead-letter-policy'],
+      ),
+
+    createQueue: (name: string) =>
+      tasks(
+        `createQueue({ parent: ${js(name.slice(0, name.indexOf('/queues/')))}, queue: { name: ${js(name)} } })`,
+        ...['queues create', quoted(name)],
+      ),
+
+    resumeQueue: (name: string) => tasks(`resumeQueue({ name: ${js(name)} })`, 'queues resume', quoted(name)),
+
+    createIndex: (collection: string, fields: readonly string[]) =>
+      gcloud(
+        `firestore indexes composite create --database=${quoted(place.database)} --collection-group=${quoted(collection)} --query-scope=collection`,
+        ...fields.map((field) => `--field-config=field-path=${field},order=ascending`),
+      ),
+
+    restartWithIndexes() {
+      // The file knows no prefix; without a file no index is asked for.
+      const file = place.prefix === '' ? ` --firestore-indexes ${quoted(`${place.folder}/terraform/firestore.indexes.json`)}` : '';
+      return `curl -sS -X POST ${quoted(`http://${emulators.firestore}/shutdown`)} && ${startEmulator(place)}${file}`;
+    },
+
+    createDatabase: () => gcloud(`firestore databases create --database=${quoted(place.database)} --location=nam5`),
+
+    startEmulator: () => startEmulator(place),
+
+    enable: (service: ServiceName) => gcloud(`services enable ${names[service].api}`),
+
+    /** On the port that it has where nobody gave it another. */
+    useEmulator: (service: ServiceName) => `export ${names[service].variable}=127.0.0.1:${emulatorFlags[names[service].flag].default}`,
+
+    login: () => 'gcloud auth application-default login',
+
+    sweep: () =>
+      Object.keys(emulators).length > 0 ? 'curl -sS -X POST http://127.0.0.1:$PORT/sweep' : gcloud('scheduler jobs run ptk-fifo-sweep'),
+  };
+}
+
+/** On the ports where it is looked for. */
+function startEmulator({ emulators }: Place): string {
+  const flags = Object.entries(emulators).map(
+    ([service, address]) => `--${names[service as ServiceName].flag} ${address.slice(address.lastIndexOf(':') + 1)}`,
+  );
+  return ['npx pubsub-toolkit emulator', ...flags].join(' ');
+}

@@ -1,0 +1,40 @@
+import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
+import { bare, readOptions } from '../../shared/core/options.ts';
+import { dedupOptions } from '../../shared/dedup/options.ts';
+import { delayOptions } from '../../shared/delay/options.ts';
+import { fifoOptions } from '../../shared/fifo/options.ts';
+import { outboxOptions } from '../../shared/outbox/options.ts';
+import { type Environment, invalid, readSettings, settings } from '../../shell/settings.ts';
+import type { WrongSetting } from './facts.ts';
+
+/** Every setting, with its default where the variable is wrong, and what is wrong with each of these. */
+export function soundSettings(given: Environment) {
+  if (bare(given.GOOGLE_CLOUD_PROJECT ?? '') === '')
+    throw invalid(`GOOGLE_CLOUD_PROJECT is not set; doctor needs it. ${settings.GOOGLE_CLOUD_PROJECT.about}`);
+  const wrong: WrongSetting[] = [];
+  let environment = given;
+  const sound = <T>(read: (environment: Environment) => T): T => {
+    for (;;) {
+      try {
+        return read(environment);
+      } catch (error) {
+        const name = blamedIn(textOf(error));
+        if (errorCodeOf(error) !== 'INVALID_SETTINGS' || environment[name] === undefined) throw error;
+        wrong.push({ name, why: textOf(error) });
+        environment = { ...environment, [name]: undefined };
+      }
+    }
+  };
+  // Of all programs the relay needs the fewest.
+  const texts = sound((environment) => readSettings('relay', environment));
+  const numbers = {
+    dedup: sound((environment) => readOptions(dedupOptions, {}, environment)),
+    fifo: sound((environment) => readOptions(fifoOptions, {}, environment)),
+    outbox: sound((environment) => readOptions(outboxOptions, {}, environment)),
+    delay: sound((environment) => readOptions(delayOptions, {}, environment)),
+  };
+  return { settings: texts, numbers, wrong, environment };
+}
+
+/** The variable that a refusal names; of one that lacks another, the one that asks for it. */
+const blamedIn = (refusal: string): string => /^\w+ is not set; (\w+)=/.exec(refusal)?.[1] ?? /^\w+/.exec(refusal)?.[0] ?? '';

@@ -1,0 +1,149 @@
+import { parseArgs } from 'node:util';
+import { Command, Option } from 'commander';
+import { system } from '../shared/core/time.ts';
+import { failureOf, UsageError } from './failure.ts';
+import { ownPackage } from './package-folder.ts';
+import { createProgress, type Progress } from './progress.ts';
+import { type CommandName, type Flag, type Plan, plans } from './words.ts';
+
+/** Resolves to the exit code, if to a number. @param args of the command alone, its verb first */
+type Run = (args: string[], progress: Progress) => Promise<unknown>;
+
+/** The demo is no part of the package: it needs what a checkout installs and builds. */
+const loadDemo = () =>
+  import('../../demo/demo.ts').catch((error: { readonly code?: string }) => {
+    if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
+    throw new Error('it runs in a checkout of the repository: npm ci && npm run demo');
+  });
+
+// Loaded by need: the emulator must not wait for what the other commands import.
+const runs: Readonly<Record<CommandName, Run>> = {
+  doctor: async (args, { print, say }) => (await import('./doctor.ts')).runDoctor(args, process.env, print, say),
+  emulator: async (args) => (await import('./emulator.ts')).runEmulator(args),
+  console: async (args) => (await import('./console.ts')).runConsole(args),
+  demo: async (args) => (await loadDemo()).runDemo(args),
+  redrive: async (args, { print }) => (await import('./redrive.ts')).runRedrive(args, process.env, print),
+  fifo: async (args, { print }) => (await import('./fifo.ts')).runFifo(args, process.env, print),
+  delay: async (args, { print }) => (await import('./delay.ts')).runDelay(args, process.env, print),
+  relay: async (args, { print, begin }) => {
+    if (args.includes('--once')) begin('relay: publishing what the outbox holds');
+    return (await import('./relay.ts')).runRelay(args, process.env, print);
+  },
+  completion: async (args) => (await import('./completion.ts')).runCompletion(args),
+};
+
+/** Scripts test for 1 where these cannot run; whatever came after them tells that from bad news by 2. */
+const endsWithOne: readonly string[] = ['emulator', 'demo', 'redrive', 'fifo', 'delay', 'relay'];
+
+/**
+ * Runs the command that the words ask for, and ends the process: by its exit code, or with one sentence or line of JSON that says why it could not
+ * run.
+ */
+export async function main(argv: readonly string[]): Promise<void> {
+  const words = verbFirst(argv);
+  const [name = ''] = words;
+  const terminal = process.stderr.isTTY ? (text: string) => void process.stderr.write(text) : undefined;
+  const progress = createProgress({ clock: system.clock, print: console.log, terminal });
+  let code = 0;
+  const program = programOf(async (command, doing) => {
+    if (doing !== undefined) progress.begin(`${command}: ${doing}`);
+    const ended = await runs[command](words.slice(1), progress);
+    if (typeof ended === 'number') code = ended;
+  });
+  try {
+    // What the shell asks at each press of the tab key.
+    if (name === 'complete') (await import('@bomb.sh/tab/commander')).default(program);
+    if (words.length === 0) program.outputHelp();
+    else await program.parseAsync(words, { from: 'user' });
+  } catch (error) {
+    progress.end();
+    // Commander ends so, too, once it has shown help or the version.
+    if (Object(error).exitCode === 0) return;
+    code = endsWithOne.includes(name) ? 1 : 2;
+    const { code: about, message } = failureOf(told(error, name));
+    if (asksForJson(words)) console.log(JSON.stringify({ error: { code: about, message } }));
+    else console.error(`pubsub-toolkit${planOf(name) ? ` ${name}` : ''}: ${message}`);
+  }
+  progress.end();
+  // A client that cannot reach its service may try for minutes after the command has given up.
+  process.stdout.write('', () => process.exit(code));
+}
+
+const planOf = (name: string): Plan | undefined => (Object.hasOwn(plans, name) ? plans[name as CommandName] : undefined);
+
+const asksForJson = (words: readonly string[]): boolean => words.slice(0, words.indexOf('--') >>> 0).includes('--json');
+
+/** A verb may stand behind its flags, as in `fifo --json status s`, or behind `help`; Commander wants it first. */
+export function verbFirst([name = '', ...args]: readonly string[]): string[] {
+  if (name === '') return args;
+  if (name === 'help' && args.length > 0) return verbFirst([...args, '--help']);
+  const plan = planOf(name);
+  if (!plan?.verbs) return [name, ...args];
+  const { tokens } = parseArgs({ args, options: plan.flags, strict: false, allowPositionals: true, tokens: true });
+  const verb = tokens.find(({ kind }) => kind === 'positional');
+  return verb ? [name, args[verb.index] ?? '', ...args.toSpliced(verb.index, 1)] : [name, ...args];
+}
+
+/** Every command of the plans as Commander takes it: it checks the words, and each command then reads them by the same flags. */
+export function programOf(run: (command: CommandName, doing: string | undefined) => Promise<void>): Command {
+  const program = new Command('pubsub-toolkit')
+    .description('Google Cloud Pub/Sub delivered once, later and in order')
+    .version(ownPackage().manifest.version, '-v, --version', 'the version of this package')
+    .helpOption('-h, --help', 'shows this')
+    .helpCommand('help [command]', 'what a command does, with its flags and examples')
+    .enablePositionalOptions()
+    .exitOverride()
+    .configureOutput({ writeErr: () => {} });
+  withExamples(program, [
+    ['pubsub-toolkit emulator', 'everything on this machine; then, in another shell:'],
+    ['eval "$(pubsub-toolkit emulator env)" && pubsub-toolkit doctor', 'says what is missing, and what mends it'],
+  ]);
+  for (const [name, plan] of Object.entries<Plan>(plans)) {
+    const command = filled(program.command(name), plan);
+    const act = ({ doing }: Plan) => run(name as CommandName, doing);
+    for (const [verb, its] of Object.entries(plan.verbs ?? {}))
+      filled(command.command(verb), its)
+        // `fifo blocked` takes a word too many, and others say themselves what they take.
+        .allowExcessArguments()
+        .action(() => act(its));
+    // Without an action Commander names the verb that may have been meant.
+    if (!plan.needsVerb) command.action(() => act(plan));
+  }
+  return program;
+}
+
+const helpColumns = 80;
+
+function filled(command: Command, { about, words, flags, idle = [], notes, examples, needsVerb }: Plan): Command {
+  command.description(about);
+  if (words) command.arguments(words);
+  for (const [name, flag] of Object.entries(flags)) command.addOption(optionOf(name, flag).hideHelp(needsVerb || idle.includes(name)));
+  if (notes) command.addHelpText('after', `\n${command.createHelp().boxWrap(notes, helpColumns)}`);
+  return withExamples(command, examples);
+}
+
+function withExamples(command: Command, examples: Plan['examples']): Command {
+  const lines = examples.map(([line, does]) => `  ${line}\n      ${does}`);
+  return command.addHelpText('after', `\nExamples:\n${lines.join('\n')}`);
+}
+
+function optionOf(name: string, { type, value, about, choices, default: own }: Flag): Option {
+  const option = new Option(type === 'boolean' ? `--${name}` : `--${name} <${value}>`, about);
+  // `choices()` would refuse what the command itself takes, such as another letter case.
+  if (choices) option.argChoices = [...choices];
+  return typeof own === 'string' ? option.default(own) : option;
+}
+
+/** What Commander found wrong, as one sentence. */
+function told(error: unknown, name: string): unknown {
+  const { code, message } = Object(error) as { readonly code?: unknown; readonly message?: unknown };
+  if (!String(code).startsWith('commander.')) return error;
+  const verbs = Object.keys(planOf(name)?.verbs ?? {}).join(', ');
+  if (code === 'commander.help') return new UsageError(`it needs one of ${verbs}; --help tells what each does`);
+  if (code === 'commander.excessArguments' && verbs !== '') return new UsageError(`the only word that it takes is ${verbs}`);
+  const [what = '', meant] = String(message)
+    .replace(/^error: /, '')
+    .split('\n');
+  if (code === 'commander.unknownCommand' && meant === undefined) return new UsageError(`${what}; --help tells what there is`);
+  return new UsageError(meant === undefined ? what : `${what}; ${meant.replace(/^\(D(.*)\)$/, 'd$1')}`);
+}

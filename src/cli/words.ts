@@ -1,0 +1,383 @@
+/** A flag as `parseArgs` takes it, and what help and completion say of it. */
+export type Flag = {
+  readonly type: 'string' | 'boolean';
+  readonly multiple?: boolean;
+  readonly default?: string | boolean | string[];
+  /** Stands for the value in help. */
+  readonly value?: string;
+  readonly about: string;
+  /** What completion offers; the command itself says what it takes. */
+  readonly choices?: readonly string[];
+};
+export type Flags = Readonly<Record<string, Flag>>;
+
+/** The words of a command. */
+export type Plan = {
+  readonly about: string;
+  /** Words that are no flags, as help shows them: `<stream>`. */
+  readonly words?: string;
+  readonly flags: Flags;
+  /** Flags that are taken too and mean nothing here: help leaves them out. */
+  readonly idle?: readonly string[];
+  readonly notes?: string;
+  /** Each with what it does. */
+  readonly examples: readonly (readonly [line: string, does: string])[];
+  readonly verbs?: Readonly<Record<string, Plan>>;
+  /** It does nothing without one of them; its flags are those that may stand in front of them. */
+  readonly needsVerb?: true;
+  /** What is told of a command that takes its time; one without it runs until it is stopped, or is done at once. */
+  readonly doing?: string;
+};
+
+const json = { type: 'boolean', default: false, about: 'one line of JSON, and a failure as {"error":{"code","message"}}' } as const;
+const several = { type: 'string', multiple: true, default: [] as string[] } as const;
+
+const portFlags = {
+  'pubsub-port': { type: 'string', default: '8085', value: 'N', about: 'port of Pub/Sub; 0 takes any free one' },
+  'firestore-port': { type: 'string', default: '8080', value: 'N', about: 'port of Firestore' },
+  'tasks-port': { type: 'string', default: '8123', value: 'N', about: 'port of Cloud Tasks' },
+} as const satisfies Flags;
+
+const dataDir = { type: 'string', value: 'DIR' } as const;
+
+export const emulatorFlags = {
+  ...portFlags,
+  'app-engine-url': { type: 'string', value: 'URL', about: 'where App Engine tasks go' },
+  'data-dir': { ...dataDir, about: 'keeps all state, written before each call is answered' },
+  'firestore-indexes': { type: 'string', value: 'FILE', about: 'firestore.indexes.json; a query without its composite index is refused' },
+  ordering: {
+    type: 'string',
+    default: 'batch',
+    value: 'HOW',
+    about: 'strict: one message of an ordering key at a time',
+    choices: ['batch', 'strict'],
+  },
+  time: {
+    type: 'string',
+    default: 'real',
+    value: 'HOW',
+    about: 'manual: time stands still until POST /time {"advanceMs":N}',
+    choices: ['real', 'manual'],
+  },
+  faults: { type: 'string', value: 'FILE', about: 'JSON array of fault rules' },
+  seed: { type: 'string', value: 'N', about: 'the same seed gives the same faults; without one it is drawn and printed' },
+  'allow-host': {
+    type: 'string',
+    multiple: true,
+    value: 'NAME',
+    about: 'a name by which programs call its HTTP, beside those of this machine and of containers; may be repeated',
+  },
+  json: { ...json, about: 'the addresses as one line of JSON' },
+} as const satisfies Flags;
+
+export const emulatorEnvFlags = {
+  ...portFlags,
+  'data-dir': { ...dataDir, about: 'the variables of the emulator that uses this folder' },
+} as const satisfies Flags;
+
+export const redriveFlags = {
+  subscription: { type: 'string', value: 'NAME', about: 'the subscription of the dead letters; needed' },
+  list: { type: 'boolean', default: false, about: 'shows them, and decides nothing' },
+  as: {
+    type: 'string',
+    value: 'HOW',
+    about:
+      'accept-new sends their messages again, each to run once: in its stream where it had a number, and in place of what is done under its key. keep-old drops letters about keys: what is done stands',
+    choices: ['accept-new', 'keep-old'],
+  },
+  reason: { ...several, value: 'R', about: 'only letters with this reason; may be repeated' },
+  source: { ...several, value: 'SUBSCRIPTION', about: 'only letters that come from it; may be repeated' },
+  key: { ...several, value: 'KEY', about: 'only letters with this key; may be repeated' },
+  'message-id': { ...several, value: 'ID', about: 'of a letter, or of the message that it first was; may be repeated' },
+  'older-than': { type: 'string', value: 'AGE', about: 'since the message was first published, such as 90s, 15m, 2h or 3d' },
+  limit: { type: 'string', value: 'N', about: 'how many at most' },
+  topic: {
+    type: 'string',
+    value: 'TOPIC',
+    about: 'where the message is published; else on the topic that it came from, whose other subscribers get it too',
+  },
+  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose attempts begin anew, where the letter does not say' },
+  store: { type: 'string', value: 'STORE', about: 'or STORE: where the keys are', choices: ['firestore', 'redis', 'two-tier'] },
+  'dry-run': { type: 'boolean', default: false, about: 'prints what would become of each, and changes nothing' },
+  json: { ...json, about: 'a line of JSON for each letter' },
+} as const satisfies Flags;
+
+export const fifoFlags = {
+  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose position in the stream' },
+  number: { type: 'string', value: 'N', about: 'the next number, which is passed over; needed' },
+  from: { type: 'string', value: 'N', about: 'the first number that is handled again; needed' },
+  to: { type: 'string', value: 'N', about: 'the number behind which it goes on' },
+  epoch: { type: 'string', value: 'E', about: "the publisher's counter; else the one that waits" },
+  'dead-letter-topic': { type: 'string', value: 'TOPIC', about: 'or DEAD_LETTER_TOPIC: where the message goes, if it is parked' },
+  force: {
+    type: 'boolean',
+    default: false,
+    about: 'takes the stream from the process that holds it, whose effect may have happened',
+  },
+  json,
+} as const satisfies Flags;
+
+export const delayFlags = {
+  rate: { type: 'string', value: 'R', about: 'messages a second; needed' },
+  queues: { type: 'string', value: 'N', about: 'how many there are' },
+  hours: { type: 'string', value: 'N', about: 'how far lateness is looked back, in hours (24)' },
+  state: { type: 'string', value: 'STATE', about: 'of the entries (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
+  at: { type: 'string', value: 'INSTANT', about: 'by RFC 3339, such as 2026-01-31T09:30:00Z; needed' },
+  json: { type: 'boolean', about: json.about },
+} as const satisfies Flags;
+
+export const relayFlags = {
+  once: { type: 'boolean', default: false, about: 'one pass; exit code 1 where something could not be published' },
+  json: { ...json, about: 'one line of JSON for each pass that did something' },
+} as const satisfies Flags;
+
+export const doctorFlags = {
+  subscription: {
+    ...several,
+    value: 'NAME',
+    about: 'or SUBSCRIPTION: which is looked at; may be repeated. On an emulator all are, where none is named',
+  },
+  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose streams are looked at' },
+  json,
+} as const satisfies Flags;
+
+export const consoleFlags = {
+  port: { type: 'string', default: '8090', value: 'N', about: '0 takes any free one' },
+  host: {
+    type: 'string',
+    default: '127.0.0.1',
+    value: 'ADDRESS',
+    about: 'where it listens; any but loopback needs --allow-host, and --read-only or --iap-audience',
+  },
+  'allow-host': { type: 'string', multiple: true, value: 'NAME', about: 'a name by which browsers reach it; may be repeated' },
+  'read-only': { type: 'boolean', default: false, about: 'takes all buttons away, also on an emulator' },
+  'allow-actions': { type: 'boolean', default: false, about: 'buttons on Google Cloud too, where it only reads by default' },
+  'no-payloads': { type: 'boolean', default: false, about: 'never shows what is in a message' },
+  'iap-audience': {
+    type: 'string',
+    value: 'AUDIENCE',
+    about: 'only whom Identity-Aware Proxy lets through: /projects/NUMBER/global/backendServices/ID',
+  },
+  json: { ...json, about: 'the address as one line of JSON' },
+} as const satisfies Flags;
+
+/** Of the flags those that are named. */
+const some = (flags: Flags, ...names: readonly string[]): Flags =>
+  Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
+
+const reached = (...names: readonly string[]): string => `Reached by ${names.join(', ')}.`;
+const database = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX'] as const;
+
+const fifoVerb = (about: string, own: readonly string[], examples: Plan['examples'], words = '<stream>'): Plan => {
+  const shown = ['consumer', ...own, 'json'];
+  return {
+    about,
+    words,
+    flags: fifoFlags,
+    idle: Object.keys(fifoFlags).filter((name) => !shown.includes(name)),
+    notes: `${reached(...database)} Exit code 1: refused, and nothing was changed.${own.length > 0 ? ' What waits runs with the next sweep, due at once.' : ''}`,
+    examples,
+    doing: 'asking Firestore',
+  };
+};
+
+const delayVerb = (about: string, own: readonly string[], examples: Plan['examples'], notes: string, words = ''): Plan => ({
+  about,
+  words,
+  flags: some(delayFlags, ...own, 'json'),
+  notes,
+  examples,
+  doing: 'asking Firestore and Cloud Tasks',
+});
+const delayReached = `${reached(...database, 'TASK_QUEUES')}`;
+const delayMakes = `${delayReached} It makes tasks, and so needs RELEASE_SERVICE (default: the default service) or RELEASE_URL.`;
+
+/** Every command, as it is told to people and shells. */
+export const plans = {
+  doctor: {
+    about: 'looks at what the toolkit runs on, and says what mends each thing that is wrong',
+    flags: doctorFlags,
+    notes: `It only reads, with the variables of the deployable or program that it is to look at: GOOGLE_CLOUD_PROJECT, CONSUMER, SUBSCRIPTION, DEAD_LETTER_TOPIC, TASK_QUEUES and the others. What it may not read is told as not checked.
+Exit code 0: nothing is wrong; 1: something is; 2: it could not run.`,
+    examples: [
+      ['pubsub-toolkit doctor', 'on an emulator, in a shell with its variables'],
+      ['pubsub-toolkit doctor --consumer billing --subscription orders', 'a consumer and its subscription'],
+      ["pubsub-toolkit doctor --json | jq -r '.doctor.findings[].command'", 'the commands alone'],
+    ],
+    doing: 'looking',
+  },
+  emulator: {
+    about: 'runs Pub/Sub, Firestore and Cloud Tasks on loopback until SIGTERM',
+    flags: emulatorFlags,
+    notes: `Each port has the web console below /console/, and answers HTTP: GET / · POST /shutdown · POST /reset · GET and PUT /faults · GET /backlog · GET and POST /time · GET /oauth2/v3/certs; that of Pub/Sub also POST /v1/projects/P/topics/T:publish`,
+    examples: [
+      ['pubsub-toolkit emulator', 'prints the variables that clients need, and runs'],
+      ['pubsub-toolkit emulator --data-dir .emulator', 'what it holds outlives it'],
+      ['pubsub-toolkit emulator --json --pubsub-port 0 --firestore-port 0 --tasks-port 0', 'for a script: any free ports, told as JSON'],
+    ],
+    verbs: {
+      env: {
+        about: 'prints the variables that clients need, as shell exports',
+        flags: emulatorEnvFlags,
+        examples: [
+          ['eval "$(pubsub-toolkit emulator env)"', 'this shell talks to the emulator on the default ports'],
+          ['pubsub-toolkit emulator env --data-dir .emulator', 'of the emulator that uses the folder'],
+        ],
+      },
+    },
+  },
+  console: {
+    about: 'web pages that say why a message has not been handled, and mend it',
+    flags: consoleFlags,
+    notes: `It runs until SIGTERM, and logs each action to standard error. ${reached(...database)} Also read: PUBSUB_EMULATOR_HOST, FIRESTORE_EMULATOR_HOST, CLOUD_TASKS_EMULATOR_HOST, CONSUMER, DEAD_LETTER_TOPIC, TASK_QUEUES, RELEASE_SERVICE, RELEASE_URL, STORE and REDIS_*.`,
+    examples: [
+      ['pubsub-toolkit console', 'of the emulator or project that the variables name; prints its address'],
+      ['pubsub-toolkit console --allow-actions', 'on Google Cloud with buttons that change something'],
+    ],
+  },
+  demo: {
+    about: '329 real webhooks through the whole toolkit, with faults; only in a checkout of the repository',
+    flags: {
+      seed: { type: 'string', value: 'N', about: 'the same seed gives the same faults' },
+      chaos: { type: 'string', value: '0..1', about: 'how often something fails' },
+      rounds: { type: 'string', value: 'N', about: 'how often all webhooks are sent' },
+      keep: { type: 'boolean', about: 'keeps everything running in the end, with a web console of what was done' },
+      without: { type: 'string', value: 'LAYER', about: 'takes one layer away, and must fail', choices: ['dedup', 'fifo'] },
+    },
+    notes: `Exit code 0 if each had its effect once, in order, on time. EMULATORS=official runs it on Google's Pub/Sub and Firestore emulators, where they are installed.`,
+    examples: [['pubsub-toolkit demo --without dedup', 'shows what the layer is for']],
+  },
+  redrive: {
+    about: 'shows dead letters, or decides them',
+    flags: redriveFlags,
+    notes: `What is left is told with the reason. Keys are reached by the variables of the dedup function: GOOGLE_CLOUD_PROJECT, STORE, FIRESTORE_DATABASE, COLLECTION_PREFIX, REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, DEDUP_KEY.`,
+    examples: [
+      ['pubsub-toolkit redrive --subscription letters --list', 'what lies there, and why'],
+      ['pubsub-toolkit redrive --subscription letters --as accept-new --dry-run', 'what would become of each'],
+      ['pubsub-toolkit redrive --subscription letters --as accept-new --reason attempts --older-than 15m', 'sends those again'],
+    ],
+    doing: 'looking for dead letters',
+  },
+  fifo: {
+    about: 'shows and changes where a consumer stands in its streams',
+    needsVerb: true,
+    flags: fifoFlags,
+    examples: [
+      ['pubsub-toolkit fifo blocked --consumer billing', 'the streams that stand still'],
+      ['pubsub-toolkit fifo resume order-17 --consumer billing', 'lets one go on'],
+    ],
+    verbs: {
+      blocked: fifoVerb(
+        'the streams that stand still, or go to a lane',
+        [],
+        [['pubsub-toolkit fifo blocked --consumer billing --json', 'for a script']],
+        '',
+      ),
+      status: fifoVerb(
+        'where a consumer stands in a stream',
+        [],
+        [['pubsub-toolkit fifo status order-17 --consumer billing', 'last number, and what waits']],
+      ),
+      resume: fifoVerb(
+        'lets a blocked or diverted stream go on',
+        ['force'],
+        [['pubsub-toolkit fifo resume order-17 --consumer billing', 'with the number at which it stopped']],
+      ),
+      skip: fifoVerb(
+        'passes over the next number; its message, parked or late, is a dead letter',
+        ['number', 'dead-letter-topic', 'force'],
+        [['pubsub-toolkit fifo skip order-17 --number 4 --consumer billing --dead-letter-topic letters', 'goes on with 5']],
+      ),
+      reset: fifoVerb(
+        'goes before the first number of the epoch that waits, or behind a number',
+        ['epoch', 'to', 'force'],
+        [
+          ['pubsub-toolkit fifo reset order-17 --consumer billing', "follows the publisher's new counter"],
+          ['pubsub-toolkit fifo reset order-17 --to 3 --consumer billing', 'goes on with 4'],
+        ],
+      ),
+      replay: fifoVerb(
+        'has numbers handled again, as a seek after this brings them',
+        ['from', 'force'],
+        [['pubsub-toolkit fifo replay order-17 --from 4 --consumer billing', 'from 4 on']],
+      ),
+    },
+  },
+  delay: {
+    about: 'shows and changes what is delayed',
+    needsVerb: true,
+    flags: delayFlags,
+    examples: [
+      ['pubsub-toolkit delay status', 'queues, entries and lateness'],
+      ['pubsub-toolkit delay repair', 'after a queue was purged or deleted'],
+    ],
+    verbs: {
+      status: delayVerb(
+        'queues, entries of the ledger by state, and how late messages were',
+        ['hours'],
+        [['pubsub-toolkit delay status --hours 2', 'lateness of the last two hours']],
+        `${delayReached}\nExit code 1: a queue does not run, or an entry is overdue by more than a minute. A lateness of null: more than a day, or with a count of 0 none.`,
+      ),
+      repair: delayVerb(
+        'gives each entry whose task is gone a task again, but for those written in the last minute',
+        [],
+        [['pubsub-toolkit delay repair', 'all of them']],
+        `${delayMakes}\nExit code 1: some have none yet, ask again in a minute.`,
+      ),
+      list: delayVerb(
+        'the entries of a state, the earliest first',
+        ['state'],
+        [['pubsub-toolkit delay list --json', 'one line for each']],
+        delayReached,
+      ),
+      get: delayVerb(
+        'what is delayed under an id',
+        [],
+        [['pubsub-toolkit delay get reminder-4', 'state, due time and target']],
+        `${delayReached} Exit code 1: there is none.`,
+        '<id>',
+      ),
+      cancel: delayVerb(
+        'cancels an id',
+        [],
+        [['pubsub-toolkit delay cancel reminder-4', 'it does not come']],
+        `${delayReached} Exit code 1: refused.`,
+        '<id>',
+      ),
+      reschedule: delayVerb(
+        'gives an id another due time',
+        ['at'],
+        [['pubsub-toolkit delay reschedule reminder-4 --at 2026-01-31T09:30:00Z', 'earlier or later']],
+        `${delayMakes} Exit code 1: refused.`,
+        '<id>',
+      ),
+      plan: delayVerb(
+        'how many queues so many messages a second need',
+        ['rate', 'queues'],
+        [['pubsub-toolkit delay plan --rate 2000 --queues 4', 'whether four are enough']],
+        'Asks no service. Exit code 1: so many queues are too few.',
+      ),
+    },
+  },
+  relay: {
+    about: 'publishes what the outbox holds, in order within each stream, until SIGTERM',
+    flags: relayFlags,
+    notes: `Woken by Firestore, and in any case every OUTBOX_RELAY_POLL_MS. Any number of them may run. ${reached(...database)} Also read: OUTBOX_RELAY_LEASE_MS, OUTBOX_STUB_TTL_SECONDS and OUTBOX_STORE_TIMEOUT_MS.`,
+    examples: [
+      ['pubsub-toolkit relay', 'runs until it is stopped'],
+      ['pubsub-toolkit relay --once --json', 'one pass, for a schedule'],
+    ],
+  },
+  completion: {
+    about: 'prints the script by which a shell completes the words of this command',
+    words: '<shell>',
+    flags: {},
+    notes: 'The shell is bash, zsh, fish or powershell. The script calls pubsub-toolkit by its name, so that must be found on the PATH.',
+    examples: [
+      ['source <(pubsub-toolkit completion bash)', 'for this shell; in ~/.bashrc for each'],
+      ['pubsub-toolkit completion fish > ~/.config/fish/completions/pubsub-toolkit.fish', 'for each fish'],
+    ],
+  },
+} as const satisfies Readonly<Record<string, Plan>>;
+
+export type CommandName = keyof typeof plans;

@@ -1,0 +1,12 @@
+import type { ReleaseTarget } from '../shared/google/tasks.ts';
+import type { Settings } from '../shell/settings.ts';
+
+/** The queues of the settings; where they name none, an emulator has one of its own. */
+export function queuesIn({ TASK_QUEUES, GOOGLE_CLOUD_PROJECT: project }: Settings, isEmulated: boolean): readonly string[] {
+  const named = TASK_QUEUES.split(',').filter((queue) => queue !== '');
+  return named.length === 0 && isEmulated ? [`projects/${project}/locations/local/queues/ptk`] : named;
+}
+
+/** Who publishes a delayed message when it is due. */
+export const releaseOf = ({ RELEASE_URL, RELEASE_ACCOUNT, RELEASE_SERVICE }: Settings): ReleaseTarget =>
+  RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };

@@ -1,0 +1,53 @@
+import type { Firestore, Timestamp, Transaction } from '@google-cloud/firestore';
+import type { Clock } from '../shared/core/ports.ts';
+import { isReadable } from '../shared/core/records.ts';
+import { type DelayRecord, keepMsOf, ledgerKeyOf } from '../shared/delay/ledger.ts';
+import { mended } from '../shared/firestore/client.ts';
+import { withKeyHash } from '../shared/firestore/delays.ts';
+import { fieldsOf, guarded, recordOf, unchangedSince, unlessConflict, versionSeen } from '../shared/firestore/records.ts';
+import { storeClock } from '../shared/firestore/store-clock.ts';
+import type { DelayTransactions, TaskMark } from './delays-within.ts';
+
+/**
+ * The ledger in transactions, with marks in `ptk-untasked`; both names with the prefix given.
+ */
+export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DelayTransactions<Transaction> {
+  mended(db);
+  const entryOf = (key: string) => db.collection(`${prefix}ptk-delays`).doc(key);
+  const marks = db.collection(`${prefix}ptk-untasked`);
+  const versions = new WeakMap<TaskMark, string>();
+  const { nowMs: storeMs, asked } = storeClock(clock);
+  return {
+    nowMs: storeMs,
+    async lookWithin(transaction, keys) {
+      const snapshots = await transaction.getAll(...keys.map(entryOf));
+      return snapshots.map((snapshot) => ({ nowMs: snapshot.readTime.toMillis(), stored: recordOf<DelayRecord>(snapshot) }));
+    },
+    setWithin(transaction, record, markId, dueAtMs) {
+      const key = ledgerKeyOf(record.id);
+      transaction.set(entryOf(key), fieldsOf(withKeyHash(record), clock, keepMsOf(record)));
+      transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0 });
+    },
+    async marks(nowMs, limit) {
+      const due = marks.where('dueAt', '<=', new Date(nowMs)).orderBy('dueAt').limit(limit);
+      const { docs } = await asked(() => due.get());
+      return docs.flatMap((document) => {
+        const { v, entry, attempts } = document.data();
+        if (!isReadable({ v })) return [];
+        const mark = { id: document.id, entryKey: String(entry), attempts: Number(attempts) };
+        versions.set(mark, versionSeen(db, document.updateTime));
+        return [mark];
+      });
+    },
+    async claim(mark, dueAtMs) {
+      const unchanged = unchangedSince(db, versions.get(mark) ?? '');
+      const change = { dueAt: new Date(dueAtMs), attempts: mark.attempts + 1 };
+      return (await unlessConflict(() => marks.doc(mark.id).update(change, unchanged))) !== undefined;
+    },
+    unmark: (id) => guarded(async () => void (await marks.doc(id).delete())),
+    watch(fromMs, onNext, onError) {
+      const next = marks.where('dueAt', '>=', new Date(fromMs)).orderBy('dueAt').limit(1);
+      return next.onSnapshot(({ docs: [first] }) => onNext((first?.get('dueAt') as Timestamp | undefined)?.toMillis()), onError);
+    },
+  };
+}

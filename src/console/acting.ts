@@ -1,0 +1,35 @@
+import { errorCodeOf, textOf } from '../shared/core/errors.ts';
+import type { Log } from '../shared/core/ports.ts';
+import { type Caller, mayAct } from './guard.ts';
+import { sections } from './sections.ts';
+import type { Action, Outcome, View } from './view.ts';
+
+const actions = new Map<string, Action>(sections.flatMap((section) => Object.entries(section.actions ?? {})));
+const looks = new Map<string, Action>(sections.flatMap((section) => Object.entries(section.looks ?? {})));
+
+const actionIn = (form: URLSearchParams): string => form.get('action') ?? '';
+
+/** Whether the sender of a form may do what it asks for. Whoever reads may look. */
+export const isAllowed = ({ access }: Caller, form: URLSearchParams): boolean =>
+  looks.has(actionIn(form)) || mayAct(access, actionIn(form));
+
+/** Does what a form asks for. */
+export async function acted(view: View, form: URLSearchParams): Promise<Outcome> {
+  const act = actions.get(actionIn(form)) ?? looks.get(actionIn(form));
+  if (!act) return { kind: 'refused', text: 'There is no such action.' };
+  try {
+    return await act(view, form);
+  } catch (error) {
+    const isOfForm = ['MALFORMED_MESSAGE', 'INVALID_SETTINGS'].includes(errorCodeOf(error) ?? '');
+    if (isOfForm) return { kind: 'refused', text: `Nothing was changed: ${textOf(error)}.` };
+    return { kind: 'refused', text: `This failed, and may have been done in part. Look before you try again. ${textOf(error)}` };
+  }
+}
+
+/** Writes the one line that each try to act leaves, whatever became of it. */
+export function noted(log: Log, { name }: Caller, form: URLSearchParams, { kind, about, text }: Outcome): void {
+  const asked = actionIn(form);
+  const action = actions.has(asked) || looks.has(asked) ? asked : 'unknown';
+  const reason = kind === 'refused' && typeof text === 'string' ? text : undefined;
+  log[kind === 'refused' ? 'warn' : 'info']({ action, user: name, ...about, outcome: kind, reason }, `console: ${action}`);
+}

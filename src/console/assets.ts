@@ -1,0 +1,10 @@
+import { readFileSync } from 'node:fs';
+
+type Asset = { readonly type: string; readonly body: string };
+
+/** What each page loads. The build writes the files into this module. */
+export const assets: Readonly<Record<string, Asset>> = {
+  'look.css': { type: 'text/css', body: readFileSync(new URL('./look.css', import.meta.url), 'utf8') },
+  'icon.svg': { type: 'image/svg+xml', body: readFileSync(new URL('./icon.svg', import.meta.url), 'utf8') },
+  'script.js': { type: 'text/javascript', body: readFileSync(new URL('./script.js', import.meta.url), 'utf8') },
+};

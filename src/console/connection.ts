@@ -1,0 +1,113 @@
+import type { PubSub } from '@google-cloud/pubsub';
+import { emulatorsOf, findProject, openClients } from '../connect/clients.ts';
+import { queuesIn, releaseOf } from '../connect/queues.ts';
+import type { Emulator } from '../emulator/server.ts';
+import { calendar } from '../shared/calendar.ts';
+import { textOf } from '../shared/core/errors.ts';
+import { fullTopicName } from '../shared/core/message.ts';
+import type { Log, Scheduler, System } from '../shared/core/ports.ts';
+import { system as machine } from '../shared/core/time.ts';
+import { createDelays } from '../shared/delay/client.ts';
+import { firestoreDelayLedger } from '../shared/firestore/delays.ts';
+import { firestorePayloadStore } from '../shared/firestore/payloads.ts';
+import { pubsubPublisher } from '../shared/google/pubsub.ts';
+import { connectRedis } from '../shell/dedup-store.ts';
+import { type Environment, invalid, readSettings, type SettingName } from '../shell/settings.ts';
+import type { Connection } from './view.ts';
+
+export type ConnectionParts = {
+  readonly environment: Environment;
+  readonly log: Log;
+  /** One in this process. */
+  readonly emulator?: Emulator | undefined;
+};
+
+/** Of the variables of the deployables those that say where things are kept. */
+const variables: readonly SettingName[] = [
+  ...(['FIRESTORE_DATABASE', 'COLLECTION_PREFIX', 'CONSUMER', 'DEAD_LETTER_TOPIC', 'STORE', 'DEDUP_KEY'] as const),
+  ...(['REDIS_URL', 'REDIS_CLUSTER', 'REDIS_CA_FILE', 'TASK_QUEUES', 'FINAL_TOPIC', 'TARGET_TOPICS'] as const),
+  ...(['RELEASE_SERVICE', 'RELEASE_URL', 'RELEASE_ACCOUNT'] as const),
+];
+
+/**
+ * Clients of the project, or of the emulators that stand in for it, by the variables that the deployables and Google's clients read.
+ * @throws INVALID_SETTINGS
+ */
+export async function openConnection({ environment, log, emulator }: ConnectionParts): Promise<Connection> {
+  const emulators = emulatorsOf(emulator, environment);
+  const project = await findProject({}, emulators, environment);
+  const own = Object.fromEntries(variables.map((name) => [name, environment[name]]));
+  const settings = readSettings('connect', { ...own, GOOGLE_CLOUD_PROJECT: project });
+  const { pubsub, firestore } = openClients({}, settings, emulators, emulator !== undefined);
+  if (emulators.pubsub === undefined) await checkCredentials(pubsub);
+  const db = firestore();
+  const system: System = emulator ? { ...machine, clock: { ...machine.clock, nowMs: () => emulator.time.nowMs() } } : machine;
+  const { FIRESTORE_DATABASE: database, COLLECTION_PREFIX: prefix, CONSUMER, STORE, TASK_QUEUES } = settings;
+  const isEmulated = emulators.pubsub !== undefined;
+  const queues = queuesIn(settings, isEmulated && emulators.tasks !== undefined);
+  const publisher = pubsubPublisher(pubsub);
+  const scheduler = queues.length > 0 ? schedulerOf(settings, emulators.tasks, system) : undefined;
+  return {
+    place: { kind: isEmulated ? 'emulator' : 'project', project, database, prefix },
+    sources: {
+      db,
+      prefix,
+      clock: system.clock,
+      ...(STORE === 'redis' && { redis: await connectRedis(settings, log) }),
+      ...(CONSUMER !== '' && { consumers: [CONSUMER] }),
+      // That of an emulator is made with the first delayed message.
+      ...(scheduler && TASK_QUEUES !== '' && { queues: { names: queues, stateOf: scheduler.stateOf } }),
+    },
+    delays:
+      scheduler &&
+      createDelays({
+        publisher,
+        finalTopic: fullTopicName(settings.FINAL_TOPIC, project),
+        targets: 'any',
+        scheduler,
+        queues,
+        ledger: firestoreDelayLedger(db, system.clock, prefix),
+        payloads: firestorePayloadStore(db, system.clock, prefix),
+        calendar,
+        system,
+        log,
+      }),
+    pubsub,
+    publisher,
+    system,
+    log,
+    settings,
+    environment,
+    emulator,
+  };
+}
+
+/**
+ * With the first call Google's clients would throw it where nobody can catch it, and end the app in which the console is mounted.
+ * @throws INVALID_SETTINGS where there are none
+ */
+async function checkCredentials({ auth }: PubSub): Promise<void> {
+  await auth.getClient().catch((error: unknown) => {
+    throw invalid(
+      `no credentials for Google Cloud: run gcloud auth application-default login, or set GOOGLE_APPLICATION_CREDENTIALS (${textOf(error)})`,
+    );
+  });
+}
+
+/** Its client is loaded with the first call: most pages need none. */
+function schedulerOf(settings: Connection['settings'], emulatorHost: string | undefined, system: System): Scheduler {
+  let loading: Promise<Scheduler> | undefined;
+  const loaded = () => {
+    loading ??= import('../shared/google/tasks.ts').then(({ cloudTasksClient, cloudTasksScheduler }) => {
+      const client = cloudTasksClient(settings.GOOGLE_CLOUD_PROJECT, emulatorHost);
+      return cloudTasksScheduler({ client, release: releaseOf(settings), system });
+    });
+    return loading;
+  };
+  return {
+    schedule: async (task) => (await loaded()).schedule(task),
+    remove: async (name) => (await loaded()).remove(name),
+    exists: async (name) => (await loaded()).exists(name),
+    stateOf: async (queue) => (await loaded()).stateOf(queue),
+  };
+}

@@ -1,0 +1,61 @@
+import type { IncomingMessage, RequestListener } from 'node:http';
+import type { Emulator } from '../emulator/server.ts';
+import { failureOf, textOf } from '../shared/core/errors.ts';
+import type { Log } from '../shared/core/ports.ts';
+import { lineLog } from '../shell/log.ts';
+import { type Environment, invalid } from '../shell/settings.ts';
+import type { Caller } from './guard.ts';
+import type { Body } from './reads/body.ts';
+
+export type ConsoleOptions = {
+  /** Where the console looks, in the variables of the deployables; by default those of the process. */
+  readonly environment?: Environment | undefined;
+  /** An emulator in this process. */
+  readonly emulator?: Emulator | undefined;
+  /** Who asks, and what they may do. By default everybody may act on an emulator, and read a project. */
+  readonly access?: ((request: IncomingMessage) => Caller | Promise<Caller>) | undefined;
+  /** Names by which browsers reach the console, such as `admin.example.com`. Those of loopback are allowed. */
+  readonly hosts?: readonly string[] | undefined;
+  /** `false`: no payload, result or attribute is ever shown. */
+  readonly payloads?: boolean | undefined;
+  /** What is shown of a message or result after a click, such as a body without its card numbers. */
+  readonly redact?: ((body: Body) => Body) | undefined;
+  /** Gets a line for each action; standard error by default. */
+  readonly log?: Log | undefined;
+};
+
+const optionNames: Readonly<Record<keyof ConsoleOptions, true>> = {
+  environment: true,
+  emulator: true,
+  access: true,
+  hosts: true,
+  payloads: true,
+  redact: true,
+  log: true,
+};
+
+/**
+ * The web console as a part of your own app, behind its login: a listener as Node and Express take it.
+ *
+ * @throws INVALID_SETTINGS for an option that there is not: a misspelt one would show what it should hide
+ * @example
+ * app.use('/admin/ptk', login, consoleHandler({ hosts: ['admin.example.com'] }));
+ */
+export function consoleHandler(options: ConsoleOptions = {}): RequestListener {
+  const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
+  if (unknown !== undefined) throw invalid(`consoleHandler has no option ${unknown}; there are ${Object.keys(optionNames).join(', ')}`);
+  const { environment = process.env, emulator, log = lineLog((line) => process.stderr.write(line)), ...rules } = options;
+  const open = async () => (await import('./connection.ts')).openConnection({ environment, emulator, log });
+  // An app does not wait at its start for what only the console needs.
+  let handler: Promise<RequestListener> | undefined;
+  return (request, response) => {
+    handler ??= import('./handler.ts').then(({ createHandler }) => createHandler({ ...rules, log, open }));
+    handler.then(
+      (answer) => answer(request, response),
+      (error: unknown) => {
+        log.error(failureOf(error), 'console: it could not be loaded');
+        response.writeHead(503, { 'content-type': 'text/plain' }).end(`${textOf(error)}\n`);
+      },
+    );
+  };
+}

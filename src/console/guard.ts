@@ -1,0 +1,39 @@
+import type { IncomingHttpHeaders } from 'node:http';
+
+/** `read`: every page. `act`: every action too; or only those that are named, such as `fifo.resume`. */
+export type Access = 'none' | 'read' | 'act' | readonly string[];
+
+/** Who asks, and what they may do. The name stands in the log beside each action. */
+export type Caller = { readonly access: Access; readonly name?: string | undefined };
+
+type Asked = { readonly method?: string | undefined; readonly headers: IncomingHttpHeaders };
+
+/**
+ * Why a request is refused, whoever sent it; `undefined` where it came from a page of this console, or by a link or a bookmark.
+ *
+ * Any page that an operator visits can send requests to loopback. It gives itself away by what browsers add and no page can change: the `Host`, where it had
+ * its own name point here, and where the request comes from.
+ *
+ * @param hosts names of this console, beside those of loopback; in lower case
+ */
+export function refusalOf({ method = 'GET', headers }: Asked, hosts: readonly string[]): string | undefined {
+  const { host = '', origin, 'sec-fetch-site': site, 'sec-fetch-mode': mode } = headers;
+  const name = host.toLowerCase().replace(/:\d+$/, '');
+  if (!loopback.includes(name) && !hosts.includes(name))
+    return `the host "${name}" is no name of this console; if it is one, allow it with --allow-host, or with hosts of consoleHandler`;
+  if (method === 'GET' || method === 'HEAD') {
+    const isOfOtherPage = site === 'cross-site' || site === 'same-site';
+    return isOfOtherPage && mode !== 'navigate' ? 'a page of another site may link here, and not read' : undefined;
+  }
+  // Behind a proxy that changes the host, `Origin` and `Host` differ for its own pages too, so that the browser's word comes first.
+  const isOwn = site === undefined ? origin !== undefined && hostOf(origin) === host.toLowerCase() : site === 'same-origin';
+  return isOwn ? undefined : 'this changes something, and only a page of this console may ask for it';
+}
+
+const loopback = ['localhost', '127.0.0.1', '[::1]'];
+
+const hostOf = (origin: string): string | undefined => URL.parse(origin)?.host;
+
+export function mayAct(access: Access, action: string): boolean {
+  return typeof access === 'string' ? access === 'act' : access.includes(action);
+}

@@ -1,0 +1,146 @@
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import { failureOf, textOf } from '../shared/core/errors.ts';
+import type { Log } from '../shared/core/ports.ts';
+import { acted, isAllowed, noted } from './acting.ts';
+import { type Answers, createAnswers } from './answers.ts';
+import { assets } from './assets.ts';
+import { type Caller, mayAct, refusalOf } from './guard.ts';
+import { pageReply, type Reply } from './page.ts';
+import { type Body, readBody } from './reads/body.ts';
+import type { Connection, Cost, View } from './view.ts';
+
+export type HandlerParts = {
+  /** Called with the first page: Google's clients take a while to load. */
+  readonly open: () => Promise<Connection>;
+  readonly log: Log;
+  /** Who asks, and what they may do; by default everybody may act on an emulator, and read a project. Where it throws, nobody may anything. */
+  readonly access?: ((request: IncomingMessage) => Caller | Promise<Caller>) | undefined;
+  /** Names by which browsers reach the console, beside those of loopback. */
+  readonly hosts?: readonly string[] | undefined;
+  /** `false`: no payload, result or attribute is ever shown. */
+  readonly payloads?: boolean | undefined;
+  /** What is shown of a message or result. */
+  readonly redact?: ((body: Body) => Body) | undefined;
+};
+
+const plain = (status: number, text: string, headers = {}): Reply => ({ status, body: `${text}\n`, headers });
+
+/** The pages of a console, wherever they are mounted: each is one segment behind the address of the handler. */
+export function createHandler({ open, log, access, hosts = [], payloads = true, redact = (body) => body }: HandlerParts): RequestListener {
+  const names = hosts.map((host) => host.toLowerCase());
+  let opened: Promise<{ readonly connection: Connection; readonly answers: Answers }> | undefined;
+  const connected = () => {
+    opened ??= open().then((connection) => {
+      const { sources, system, place } = connection;
+      return { connection, answers: createAnswers(sources, system.clock, place.kind === 'emulator') };
+    });
+    opened.catch(() => {
+      // The next request tries again.
+      opened = undefined;
+    });
+    return opened;
+  };
+
+  const callerOf = async (request: IncomingMessage): Promise<Caller> => {
+    if (!access) return { access: (await connected()).connection.place.kind === 'emulator' ? 'act' : 'read' };
+    try {
+      return await access(request);
+    } catch (error) {
+      log.warn({ reason: textOf(error) }, 'console: nobody can tell who asks');
+      return { access: 'none' };
+    }
+  };
+
+  const viewOf = async (caller: Caller, mount: string): Promise<{ readonly view: View; readonly cost: Cost; forget(): void }> => {
+    const { connection, answers } = await connected();
+    const cost = { documents: 0, lacksIndex: false };
+    const view: View = {
+      ...connection,
+      mount,
+      read: answers.reader(({ reads, lacksIndex }) => {
+        cost.documents += reads;
+        cost.lacksIndex ||= lacksIndex;
+      }),
+      showsPayloads: payloads,
+      async readBody(name) {
+        if (!payloads) throw new Error('This console shows no payloads.');
+        const body = await readBody(connection.sources, name);
+        return body && redact(body);
+      },
+      may: (action) => mayAct(caller.access, action),
+    };
+    return { view, cost, forget: answers.forget };
+  };
+
+  const answer = async (request: IncomingMessage & { readonly originalUrl?: string }): Promise<Reply> => {
+    const { method = 'GET', url = '/', originalUrl = url } = request;
+    const [path = '', search = ''] = url.replace(/^\//, '').split(/\?(.*)/s);
+    // A health check comes by any name, and without a login.
+    if (path === 'health') return plain(200, 'Ok');
+    if (!['GET', 'HEAD', 'POST'].includes(method)) return plain(405, 'A page takes GET and POST.', { allow: 'GET, HEAD, POST' });
+    const form = method === 'POST' ? await formOf(request) : undefined;
+    const foreign = refusalOf(request, names);
+    const caller: Caller = foreign === undefined ? await callerOf(request) : { access: 'none' };
+    if (caller.access === 'none' || (form && !isAllowed(caller, form))) {
+      const text = foreign ?? (caller.access === 'none' ? 'You may not see this console.' : 'You may read here, and change nothing.');
+      if (form) noted(log, caller, form, { kind: 'refused', text });
+      return plain(403, text);
+    }
+    if (Object.hasOwn(assets, path)) return { status: 200, ...assets[path], headers: { 'cache-control': 'no-cache' } };
+    // Express cuts off where it is mounted. Without the slash behind that, a relative link leads elsewhere.
+    const [mounted = ''] = originalUrl.split('?');
+    if (path === '' && !mounted.endsWith('/'))
+      return { status: 308, headers: { location: `${mounted.split('/').at(-1)}/${search && `?${search}`}` } };
+
+    const { view, cost, forget } = await viewOf(caller, mounted.slice(0, mounted.lastIndexOf('/') + 1));
+    const outcome = form && (await acted(view, form));
+    if (form && outcome) {
+      noted(log, caller, form, outcome);
+      forget();
+    }
+    return await pageReply({ view, path, query: new URLSearchParams(search), outcome, cost });
+  };
+
+  return (request, response) => {
+    answer(request).then(
+      (reply) => send(request, response, reply),
+      (error: unknown) => {
+        log.error(failureOf(error), 'console: a request could not be answered');
+        send(request, response, plain(503, textOf(error)));
+      },
+    );
+  };
+}
+
+const sources = ["default-src 'none'", ...['script', 'style', 'img', 'connect'].map((kind) => `${kind}-src 'self'`)];
+const everyHeader = {
+  'cache-control': 'no-store',
+  'content-security-policy': [...sources, "form-action 'self'", "base-uri 'none'", "frame-ancestors 'none'"].join('; '),
+  'cross-origin-resource-policy': 'same-origin',
+  'referrer-policy': 'same-origin',
+  'x-content-type-options': 'nosniff',
+};
+
+function send({ method }: IncomingMessage, response: ServerResponse, { status, type = 'text/plain', body = '', headers }: Reply): void {
+  const own = { 'content-type': `${type}; charset=utf-8`, 'content-length': Buffer.byteLength(body), ...headers };
+  response.writeHead(status, { ...everyHeader, ...own }).end(method === 'HEAD' ? undefined : body);
+}
+
+/** No form of ours comes near it. */
+const formBytes = 64 * 1024;
+
+async function formOf(request: IncomingMessage): Promise<URLSearchParams> {
+  const { body } = request as { readonly body?: unknown };
+  // An app that has read the body keeps its fields there; Express also puts an empty object there where nobody has read anything.
+  if (request.readableEnded) {
+    const fields = Object.entries(Object(body)).map(([name, value]) => [name, String(value)]);
+    return new URLSearchParams(Object.fromEntries(fields));
+  }
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes <= formBytes) chunks.push(chunk);
+  }
+  return new URLSearchParams(bytes <= formBytes ? Buffer.concat(chunks).toString() : '');
+}

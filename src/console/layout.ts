@@ -1,0 +1,60 @@
+import { type Html, html, link } from './html.ts';
+import { plural } from './parts.ts';
+import type { Cost, Outcome, Place, Section, View } from './view.ts';
+
+export type Frame = {
+  readonly view: View;
+  readonly title: string;
+  /** The path of the page that the menu marks. */
+  readonly current: string;
+  readonly menu: readonly Section[];
+  readonly outcome: Outcome | undefined;
+  readonly cost: Cost;
+};
+
+/** A whole page: where it looks, the menu, what an action did, and the page itself. */
+export function framed({ view, title, current, menu, outcome, cost }: Frame, main: Html): Html {
+  const { kind, project } = view.place;
+  const tabs = menu.map(({ path, title: name }) => {
+    const isCurrent = path === current && html` aria-current="page"`;
+    return html`<a href="${link(path)}"${isCurrent}>${name}</a>`;
+  });
+  const lacking = cost.lacksIndex && '. A list is empty because its index is missing, or being made: terraform apply';
+  return html`<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<title>${title} · ${project}</title>
+<link rel="icon" href="icon.svg">
+<link rel="stylesheet" href="look.css">
+<script src="script.js" defer>${scriptEnd}
+</head>
+<body class="${kind}">
+<header>
+${bar(view.place)}
+<nav>${tabs}</nav>
+<form class="find" action="message" role="search">
+<input name="key" type="search" placeholder="Key of a message" aria-label="Key of a message" required>
+<button class="quiet">Find</button>
+</form>
+</header>
+${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.text}</div>`}
+<main>${main}</main>
+<footer>
+<span id="foot" data-live>${plural(cost.documents, 'document')} read${lacking}</span>
+<button class="quiet" data-keep="refresh off on" hidden>Live</button>
+<button class="quiet" data-keep="zone local utc" hidden>UTC</button>
+</footer>
+</body>
+</html>
+`;
+}
+
+/** Where a template holds this tag whole, the build would call a package that is not installed. */
+const scriptEnd = html`<${'/script'}>`;
+
+function bar({ kind, project, database, prefix }: Place): Html {
+  const names = [project, database === '(default)' ? '' : database, prefix && `${prefix}…`].filter((name) => name !== '');
+  return html`<p class="place"><b>${kind === 'emulator' ? 'Emulator' : 'Google Cloud'}</b> ${names.join(' / ')}</p>`;
+}

@@ -1,0 +1,47 @@
+import { errorCodeOf, failureOf, textOf } from '../shared/core/errors.ts';
+import { type Html, html } from './html.ts';
+import { framed } from './layout.ts';
+import { sections } from './sections.ts';
+import type { Cost, Outcome, Section, View } from './view.ts';
+
+/** What a request is answered with. */
+export type Reply = {
+  readonly status: number;
+  readonly type?: string;
+  readonly body?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+};
+
+export type AskedPage = {
+  readonly view: View;
+  /** Of its section. */
+  readonly path: string;
+  readonly query: URLSearchParams;
+  /** Of the action that was asked for with the page. */
+  readonly outcome: Outcome | undefined;
+  readonly cost: Cost;
+};
+
+/** A whole page; one that cannot be made says why. */
+export async function pageReply({ view, path, query, outcome, cost }: AskedPage): Promise<Reply> {
+  const isThere = ({ needsEmulator }: Section) => !needsEmulator || view.emulator !== undefined;
+  const section = sections.find((known) => known.path === path && isThere(known));
+  const reply = (status: number, main: Html): Reply => {
+    const about = query.get('stream') ?? query.get('key');
+    const title = [about, section?.title ?? 'Not found'].filter(Boolean).join(' – ');
+    const menu = sections.filter((known) => known.under === undefined && isThere(known));
+    const frame = { view, title, current: section?.under ?? path, menu, outcome, cost };
+    return { status, type: 'text/html', body: framed(frame, main).toString() };
+  };
+  if (!section) return reply(404, notice('There is no such page.'));
+  try {
+    const main = await section.page(view, query);
+    return reply(outcome?.kind === 'refused' ? 409 : 200, main);
+  } catch (error) {
+    if (errorCodeOf(error) === 'MALFORMED_MESSAGE') return reply(400, notice(`This cannot be shown: ${textOf(error)}.`));
+    view.log.error({ page: path, ...failureOf(error) }, 'console: a page could not be made');
+    return reply(503, notice(`This could not be read: ${textOf(error)}`));
+  }
+}
+
+const notice = (text: string): Html => html`<p class="notice">${text}</p>`;

@@ -1,0 +1,70 @@
+import { textOf } from '../../shared/core/errors.ts';
+import { type Html, html } from '../html.ts';
+import { linkTo, named, pager } from '../parts.ts';
+import type { Action, Page, Section, View } from '../view.ts';
+import { emulatorOf } from './emulator-time.ts';
+
+const perPage = 50;
+
+/** `projects/P/databases/D/documents/orders/17` has an even number of segments behind `documents`, and a collection an odd one. */
+const isDocument = (path: string) => path.split('/').length % 2 === 1;
+
+const page: Page = async (view, query) => {
+  const { firestore } = emulatorOf(view);
+  const path = query.get('path') ?? '';
+  if (path === '') return html`<h1>Documents</h1>${list(view, firestore.collections())}`;
+  try {
+    if (isDocument(path)) return documentOf(view, path);
+    const ids = Object.keys(firestore.collection(path, { after: query.get('after') ?? undefined, limit: perPage }));
+    const documents = ids.map((id) => `${path}/${id}`);
+    return html`<h1>${named(below(path))}</h1>${list(view, documents)}${pager('emulator-documents', query, ids.length < perPage ? undefined : ids.at(-1))}`;
+  } catch (error) {
+    return html`<h1>Documents</h1><p class="notice">${textOf(error)}</p>`;
+  }
+};
+
+/** Without the database, where there is one alone. */
+const below = (path: string) => path.replace(/^.*?\/documents\//, '');
+
+function list(view: View, paths: readonly string[]): Html {
+  if (paths.length === 0) return html`<p class="hint">Nothing is here.</p>`;
+  const { project, database } = view.place;
+  const own = `projects/${project}/databases/${database}/documents/`;
+  return html`<ul>${paths.map((path) => html`<li>${linkTo('emulator-documents', { path }, html`<bdi class="id">${path.startsWith(own) ? below(path) : path}</bdi>`)}</li>`)}</ul>`;
+}
+
+function documentOf(view: View, path: string): Html {
+  const { firestore } = emulatorOf(view);
+  const collections = firestore.collections(path);
+  return html`
+<h1>${named(below(path))}</h1>
+${firestore.document(path) === undefined && html`<p class="hint">It is not there.</p>`}
+${view.showsPayloads && html`<form method="post"><input type="hidden" name="action" value="emulator.document"><input type="hidden" name="path" value="${path}"><button class="quiet">Show fields</button></form>`}
+${collections.length > 0 && html`<h2>Collections</h2>${list(view, collections)}`}`;
+}
+
+/** Fields may hold messages, so they come after a click. */
+const showFields: Action = async (view, form) => {
+  const path = form.get('path') ?? '';
+  if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads.', about: { path } };
+  const fields = emulatorOf(view).firestore.document(path);
+  if (!fields) return { kind: 'nothing', text: 'It is not there any more.', about: { path } };
+  return { kind: 'done', text: html`<pre>${JSON.stringify(fields, shown, 2)}</pre>`, about: { path } };
+};
+
+/** What JSON has no form for. */
+function shown(_: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return String(value);
+  // A Buffer has turned itself into `{ type, data }` by now.
+  const { type, data } = Object(value) as { readonly type?: unknown; readonly data?: unknown };
+  return type === 'Buffer' && Array.isArray(data) ? `${data.length} bytes: ${Buffer.from(data).toString('base64')}` : value;
+}
+
+export const emulatorDocuments: Section = {
+  path: 'emulator-documents',
+  title: 'Documents',
+  page,
+  looks: { 'emulator.document': showFields },
+  under: 'emulator',
+  needsEmulator: true,
+};

@@ -1,0 +1,96 @@
+import type { Emulator } from '../../emulator/server.ts';
+import { type Html, html } from '../html.ts';
+import { distance, instant, linkTo, named, pager, plural, table } from '../parts.ts';
+import type { Action, Page, Section, View } from '../view.ts';
+import { shortName } from './emulator-names.ts';
+import { emulatorOf } from './emulator-time.ts';
+import { readable } from './message.ts';
+
+const perPage = 50;
+
+const page: Page = async (view, query) => {
+  const message = query.get('message');
+  if (message !== null) return life(view, message);
+  const emulator = emulatorOf(view);
+  const subscription = query.get('subscription') ?? '';
+  if (!isThere(emulator, subscription)) return html`<h1>Messages</h1><p class="notice">There is no such subscription.</p>`;
+  const nowMs = emulator.time.nowMs();
+  const found = emulator.pubsub.messages(subscription, { after: query.get('after') ?? undefined, limit: perPage });
+  const rows = found.map(({ message: { messageId, publishTime, orderingKey, data }, deliveryAttempts, lease }) => [
+    linkTo('emulator-messages', { message: messageId }, messageId),
+    distance(Number(publishTime.seconds) * 1_000 + publishTime.nanos / 1_000_000, nowMs),
+    orderingKey && named(orderingKey),
+    `${data.length} B`,
+    deliveryAttempts,
+    lease && instant(lease.untilMs),
+  ]);
+  return html`
+<h1>${named(shortName(subscription, view))}</h1>
+<div id="messages" data-live>
+<p class="hint">${plural(emulator.pubsub.backlog(subscription), 'message')} without an ack</p>
+${rows.length > 0 && table(['Message', 'Published', 'Ordering key', 'Body', 'Deliveries', 'Held until'], rows)}
+${pager('emulator-messages', query, found.length < perPage ? undefined : found.at(-1)?.message.messageId)}
+</div>`;
+};
+
+const isThere = ({ pubsub }: Emulator, subscription: string) => pubsub.subscriptions().some(({ name }) => name === subscription);
+
+const told = {
+  published: 'published',
+  delivered: 'delivered',
+  acked: 'acked',
+  nacked: 'given back',
+  expired: 'deadline missed',
+  dead: 'made a dead letter',
+  dropped: 'kept no longer',
+  fault: 'fault',
+} as const;
+
+/** What happened to a message, and where it waits. */
+function life(view: View, messageId: string): Html {
+  const { pubsub } = emulatorOf(view);
+  const events = pubsub.history(messageId);
+  const steps = events.map(
+    ({ kind, fault, atMs, resource }) =>
+      html`<li class="${kind}"><b>${fault ?? told[kind]}</b> ${instant(atMs)} ${linkOf(resource, view)}</li>`,
+  );
+  const isHeld = view.showsPayloads && heldMessage(emulatorOf(view), messageId) !== undefined;
+  return html`
+<h1>${named(messageId)}</h1>
+<div id="life" data-live>
+${steps.length > 0 ? html`<ol class="steps">${steps}</ol>` : html`<p class="hint">Nothing is known of it: only the last 10,000 events are kept, of all messages together.</p>`}
+</div>
+${isHeld && html`<form method="post"><input type="hidden" name="action" value="emulator.message"><input type="hidden" name="message" value="${messageId}"><button class="quiet">Show body</button></form>`}`;
+}
+
+const linkOf = (resource: string, view: View) =>
+  resource.includes('/subscriptions/')
+    ? linkTo('emulator-messages', { subscription: resource }, html`<bdi>${shortName(resource, view)}</bdi>`)
+    : html`<bdi>${shortName(resource, view)}</bdi>`;
+
+/** A message is there as long as a subscription waits for its ack. */
+function heldMessage({ pubsub }: Emulator, messageId: string) {
+  const after = String(Number(messageId) - 1);
+  const firsts = pubsub.subscriptions().map(({ name }) => pubsub.messages(name, { after, limit: 1 })[0]?.message);
+  return firsts.find((message) => message?.messageId === messageId);
+}
+
+const showMessage: Action = async (view, form) => {
+  const messageId = form.get('message') ?? '';
+  const about = { messageId };
+  if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads.', about };
+  const held = heldMessage(emulatorOf(view), messageId);
+  if (!held) return { kind: 'nothing', text: 'It was acked everywhere, and is kept no longer.', about };
+  const lines = Object.entries(held.attributes).map(([key, value]) => `${key}: ${value}\n`);
+  const text = html`<b>Body</b><pre>${readable(held.data)}</pre>${lines.length > 0 && html`<b>Attributes</b><pre>${lines}</pre>`}`;
+  return { kind: 'done', text, about };
+};
+
+export const emulatorMessages: Section = {
+  path: 'emulator-messages',
+  title: 'Messages',
+  page,
+  looks: { 'emulator.message': showMessage },
+  under: 'emulator',
+  needsEmulator: true,
+};

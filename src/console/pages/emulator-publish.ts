@@ -1,0 +1,90 @@
+import type { Emulator } from '../../emulator/server.ts';
+import { errorCodeOf, malformed, textOf } from '../../shared/core/errors.ts';
+import { stamped } from '../../shared/core/publishing.ts';
+import { oncePerForm } from '../form-once.ts';
+import { type Html, html } from '../html.ts';
+import { facts, instant, linkTo } from '../parts.ts';
+import type { Outcome, View } from '../view.ts';
+import { atOf } from './delayed.ts';
+import { shortName } from './emulator-names.ts';
+import { emulatorOf } from './emulator-time.ts';
+
+/** @param topics full names */
+export function publishForm(view: View, topics: readonly string[]): Html | undefined {
+  if (!view.may('emulator.publish') || topics.length === 0) return undefined;
+  const options = topics.map((topic) => html`<option value="${topic}">${shortName(topic, view)}</option>`);
+  return html`
+<details id="publish" class="ask"><summary>Publish a message …</summary>
+<form method="post">
+<input type="hidden" name="action" value="emulator.publish"><input type="hidden" name="form" value="${view.system.randomId()}">
+${facts([
+  ['Topic', html`<select name="topic" aria-label="Topic">${options}</select>`],
+  ['Body', html`<textarea name="body" aria-label="Body" rows="4" cols="60"></textarea>`],
+  [
+    'Attributes',
+    html`<textarea name="attributes" aria-label="Attributes" rows="2" cols="60" placeholder="name=value, each on a line of its own"></textarea>`,
+  ],
+  ['Ordering key', html`<input name="orderingKey" aria-label="Ordering key">`],
+  ['Key', html`<input name="key" aria-label="Key" placeholder="handled once under it">`],
+  ['Due', html`<input name="due" aria-label="Due" placeholder="now, or 90s, 2h, 30d">`],
+])}
+<button class="main">Publish</button>
+</form></details>`;
+}
+
+/** With these nothing was published, and the text says what to mend. */
+const harmless: readonly unknown[] = ['MALFORMED_MESSAGE', 'MESSAGE_TOO_LARGE', 'REFUSED'];
+
+export const publish = oncePerForm(async (view, form) => {
+  try {
+    return await published(view, form);
+  } catch (error) {
+    if (!harmless.includes(errorCodeOf(error))) throw error;
+    return { kind: 'refused', text: textOf(error) };
+  }
+});
+
+async function published(view: View, form: URLSearchParams): Promise<Outcome> {
+  const emulator = emulatorOf(view);
+  const text = (name: string) => (form.get(name) ?? '').trim();
+  const [id, topic, key, due] = [text('form'), text('topic'), text('key'), text('due')];
+  const draft = {
+    // A browser sends the lines of a form with CR LF.
+    data: (form.get('body') ?? '').replaceAll('\r\n', '\n'),
+    attributes: attributesIn(text('attributes')),
+    ...(text('orderingKey') && { orderingKey: text('orderingKey') }),
+    ...(key && { key }),
+  };
+  if (due === '') {
+    // Without a key it stays as any program may publish it.
+    const message = key ? stamped(draft, view.system) : { ...draft, data: Buffer.from(draft.data) };
+    const [messageId = ''] = await view.publisher.publish(topic, [message]);
+    const life = linkTo('emulator-messages', { message: messageId }, messageId);
+    return { kind: 'done', text: html`Published as ${life}.`, about: { topic, messageId } };
+  }
+  if (!view.delays) return { kind: 'refused', text: 'No queue is known that could hold a message until it is due.' };
+  await makeQueue(view, emulator);
+  const { dueAtMs } = await view.delays.schedule({ ...draft, target: topic }, { id, at: atOf(due) });
+  const entry = linkTo('delayed', { id }, 'delayed');
+  return { kind: 'done', text: html`It is ${entry}, and due at ${instant(dueAtMs)}.`, about: { topic, delayId: id, dueAtMs } };
+}
+
+/** As the first program would that delays a message. */
+async function makeQueue({ settings, place }: View, { tasks }: Emulator): Promise<void> {
+  const name = settings.TASK_QUEUES.split(',')[0] || `projects/${place.project}/locations/local/queues/ptk`;
+  if (tasks.queues().some((queue) => queue.name === name)) return;
+  const { cloudTasksClient } = await import('../../shared/google/tasks.ts');
+  const client = cloudTasksClient(place.project, tasks.address);
+  await client.createQueue({ parent: name.slice(0, name.indexOf('/queues/')), queue: { name } }).finally(() => client.close());
+}
+
+/** `name=value` on each line. @throws MALFORMED_MESSAGE */
+function attributesIn(text: string): Readonly<Record<string, string>> {
+  const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '');
+  const attributes = lines.map((line) => {
+    const end = line.indexOf('=');
+    if (end < 1) throw malformed(`the attribute "${line}" has no "=" between name and value`);
+    return [line.slice(0, end).trim(), line.slice(end + 1).trim()];
+  });
+  return Object.fromEntries(attributes);
+}

@@ -1,0 +1,60 @@
+import type { Emulator, ManualTime } from '../../emulator/server.ts';
+import { readTask } from '../../shared/delay/tasks.ts';
+import { type Html, html } from '../html.ts';
+import { button, distance, instant, lengthOf } from '../parts.ts';
+import type { Action, View } from '../view.ts';
+
+/** @throws Error where the console runs in another process */
+export function emulatorOf({ emulator }: View): Emulator {
+  if (!emulator) throw new Error('This needs the console on a port of the emulator itself.');
+  return emulator;
+}
+
+const isManual = (emulator: Emulator): emulator is Emulator<ManualTime> => 'advance' in emulator.time;
+
+const tasksAtOnce = 100;
+
+/** When the next task does what it is for. Where a message waits for long, its first tasks only make the next one. */
+function nextDueMs({ tasks, time }: Pick<Emulator, 'tasks' | 'time'>): number | undefined {
+  const nowMs = time.nowMs();
+  let next: number | undefined;
+  for (let after: { readonly dueAtMs: number; readonly name: string } | undefined; ; ) {
+    const page = tasks.pending(undefined, { after, limit: tasksAtOnce });
+    for (const { dueAtMs, body } of page) {
+      if (next !== undefined && dueAtMs >= next) return next;
+      const itsDueMs = Math.max(readTask(body.toString()).body?.dueAtMs ?? 0, dueAtMs);
+      if (itsDueMs > nowMs && (next === undefined || itsDueMs < next)) next = itsDueMs;
+    }
+    after = page.at(-1);
+    if (page.length < tasksAtOnce) return next;
+  }
+}
+
+/** What time it is in the emulator, and how to move it. */
+export function timeOf(view: View): Html | undefined {
+  const { emulator } = view;
+  if (!emulator) return undefined;
+  const nowMs = emulator.time.nowMs();
+  if (!isManual(emulator))
+    return html`<p>It is ${instant(nowMs)}, by the clock of this machine. With <code>--time manual</code> you move it here.</p>`;
+  const next = nextDueMs(emulator);
+  const go = (label: string, untilMs: number, kind?: string) =>
+    button(view, { action: 'emulator.time', label, fields: { until: untilMs } }, kind);
+  return html`<p>It is ${instant(nowMs)}, and stays so until you move it.
+${next === undefined ? 'Nothing is due later.' : html`The next task is due ${distance(next, nowMs)}, at ${instant(next)}.`}</p>
+<div class="buttons">${next !== undefined && go('Go to the next one', next)}${steps.map((ms) => go(`${lengthOf(ms)} on`, nowMs + ms, 'quiet'))}</div>`;
+}
+
+const steps = [1_000, 60_000, 3_600_000, 86_400_000];
+
+/** The form names the instant to go to, so that a second click goes no further. */
+export const moveTime: Action = async (view, form) => {
+  const emulator = emulatorOf(view);
+  const untilMs = Number(form.get('until') || Number.NaN);
+  if (!isManual(emulator)) return { kind: 'refused', text: 'The emulator keeps the time of this machine; start it with --time manual.' };
+  if (!(untilMs > 0 && untilMs < 8.64e15)) return { kind: 'refused', text: 'The form names no instant to go to.' };
+  const beforeMs = emulator.time.nowMs();
+  if (untilMs <= beforeMs) return { kind: 'nothing', text: html`It is ${instant(beforeMs)} already.` };
+  await emulator.time.advance(untilMs - beforeMs);
+  return { kind: 'done', text: html`It is ${instant(untilMs)} now.`, about: { before: beforeMs, after: untilMs } };
+};

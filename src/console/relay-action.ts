@@ -1,0 +1,30 @@
+import { readOptions } from '../shared/core/options.ts';
+import { firestoreRecordStore } from '../shared/firestore/records.ts';
+import { firestoreStreamStore } from '../shared/firestore/streams.ts';
+import type { RelayLease } from '../shared/outbox/decide.ts';
+import { outboxOptions } from '../shared/outbox/options.ts';
+import { createRelay } from '../shared/outbox/relay.ts';
+import { plural } from './parts.ts';
+import type { Action } from './view.ts';
+
+/** One pass of a relay, for half a minute at most. Relays that run beside it share the work, so that a second click does no harm. */
+const relayOnce: Action = async ({ sources: { db, prefix }, system, publisher, log, environment }) => {
+  const pass = await createRelay({
+    streams: firestoreStreamStore(db, system.clock, prefix),
+    leases: firestoreRecordStore<RelayLease>(db, system.clock, `${prefix}ptk-relays`),
+    publisher,
+    system,
+    log,
+    options: readOptions(outboxOptions, {}, environment),
+  })();
+  const { published, failed, dead } = pass;
+  const told = [
+    `Published ${plural(published, 'message')}.`,
+    failed > 0 && `${plural(failed, 'request')} failed and will be tried again.`,
+    dead > 0 && `${plural(dead, 'message')} can never be published: the topic refused them.`,
+  ];
+  const text = published + failed + dead === 0 ? 'Nothing was due, or another relay was at it.' : told.filter(Boolean).join(' ');
+  return { kind: published + failed + dead === 0 ? 'nothing' : 'done', text, about: { after: pass } };
+};
+
+export const relayActions = { 'relay.once': relayOnce };

@@ -1,0 +1,202 @@
+import { createResources } from '../connect/resources.ts';
+import { malformed } from '../shared/core/errors.ts';
+import type { DeadLetters, Stored } from '../shared/core/ports.ts';
+import { pause } from '../shared/core/time.ts';
+import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../shared/fifo/commands.ts';
+import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../shared/fifo/cursor.ts';
+import { heldMs } from '../shared/fifo/decide.ts';
+import type { FifoStore } from '../shared/fifo/store.ts';
+import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
+import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
+import { bringer } from '../shell/bring.ts';
+import { invalid } from '../shell/settings.ts';
+import type { Action, Outcome, View } from './view.ts';
+
+/** What the page of a stream showed when its button was made; each form sends it back. */
+export type Shown = {
+  readonly consumer: string;
+  readonly stream: string;
+  readonly epoch: number;
+  readonly round: number;
+  /** Of the consumer's position; empty where it had none. */
+  readonly version: string;
+  /** The number that the button names. */
+  readonly number: number;
+};
+
+/** `over`: the button was clicked twice, or somebody was faster. `moved`: the stream is not as it was shown, so that the button would do something else. */
+type Standing = 'as shown' | 'over' | 'moved';
+
+type Now = {
+  readonly cursor: Cursor;
+  readonly isSameVersion: boolean;
+  /** A command is at the stream, for a moment. */
+  readonly isOfCommand: boolean;
+  readonly isRunning: boolean;
+};
+
+type Plan = {
+  readonly standing: (now: Now, shown: Shown) => Standing;
+  readonly run: (commands: FifoCommands, shown: Shown) => Promise<CommandOutcome>;
+  /** What was done. */
+  readonly told: (shown: Shown) => string;
+};
+
+const isPast = ({ cursor: { epoch, last } }: Now, shown: Shown): boolean =>
+  epoch > shown.epoch || (epoch === shown.epoch && last >= shown.number);
+const unlessMoved = ({ isSameVersion }: Now): Standing => (isSameVersion ? 'as shown' : 'moved');
+/** Since this number the stream goes to a lane. */
+const isDivertedAt = ({ cursor: { blocked } }: Now, { number }: Shown) => blocked?.lane !== undefined && blocked.seq === number;
+
+const plans: Readonly<Record<string, Plan>> = {
+  'fifo.resume': {
+    standing: (now, shown) => (isDivertedAt(now, shown) || !(now.isRunning || isPast(now, shown)) ? 'as shown' : 'over'),
+    run: (commands, { stream }) => commands.resume(stream),
+    told: ({ number }) => `Number ${number} may run again.`,
+  },
+  'fifo.takeOver': {
+    // Whoever holds the stream writes its position again and again.
+    standing: (now, shown) => (isPast(now, shown) ? 'over' : 'as shown'),
+    run: (commands, { stream }) => commands.resume(stream, { force: true }),
+    told: ({ number }) => `The stream was taken from the process that held it, and number ${number} may run again.`,
+  },
+  'fifo.skip': {
+    standing: (now, shown) => (isPast(now, shown) ? 'over' : unlessMoved(now)),
+    // A consumer whose first number is missing has no position yet.
+    run: (commands, { stream, number, version }) =>
+      version === '' ? commands.reset(stream, { to: number }) : commands.skip(stream, number),
+    told: ({ number }) => `Number ${number} is skipped.`,
+  },
+  'fifo.reset': {
+    standing: (now, shown) => (now.cursor.epoch > shown.epoch ? 'over' : unlessMoved(now)),
+    run: (commands, { stream }) => commands.reset(stream, {}),
+    told: () => 'The stream follows the new counter of its publisher.',
+  },
+  'fifo.replay': {
+    standing: ({ cursor: { epoch, round } }, shown) => (epoch !== shown.epoch ? 'moved' : round > shown.round ? 'over' : 'as shown'),
+    run: (commands, { stream, number }) => commands.replay(stream, number),
+    told: ({ number }) => `Numbers from ${number} on run again as they come back: now seek the subscription to a time before them.`,
+  },
+};
+
+/** What can be done to a stream, by the names that its forms send. */
+export const streamActions: Readonly<Record<string, Action>> = Object.fromEntries(
+  Object.entries(plans).map(([name, plan]): [string, Action] => [name, async (view, form) => change(view, shownIn(form), plan)]),
+);
+
+/** @throws MALFORMED_MESSAGE for a form that no page has */
+function shownIn(form: URLSearchParams): Shown {
+  const text = (name: string) => form.get(name) ?? '';
+  const number = (name: string, preset = '') => {
+    const given = text(name) || preset;
+    if (!/^\d{1,16}$/.test(given)) throw malformed(`${name} is "${given.slice(0, 100)}"; it must be a whole number`);
+    return Number(given);
+  };
+  const [consumer, stream, version] = [text('consumer'), text('stream'), text('version')];
+  return { consumer, stream, version, number: number('number'), epoch: number('epoch', '0'), round: number('round', '0') };
+}
+
+/** Another click may be at the stream for a moment; what became of it is told, and not that it was in the way. */
+const pauseMs = 100;
+const mostTries = 30;
+
+async function change(view: View, shown: Shown, plan: Plan): Promise<Outcome> {
+  const { consumer, stream, number } = shown;
+  const store = firestoreFifoStore(view.sources.db, view.system.clock, view.sources.prefix);
+  const key = cursorKeyOf(consumer, stream);
+  for (let tries = 1; ; tries++) {
+    const current = await store.get(key);
+    const now = nowOf(current, shown);
+    const about = { consumer, stream, number, before: placeOf(now.cursor) };
+    const standing = plan.standing(now, shown);
+    if (standing === 'over') return { kind: 'nothing', text: `Nothing was left to do. ${placeText(now)}`, about };
+    const isLastTry = tries === mostTries;
+    if (!now.isOfCommand || isLastTry) {
+      const moved = 'the stream has moved since the button was shown';
+      if (standing === 'moved') return { kind: 'refused', text: `Nothing was changed: ${moved}. ${placeText(now)}`, about };
+      const { outcome, isSent } = await run(view, shown, plan, asLookedAt(store, current));
+      if (outcome.kind === 'done') {
+        const { status } = outcome;
+        const waiting = status.lowestParked && 'What waits runs with the next sweep, within a minute.';
+        const next = isSent ? `Number ${status.last + 1} was sent to ${consumer} again.` : waiting;
+        return { kind: 'done', text: [plan.told(shown), next].filter(Boolean).join(' '), about: { ...about, after: placeOf(status) } };
+      }
+      const isUnchanged = (await store.get(key))?.version === current?.version;
+      if (isUnchanged || isLastTry) return { kind: 'refused', text: `Nothing was changed: ${outcome.reason}.`, about };
+    }
+    await pause(view.system.clock, pauseMs);
+  }
+}
+
+/** @returns `isSent`: what runs next was sent to its consumer once more */
+async function run(view: View, shown: Shown, plan: Plan, store: FifoStore) {
+  let isSent = false;
+  const { system, log } = view;
+  const bring = bringer(view);
+  const commands = createFifoCommands({
+    consumer: shown.consumer,
+    store,
+    system,
+    // An action leaves one line in the log, its own.
+    log: { debug() {}, info() {}, warn: (fields, text) => log.warn(fields, text), error: (fields, text) => log.error(fields, text) },
+    deadLetters: deadLettersOf(view),
+    async bring(message) {
+      await bring(message);
+      isSent = true;
+    },
+  });
+  return { outcome: await plan.run(commands, shown), isSent };
+}
+
+function nowOf(current: Stored<Cursor> | undefined, { stream, version }: Shown): Now {
+  const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
+  const isHeld = heldMs(current) > 0;
+  // A sweep holds streams in nobody's name too; only a command leaves `started` at 0.
+  const isOfCommand = isHeld && cursor.by === 0 && cursor.started === 0;
+  return { cursor, isSameVersion: (current?.version ?? '') === version, isOfCommand, isRunning: isHeld && !isOfCommand };
+}
+
+/** For the log. */
+const placeOf = ({ epoch, last, blocked }: Pick<Cursor, 'epoch' | 'last' | 'blocked'>) => ({
+  epoch,
+  last,
+  ...(blocked && { blocked: blocked.seq }),
+});
+
+function placeText({ cursor: { last, blocked }, isRunning }: Now): string {
+  if (isRunning) return `Number ${last + 1} runs now.`;
+  return blocked && blocked.lane === undefined ? `The stream stands at number ${blocked.seq}.` : `The stream has come to number ${last}.`;
+}
+
+/**
+ * A command begins with the position that was looked at, so that its first write is refused where somebody has written since. It counts no parked messages:
+ * there may be a million.
+ */
+function asLookedAt(store: FifoStore, current: Stored<Cursor> | undefined): FifoStore {
+  let isFirst = true;
+  return {
+    ...store,
+    async get(key) {
+      if (!isFirst) return store.get(key);
+      isFirst = false;
+      return current;
+    },
+    waiting: async () => 0,
+  };
+}
+
+/** Where a number that is skipped goes if its message is parked. On an emulator there is a topic for it, as `connect` makes it. */
+function deadLettersOf({ settings, place, pubsub, publisher, log }: View): DeadLetters {
+  const topic = settings.DEAD_LETTER_TOPIC;
+  if (topic !== '') return deadLetterTopic(publisher, topic);
+  return {
+    async publish(message, verdict) {
+      if (place.kind === 'project') throw invalid('its message is parked, and DEAD_LETTER_TOPIC does not say where that should go');
+      const resources = createResources({ pubsub, projectId: place.project, mayCreate: true, retryPolicy: undefined, log });
+      await resources.subscription(ownLetters, ownLetters);
+      await deadLetterTopic(publisher, ownLetters).publish(message, verdict);
+    },
+  };
+}
+
+const ownLetters = 'dead-letters';

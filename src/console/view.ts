@@ -1,0 +1,86 @@
+import type { PubSub } from '@google-cloud/pubsub';
+import type { Emulator } from '../emulator/server.ts';
+import type { Log, Publisher, System } from '../shared/core/ports.ts';
+import type { Delays } from '../shared/delay/client.ts';
+import type { Environment, Settings } from '../shell/settings.ts';
+import type { Html } from './html.ts';
+import type { Body } from './reads/body.ts';
+import type { Answer, Sources } from './reads/sources.ts';
+
+/** What the bar above each page says, so that nobody takes production for a test. */
+export type Place = {
+  readonly kind: 'emulator' | 'project';
+  readonly project: string;
+  readonly database: string;
+  readonly prefix: string;
+};
+
+/** The services that pages and actions work with. */
+export type Connection = {
+  readonly place: Place;
+  readonly sources: Sources;
+  readonly pubsub: PubSub;
+  readonly publisher: Publisher;
+  /** `undefined` where no queue is known. */
+  readonly delays: Delays | undefined;
+  readonly system: System;
+  readonly log: Log;
+  readonly settings: Settings;
+  readonly environment: Environment;
+  /** Where the console is a part of the emulator's process. */
+  readonly emulator: Emulator | undefined;
+};
+
+/** What one request may see and do. */
+export type View = Connection & {
+  /** Where the console is mounted, with a slash at its end. */
+  readonly mount: string;
+  /** What a function of `reads/` answers: `await view.read(readStream, consumer, stream)`. The foot of the page says how many documents that took. */
+  read<Given extends readonly unknown[], A extends Answer>(
+    of: (sources: Sources, ...given: Given) => Promise<A>,
+    ...given: Given
+  ): Promise<A>;
+  /** Whether a page may offer to show payloads. */
+  readonly showsPayloads: boolean;
+  /** A stored message or result. Only a look asks for it. @throws Error where payloads are never shown */
+  readBody(body: string): Promise<Body | undefined>;
+  /** Whether the viewer may do it: a page leaves out the buttons that would be refused. */
+  may(action: string): boolean;
+};
+
+/** What was read for a page. */
+export type Cost = {
+  readonly documents: number;
+  /** A list is empty because its index is not there. */
+  readonly lacksIndex: boolean;
+};
+
+export type Page = (view: View, query: URLSearchParams) => Promise<Html>;
+
+/** What an action did. It is shown above the page that the form was on, and logged with who did it. */
+export type Outcome = {
+  /** `nothing`: it was done before, or there is nothing to do. `refused`: it changed nothing, and `text` says why. */
+  readonly kind: 'done' | 'nothing' | 'refused';
+  readonly text: string | Html;
+  /** For the log: ids, numbers and states; no payload and no attribute of the user's. */
+  readonly about?: Readonly<Record<string, unknown>>;
+};
+
+/** Called with the fields of a form. It asks itself whether what the form's page showed still holds. */
+export type Action = (view: View, form: URLSearchParams) => Promise<Outcome>;
+
+/** A page with what can be done on it. `sections.ts` lists them all. */
+export type Section = {
+  /** One segment of the address; empty for the start page. */
+  readonly path: string;
+  readonly title: string;
+  readonly page: Page;
+  /** By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the address that it is on. */
+  readonly actions?: Readonly<Record<string, Action>>;
+  /** Those that change nothing and show what is hidden before a click. Who may read may do them. */
+  readonly looks?: Readonly<Record<string, Action>>;
+  /** The page of the menu from which it is reached; one without it stands in the menu itself. */
+  readonly under?: string;
+  /** Only there where the console runs in the emulator's process. */
+  readonly needsEmulator?: true;
+};

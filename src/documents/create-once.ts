@@ -1,0 +1,134 @@
+import type { DocumentReference, WriteBatch } from '@google-cloud/firestore';
+import { ack, deadLetter, type Verdict } from '../shared/core/delivery.ts';
+import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import type { System } from '../shared/core/ports.ts';
+import { jittered, pause, system as realSystem, within } from '../shared/core/time.ts';
+import { committed, refusal } from '../shared/firestore/records.ts';
+import { codeOf } from '../shared/google/grpc.ts';
+
+/** The part of a `DocumentReference` that `createOnce` uses: of this package's Firestore client, of `firebase-admin`'s, or of another copy. */
+export type CreatableDocument = {
+  readonly path: string;
+  create(data: object): Promise<unknown>;
+  get(): Promise<{ readonly exists: boolean; data(): object | undefined }>;
+  /** The client. Without it, a conflict that comes as a bare HTTP 409 is found out late. */
+  readonly firestore?: { batch(): object };
+};
+
+type StoredIn<Ref extends CreatableDocument> = NonNullable<ReturnType<Awaited<ReturnType<Ref['get']>>['data']>>;
+type WrittenTo<Ref extends CreatableDocument> = Parameters<Ref['create']>[0];
+
+export type CreateOnceOptions<Ref extends CreatableDocument> = {
+  /**
+   * Whether what is stored came from the same message. By default every field of `data` must equal the stored one; fields that are
+   * only stored do not count, nor does what `data` leaves to the server.
+   */
+  readonly same?: (stored: StoredIn<Ref>, data: WrittenTo<Ref>) => boolean;
+  readonly system?: System;
+  /** How long Firestore may leave the outcome open; 10 s by default. */
+  readonly storeTimeoutMs?: number;
+};
+
+const retryPauseMs = 100;
+
+/**
+ * Creates a document that is its own dedup marker, for a handler to return: `processed` when this call made it, `duplicate` when it
+ * stands there as wanted, a dead letter (`conflict`) when it stands there otherwise. The dead letter tells path and names of fields,
+ * no values.
+ *
+ * A call whose answer was lost finds its own document, or a copy's: nothing in it tells which. Both are a `duplicate`, so that
+ * `processed` is never said twice of one document.
+ *
+ * @throws STORE_UNAVAILABLE once `storeTimeoutMs` is over, and the document may be there or come; REFUSED for what Firestore does not
+ *   hold
+ * @example
+ * const handle = (message: Message) => createOnce(db.doc(`payments/${message.attributes.id}`), { amount: Number(message.attributes.amount) });
+ */
+export async function createOnce<Ref extends CreatableDocument>(
+  ref: Ref,
+  data: WrittenTo<Ref>,
+  { same, system = realSystem, storeTimeoutMs = 10_000 }: CreateOnceOptions<Ref> = {},
+): Promise<Verdict> {
+  const { clock } = system;
+  const untilMs = clock.monotonicMs() + storeTimeoutMs;
+  const bounded = <T>(what: string, work: Promise<T>) =>
+    within(clock, Math.max(untilMs - clock.monotonicMs(), 1), 'STORE_UNAVAILABLE', what, work);
+  for (;;) {
+    try {
+      await bounded('create', created(ref, data));
+      return ack('processed');
+    } catch (error) {
+      const refused = refusal(error);
+      // An error without a code was thrown by the client before it sent anything.
+      if (refused || codeOf(error) === undefined) throw refused ?? error;
+      const found = await bounded('get', ref.get()).catch((): undefined => undefined);
+      if (found?.exists) {
+        const stored = found.data() as StoredIn<Ref>;
+        const differing = differingFields(stored, data);
+        const isSame = same ? same(stored, data) : differing.length === 0;
+        return isSame ? ack('duplicate') : deadLetter('conflict', JSON.stringify({ path: ref.path, differing }));
+      }
+      if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', `create ${ref.path}: ${textOf(error)}`, error);
+      // Not there, or not known: the identical document is sent again, and at most one of them can be created.
+      await pause(clock, jittered(system, retryPauseMs));
+    }
+  }
+}
+
+/** `create` of a reference tries what it takes for contention again by itself, for minutes. */
+async function created(ref: CreatableDocument, data: object): Promise<void> {
+  const batch = ref.firestore?.batch() as WriteBatch | undefined;
+  if (batch) await committed(batch.create(ref as DocumentReference, data));
+  else await ref.create(data);
+}
+
+/**
+ * Names of the fields of `written` that `stored` holds otherwise. Fields that are only stored do not count: others may have added
+ * them. What a write leaves to the server (`FieldValue.serverTimestamp()`, `increment()`, …) cannot be compared and is left out,
+ * and so is `undefined`, which a client that takes it does not store.
+ */
+export function differingFields(stored: object, written: object): string[] {
+  const held = stored as Readonly<Record<string, unknown>>;
+  return Object.entries(written).flatMap(([name, value]) => (value === undefined || isSame(held[name], value) ? [] : [name]));
+}
+
+/** All by shape: a second copy of the client has classes of its own. */
+function isSame(stored: unknown, written: unknown): boolean {
+  if (isTransform(written)) return true;
+  if (typeof written === 'bigint' || typeof stored === 'bigint') return isNumeric(stored) && String(stored) === String(written);
+  if (!isObject(stored) || !isObject(written)) return stored === written || (Number.isNaN(stored) && Number.isNaN(written));
+  const form = formOf(written);
+  if (form !== undefined) return formOf(stored) === form;
+  if (typeof written.isEqual === 'function') return written.isEqual(stored) === true;
+  if (Array.isArray(written)) {
+    return Array.isArray(stored) && stored.length === written.length && written.every((value, index) => isSame(stored[index], value));
+  }
+  if (Array.isArray(stored) || formOf(stored) !== undefined) return false;
+  // A map within a field has these keys and no others, but for those that were left to the server.
+  const [held, wanted] = [fieldsOf(stored), fieldsOf(written)];
+  return [...new Set([...held.keys(), ...wanted.keys()])].every((key) => isSame(held.get(key), wanted.get(key)));
+}
+
+const fieldsOf = (value: object): ReadonlyMap<string, unknown> => (value instanceof Map ? value : new Map(Object.entries(value)));
+
+/** A Firestore value as text that is equal for equal values; undefined for a map, a list and every other kind. */
+function formOf(value: Members): string | undefined {
+  if (value instanceof Uint8Array) return `bytes ${Buffer.from(value).toString('base64')}`;
+  if (value instanceof Date) return instant(Math.floor(value.getTime() / 1000), value.getMilliseconds() * 1000);
+  if (typeof value.toMillis === 'function') return instant(Number(value.seconds), Math.floor(Number(value.nanoseconds) / 1000));
+  if (typeof value.isEqual !== 'function') return undefined;
+  if (typeof value.toArray === 'function') return `vector ${JSON.stringify(value.toArray())}`;
+  if (typeof value.latitude === 'number') return `point ${value.latitude} ${value.longitude}`;
+  return typeof value.path === 'string' ? `document ${value.path}` : undefined;
+}
+
+/** Firestore keeps microseconds. */
+const instant = (seconds: number, micros: number): string => `instant ${seconds} ${micros}`;
+
+type Members = Readonly<Record<string, unknown>>;
+const isObject = (value: unknown): value is Members => typeof value === 'object' && value !== null;
+const isNumeric = (value: unknown): boolean => typeof value === 'bigint' || Number.isInteger(value);
+const isTransform = (value: unknown): boolean => {
+  const name = isObject(value) ? value.methodName : undefined;
+  return typeof name === 'string' && name.startsWith('FieldValue.');
+};

@@ -1,0 +1,51 @@
+import type { DocumentReference, Firestore } from '@google-cloud/firestore';
+import { malformed } from '../shared/core/errors.ts';
+import { mended } from '../shared/firestore/client.ts';
+import { committed, isConflict, refusal, storeError, unchangedSince, versionSeen } from '../shared/firestore/records.ts';
+import type { VersionedDocuments } from './versioned.ts';
+
+/**
+ * The user's own documents in a collection, under the ids that they have there. The client is the caller's.
+ *
+ * Exempt the field `processedEvents` from the automatic indexes: each of its entries counts as several of the 40,000 index entries
+ * that a document may have.
+ *
+ * @example
+ * const versioned = createVersioned({ documents: firestoreVersionedDocuments(db, 'accounts'), documentOf, consumer: 'billing', system, log });
+ */
+export function firestoreVersionedDocuments<D extends object>(db: Firestore, collection: string): VersionedDocuments<D> {
+  mended(db);
+  const documentOf = (id: string): DocumentReference => {
+    // A slash would reach into a collection below, and the others are reserved.
+    if (id.includes('/') || /^(\.\.?|__.*__)$/s.test(id))
+      throw malformed(`${JSON.stringify(id.slice(0, 100))} is no Firestore document id`);
+    return db.collection(collection).doc(id);
+  };
+  return {
+    async load(id) {
+      const ref = documentOf(id);
+      try {
+        const snapshot = await ref.get();
+        const data = snapshot.data();
+        if (!data || !snapshot.updateTime) return undefined;
+        return { data: data as D, version: versionSeen(db, snapshot.updateTime) };
+      } catch (error) {
+        throw refusal(error) ?? storeError(error);
+      }
+    },
+    async save(id, data, expected) {
+      const ref = documentOf(id);
+      const batch = db.batch();
+      if (expected === 'absent') batch.create(ref, data);
+      // A set takes no precondition and an update keeps other fields: so one write that only asks, and one that replaces, as one commit.
+      else batch.update(ref, { processedEvents: null }, unchangedSince(db, expected)).set(ref, data);
+      try {
+        await committed(batch);
+        return 'saved';
+      } catch (error) {
+        if (isConflict(error)) return 'conflict';
+        throw refusal(error) ?? storeError(error);
+      }
+    },
+  };
+}

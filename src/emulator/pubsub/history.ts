@@ -1,0 +1,65 @@
+import { type FaultKind, faultKinds } from '../faults.ts';
+import type { Time } from '../time.ts';
+
+/** `expired`: the ack deadline of a delivery passed. `dropped`: the subscription retains the message no longer. */
+type Step = 'published' | 'delivered' | 'acked' | 'nacked' | 'expired' | 'dead' | 'dropped';
+
+export type HistoryEvent = {
+  readonly atMs: number;
+  readonly kind: Step | 'fault';
+  /** Which one, of a `fault`. */
+  readonly fault?: FaultKind;
+  readonly messageId: string;
+  /** Full name: the topic of a publish, else the subscription. */
+  readonly resource: string;
+};
+
+/** The last events of all messages. It holds ids and instants alone, so that no message outlives its ack by it. */
+export type History = {
+  note(kind: Step | FaultKind, messageId: string, resource: string): void;
+  /** Oldest first; of one message, or of all. */
+  events(messageId?: string): readonly HistoryEvent[];
+  clear(): void;
+};
+
+const mostEvents = 10_000;
+
+/** A ring of numbers and names that are there anyway: three events come with each message, and none makes an object. */
+export function createHistory(time: Time): History {
+  const instants = new Float64Array(mostEvents);
+  const ids = new Float64Array(mostEvents);
+  const kinds: (Step | FaultKind)[] = new Array(mostEvents).fill('published');
+  const resources: string[] = new Array(mostEvents).fill('');
+  let count = 0;
+
+  const eventAt = (index: number): HistoryEvent => {
+    const kind = kinds[index] ?? 'published';
+    const about = { atMs: instants[index] ?? 0, messageId: String(ids[index]), resource: resources[index] ?? '' };
+    return isFault(kind) ? { ...about, kind: 'fault', fault: kind } : { ...about, kind };
+  };
+  return {
+    note(kind, messageId, resource) {
+      const index = count % mostEvents;
+      count += 1;
+      instants[index] = time.nowMs();
+      ids[index] = Number(messageId);
+      kinds[index] = kind;
+      resources[index] = resource;
+    },
+    events(messageId) {
+      const id = Number(messageId);
+      const found: HistoryEvent[] = [];
+      for (let event = Math.max(count - mostEvents, 0); event < count; event++) {
+        const index = event % mostEvents;
+        if (messageId === undefined || ids[index] === id) found.push(eventAt(index));
+      }
+      return found;
+    },
+    clear() {
+      count = 0;
+      resources.fill('');
+    },
+  };
+}
+
+const isFault = (kind: Step | FaultKind): kind is FaultKind => Object.hasOwn(faultKinds, kind);

@@ -1,0 +1,1 @@
+export { calendar } from '../shared/calendar.ts';

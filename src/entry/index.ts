@@ -1,0 +1,84 @@
+export {
+  type ConnectOptions,
+  connect,
+  type Delivered,
+  type Outgoing,
+  type Published,
+  type Subscribed,
+  type SubscribeOptions,
+  type Toolkit,
+  type TransactionHandler,
+} from '../connect/connect.ts';
+export type { ProcessedEvents } from '../documents/versioned.ts';
+export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
+export { ack, type Context, deadLetter, type Handler, nack, type Verdict, type VerdictHandler } from '../shared/core/delivery.ts';
+export { dueOf, type When } from '../shared/core/due.ts';
+export { type ErrorCode, errorCodeOf, errorCodes, ToolkitError } from '../shared/core/errors.ts';
+export {
+  attribute,
+  dedupKeyOf,
+  fingerprintOf,
+  type KeyOf,
+  type Message,
+  type OutgoingMessage,
+  type SequenceRef,
+  sequenceRefOf,
+} from '../shared/core/message.ts';
+export { type MetricName, metrics } from '../shared/core/metrics.ts';
+export type * from '../shared/core/ports.ts';
+export { createPublisher, type Draft, type Json, stamped, type WithBody } from '../shared/core/publishing.ts';
+export { system } from '../shared/core/time.ts';
+export {
+  type DedupRecord,
+  /** @deprecated An inner part, kept for programs that import it. */ decideClaim,
+} from '../shared/dedup/decide.ts';
+export { createDedup, type DedupParts } from '../shared/dedup/dedup.ts';
+export { createIdempotent, type Idempotent, type IdempotentParts } from '../shared/dedup/idempotent.ts';
+export { createInbox, type InboxContext, type InboxParts, type InboxStore } from '../shared/dedup/inbox.ts';
+export { dedupOptions, versionedOptions } from '../shared/dedup/options.ts';
+export type { Evidence, FirstResult, Replay } from '../shared/dedup/outcomes.ts';
+export { /** @deprecated An inner part, kept for programs that import it. */ decideRedrive } from '../shared/dedup/redrive.ts';
+export type { Reconcile } from '../shared/dedup/run.ts';
+export { checkStore } from '../shared/dedup/store-check.ts';
+export type { DelayLedger, DelayRecord, DelayState } from '../shared/delay/ledger.ts';
+export { createDelay, type DelayParts } from '../shared/delay/on-message.ts';
+export { delayOptions } from '../shared/delay/options.ts';
+export { createRelease, type DispatchedTask, type Released, type ReleaseParts } from '../shared/delay/release.ts';
+export { createRepair, type Repaired, type RepairParts } from '../shared/delay/repair.ts';
+export {
+  createDelayStatus,
+  createLateness,
+  type DelayStatus,
+  type DelayStatusParts,
+  type Histogram,
+  type Lateness,
+  type LatenessHour,
+  type LatenessParts,
+  type LatenessStore,
+} from '../shared/delay/status.ts';
+export {
+  type CommandOutcome,
+  createFifoCommands,
+  type FifoCommandParts,
+  type FifoCommands,
+  type StreamStatus,
+} from '../shared/fifo/commands.ts';
+export type { Cursor } from '../shared/fifo/cursor.ts';
+export { /** @deprecated An inner part, kept for programs that import it. */ decideSequence } from '../shared/fifo/decide.ts';
+export { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
+export { createInboxFifo, type InboxFifoParts } from '../shared/fifo/inbox-fifo.ts';
+export type { Gaps, Lane } from '../shared/fifo/options.ts';
+export { type FifoParts, fifoOptions } from '../shared/fifo/options.ts';
+export type { CursorWrite, FifoStore, FifoTransactions, Parked, Place, Step, Steps } from '../shared/fifo/store.ts';
+export type { Sweep } from '../shared/fifo/sweep.ts';
+export type { Counter, Entry, RelayLease } from '../shared/outbox/decide.ts';
+export { outboxOptions } from '../shared/outbox/options.ts';
+export type { OutboxDraft, SequencedDraft } from '../shared/outbox/outbox.ts';
+export { createOutbox, type Outbox, type OutboxParts, type Sent } from '../shared/outbox/outbox.ts';
+export { createRelay, type RelayPass, type RunningRelay, startRelay } from '../shared/outbox/relay.ts';
+export type { RelayParts } from '../shared/outbox/relay-turns.ts';
+export { createSequencer, type Sequenced, type Sequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
+export type { StreamStore } from '../shared/outbox/store.ts';
+export { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
+export { pullOptions } from '../shared/transports/pull.ts';
+export { checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';

@@ -1,0 +1,1 @@
+export { type IoredisClient, ioredisClient, ioredisOptions } from '../shared/redis/client.ts';

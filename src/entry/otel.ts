@@ -1,0 +1,1 @@
+export { otelMeter } from '../shared/otel.ts';

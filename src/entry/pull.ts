@@ -1,0 +1,1 @@
+export { type Pull, type PullParts, startPull } from '../shared/transports/pull.ts';

@@ -1,0 +1,1 @@
+export { checkedFifoSubscription, checkedSubscription, type SubscriptionCheck, subscriptionOf } from '../shared/transports/subscription.ts';

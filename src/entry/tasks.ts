@@ -1,0 +1,1 @@
+export { type CloudTasksParts, cloudTasksClient, cloudTasksScheduler, type ReleaseTarget } from '../shared/google/tasks.ts';

@@ -1,0 +1,1 @@
+export { type DoneCache, type TwoTierParts, twoTierRecordStore } from '../shared/dedup/two-tier.ts';

@@ -1,1 +1,0 @@
-export { type IoredisClient, ioredisClient, ioredisOptions } from '../redis/client.ts';

@@ -1,1 +1,0 @@
-export { otelMeter } from '../otel.ts';

@@ -1,2 +1,0 @@
-export { keepalive } from '../google/grpc.ts';
-export { pubsubPublisher } from '../google/pubsub.ts';

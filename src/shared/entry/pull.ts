@@ -1,1 +1,0 @@
-export { type Pull, type PullParts, startPull } from '../transports/pull.ts';

@@ -1,1 +1,0 @@
-export { createPush, envelopeOf, messageOf, type PushAnswer, type PushParts, type PushRequest, type Unsaid } from '../transports/push.ts';

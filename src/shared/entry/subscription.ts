@@ -1,1 +1,0 @@
-export { checkedFifoSubscription, checkedSubscription, type SubscriptionCheck, subscriptionOf } from '../transports/subscription.ts';

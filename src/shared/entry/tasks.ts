@@ -1,1 +1,0 @@
-export { type CloudTasksParts, cloudTasksClient, cloudTasksScheduler, type ReleaseTarget } from '../google/tasks.ts';

@@ -1,1 +1,0 @@
-export { type DoneCache, type TwoTierParts, twoTierRecordStore } from '../dedup/two-tier.ts';

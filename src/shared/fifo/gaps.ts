@@ -1,0 +1,92 @@
+import { textOf } from '../core/errors.ts';
+import type { Stored } from '../core/ports.ts';
+import { settledGet, settledPut } from '../core/records.ts';
+import { type Cursor, cursorKeyOf, cursorOf, isDiverted, skippedNext } from './cursor.ts';
+import { heldMs, isUnderWay, triedMs } from './decide.ts';
+import type { FifoLayer, Gaps } from './options.ts';
+import type { Place } from './store.ts';
+
+/**
+ * How long the next number has not come: from when its turn came, since those behind it may have waited for others before. One that was passed
+ * over belongs to the same gap.
+ */
+export function missingMs(current: Stored<Cursor> | undefined, parkedForMs: number): number {
+  if (!current || current.record.skipped?.at(-1) === current.record.last) return parkedForMs;
+  return Math.min(parkedForMs, current.nowMs - current.writtenAtMs);
+}
+
+/**
+ * Whether a number is published again: once it is missing for the time given, then for twice as long, and so on. It may be on its way behind a
+ * backlog, which a copy each minute to all subscriptions would feed. Two looks follow each of these instants: the first may fail.
+ */
+function isDueAgain(waitingMs: number, { gapTimeoutMs, sweepAfterMs }: Pick<FifoLayer, 'gapTimeoutMs' | 'sweepAfterMs'>): boolean {
+  const firstMs = Math.max(gapTimeoutMs, sweepAfterMs);
+  return waitingMs - firstMs * 2 ** Math.floor(Math.log2(waitingMs / firstMs)) < 2 * sweepAfterMs;
+}
+
+/** Tells that a stream makes no way though its next number has come: its handler does not end, or fails again and again. */
+export function tellIfStuck({ telemetry, gapTimeoutMs }: FifoLayer, stream: string, current: Stored<Cursor> | undefined): void {
+  const forMs = current ? triedMs(current) : 0;
+  if (!current || forMs < gapTimeoutMs) return;
+  const { epoch, last, attempts } = current.record;
+  telemetry.count('ptk.fifo.stuck');
+  telemetry.log.error({ stream, epoch, seq: last + 1, attempts, triedMs: forMs }, 'stream stands still: its next number is not done');
+}
+
+/** As many of a gap are looked up in one sweep. */
+const numbersAtOnce = 100;
+
+/**
+ * Looks missing numbers up, publishes again what can be, and passes over what was never written down (protocol 4.10).
+ * @returns whether the stream may go on now
+ */
+export function createCloseGap(layer: FifoLayer): (first: Place, before: number, waitingMs: number) => Promise<boolean> {
+  const { consumer, gaps, telemetry } = layer;
+  const { log, count } = telemetry;
+
+  const skip = async ({ stream, epoch, seq }: Place): Promise<boolean> => {
+    const key = cursorKeyOf(consumer, stream);
+    const current = await settledGet(layer, key);
+    // Without a cursor it is not known where the consumer stands: an operator has to say.
+    if (!current) return false;
+    const cursor = cursorOf(current.record, `of stream ${stream}`);
+    if (cursor.epoch !== epoch || cursor.last + 1 !== seq || (cursor.blocked && !isDiverted(cursor)) || heldMs(current) > 0) return false;
+    const put = await settledPut(layer, key, skippedNext(cursor, layer.system.randomId()), current.version, 'forever');
+    return put.kind === 'applied';
+  };
+
+  const lookUp = async ({ ledger, publisher, onMissing }: Gaps, place: Place, waitingMs: number): Promise<string> => {
+    const entry = await ledger.find(place.stream, place.epoch, place.seq);
+    if (!entry) return onMissing === 'skip' && (await skip(place)) ? 'skipped' : 'unknown';
+    // Its tombstone has not come, and may never: a topic with a schema refuses that too.
+    if (entry.state === 'dead') return (await skip(place)) ? 'skipped' : 'dead';
+    if (entry.state !== 'published') return entry.state;
+    if (entry.dueAtMs !== undefined && entry.dueAtMs > layer.clock.nowMs()) return 'delayed';
+    if (!entry.message || !isDueAgain(waitingMs, layer)) return 'published';
+    await publisher.publish(entry.topic, [entry.message]);
+    return 'published again';
+  };
+
+  return async (first, before, waitingMs) => {
+    const current = await settledGet(layer, cursorKeyOf(consumer, first.stream));
+    if (current && isUnderWay(cursorOf(current.record, `of stream ${first.stream}`), waitingMs)) {
+      tellIfStuck(layer, first.stream, current);
+      return false;
+    }
+    const found: Record<string, number> = {};
+    const to = Math.min(before, first.seq + numbersAtOnce);
+    for (let seq = first.seq; gaps && seq < to; seq++) {
+      const fate = await lookUp(gaps, { ...first, seq }, waitingMs).catch((error: unknown) => {
+        log.warn({ stream: first.stream, seq, reason: textOf(error) }, 'missing number not looked up');
+        return 'not looked up';
+      });
+      found[fate] = (found[fate] ?? 0) + 1;
+    }
+    const { stream, epoch } = first;
+    const gap = { stream, epoch, seq: first.seq, missing: before - first.seq, waitingMs, ...found };
+    if (found.delayed === gap.missing) log.info(gap, 'a stream waits for a delayed message');
+    else log.error(gap, 'a stream waits for a number that has not come');
+    if (found.skipped) count('ptk.fifo.skipped');
+    return found.skipped === before - first.seq;
+  };
+}

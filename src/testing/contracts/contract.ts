@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+
+/** What registers a test with its runner: `test` of Vitest, Jest or `node:test`, `{ test: it }` of Mocha. */
+export type ContractHooks = { readonly test: (title: string, run: () => Promise<void>) => unknown };
+
+/** Gives the store to each test as it begins; it may be the same store each time. */
+export type OpenStore<S> = () => S | Promise<S>;
+
+/**
+ * Registers a test for each call of a store whose database cannot be reached. The code makes a message come again, and has a write looked for that may
+ * have been applied.
+ */
+export function downTests<S>(
+  { test }: ContractHooks,
+  openDown: OpenStore<S> | undefined,
+  calls: Readonly<Record<string, (store: S) => Promise<unknown>>>,
+): void {
+  if (!openDown) return;
+  for (const [name, call] of Object.entries(calls)) {
+    test(`${name} throws STORE_UNAVAILABLE where the store cannot be reached`, async () => {
+      const store = await openDown();
+      await assert.rejects(async () => call(store), { code: 'STORE_UNAVAILABLE' });
+    });
+  }
+}
+
+/** Compares what is stored: bytes by value, whatever their class, and a field that is `undefined` as one that is not there. */
+export const assertStored = (actual: unknown, expected: unknown): void => assert.deepEqual(plain(actual), plain(expected));
+
+/** Both sides become JSON of this module: under Jest the objects of a database's client have other prototypes than those of a test. */
+function plain(value: unknown): unknown {
+  if (value === undefined) return undefined;
+  const text = JSON.stringify(value, function (this: Readonly<Record<string, unknown>>, name) {
+    const held = this[name];
+    return ArrayBuffer.isView(held) ? { bytes: Buffer.from(held.buffer, held.byteOffset, held.byteLength).toString('hex') } : held;
+  });
+  return JSON.parse(text);
+}

@@ -1,0 +1,125 @@
+import assert from 'node:assert/strict';
+import { system } from '../../shared/core/time.ts';
+import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import type { CursorWrite, FifoStore, FifoTransactions, Steps } from '../../shared/fifo/store.ts';
+import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
+import { cursorOf, parkedAt } from './fifo-store.ts';
+import { dedupRecordOf, written } from './record-store.ts';
+
+/** Transactions over the cursors of a store, and a write of the user's own that goes into them. */
+export type FifoTransactionsUnderTest<Transaction> = {
+  readonly store: FifoStore;
+  readonly transactions: FifoTransactions<Transaction>;
+  readonly write: (transaction: Transaction, id: string) => unknown;
+  /** Whether the write of this id was committed. */
+  readonly isWritten: (id: string) => Promise<boolean>;
+};
+
+const keepMs = 60_000;
+
+/**
+ * Registers a test for each promise of `FifoTransactions`. The consumers are new in each run, so the store may hold cursors of others.
+ * @param openDown gives a store whose database cannot be reached; without it no test asks what is thrown then
+ * @example
+ * fifoTransactionsContract({ test }, () => ({
+ *   store: postgresFifoStore(pool),
+ *   transactions: postgresFifoTransactions(pool),
+ *   write: (client, id) => client.query('insert into effects values ($1)', [id]),
+ *   isWritten: async (id) => (await pool.query('select 1 from effects where id = $1', [id])).rows.length === 1,
+ * }));
+ */
+export function fifoTransactionsContract<Transaction>(
+  hooks: ContractHooks,
+  open: OpenStore<FifoTransactionsUnderTest<Transaction>>,
+  openDown?: OpenStore<FifoTransactionsUnderTest<Transaction>>,
+): void {
+  const { test } = hooks;
+  /** A stream whose number 7 is done and whose number 8 is parked. */
+  const begin = async () => {
+    const under = await open();
+    const consumer = `contract-${system.randomId()}`;
+    const key = cursorKeyOf(consumer, 's');
+    const place = { consumer, stream: 's', epoch: 100, seq: 8 };
+    const expected = written(await under.store.put(key, cursorOf(1), 'absent', 'forever'));
+    await under.store.park(parkedAt(place));
+    const done: CursorWrite = { cursor: cursorOf(2, { last: 8 }), expected, unpark: [place], park: parkedAt({ ...place, seq: 9 }) };
+    /** Writes and marks in a step of its own. */
+    const step = async (steps: Steps<Transaction>, id: string) => {
+      const one = steps.begin();
+      await one.marker(id);
+      await under.write(one.transaction, id);
+      one.mark(id, dedupRecordOf(id, 1), keepMs);
+      return one;
+    };
+    const parked = async (seq: number) => (await under.store.look(key, { ...place, seq })).parked !== undefined;
+    const assertUntouched = async (...ids: string[]) => {
+      assertStored((await under.store.get(key))?.record, cursorOf(1));
+      assert.deepEqual([await parked(8), await parked(9)], [true, false]);
+      for (const id of ids) assert.equal(await under.isWritten(id), false);
+    };
+    return { ...under, consumer, key, done, step, parked, assertUntouched };
+  };
+
+  test('what the kept steps wrote, the cursor and the park change in one commit; a step that is not kept writes nothing', async () => {
+    const { transactions, store, isWritten, consumer, key, done, step, parked } = await begin();
+    const ids = ['first', 'second', 'left'].map((name) => `${consumer}~${name}`);
+    const transacted = await transactions.transact(key, async (steps) => {
+      for (const id of ids) {
+        const one = await step(steps, id);
+        if (!id.endsWith('left')) one.keep();
+      }
+      return done;
+    });
+    assert.equal(transacted, 'committed');
+    assert.deepEqual(await Promise.all(ids.map(isWritten)), [true, true, false]);
+    const { record, version } = (await store.get(key)) ?? assert.fail('the cursor is gone');
+    assertStored(record, done.cursor);
+    assert.deepEqual([await parked(8), await parked(9)], [false, true]);
+    const marks: (string | undefined)[] = [];
+    await transactions.transact(key, async (steps) => {
+      for (const id of ids) marks.push((await steps.begin().marker(id))?.record.runId);
+      return { cursor: cursorOf(3), expected: version, unpark: [] };
+    });
+    assert.deepEqual(marks, [ids[0], ids[1], undefined]);
+  });
+
+  test('where the cursor has another version, nothing is written', async () => {
+    const { transactions, store, consumer, key, done, step, assertUntouched } = await begin();
+    const id = `${consumer}~late`;
+    const transacting = transactions.transact(key, async (steps) => {
+      (await step(steps, id)).keep();
+      const other = written(await store.put(cursorKeyOf(consumer, 'other'), cursorOf(1), 'absent', 'forever'));
+      return { ...done, expected: other };
+    });
+    assert.notEqual(await transacting.catch(() => 'refused'), 'committed');
+    await assertUntouched(id);
+  });
+
+  test('an error of the work is thrown as it is, and nothing is written', async () => {
+    const { transactions, consumer, key, step, assertUntouched } = await begin();
+    const [id, error] = [`${consumer}~failing`, new Error('the work fails')];
+    const transacting = transactions.transact(key, async (steps) => {
+      (await step(steps, id)).keep();
+      throw error;
+    });
+    await assert.rejects(transacting, (thrown) => thrown === error);
+    await assertUntouched(id);
+  });
+
+  test('a step that reads what one before it is to write sees that, or is stale', async () => {
+    const { transactions, consumer, key, done, step } = await begin();
+    const id = `${consumer}~twice`;
+    await transactions.transact(key, async (steps) => {
+      const first = await step(steps, id);
+      assert.equal(first.isStale(), false);
+      first.keep();
+      const second = steps.begin();
+      const marker = await second.marker(id);
+      assert.ok(marker?.record.runId === id || second.isStale(), 'it goes by what is no more, and does not tell so');
+      return done;
+    });
+  });
+
+  const write = { cursor: cursorOf(2), expected: 'any', unpark: [] };
+  downTests(hooks, openDown, { transact: ({ transactions }) => transactions.transact(cursorKeyOf('c', 's'), async () => write) });
+}

@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict';
+import type { LatenessStore } from '../../shared/delay/status.ts';
+import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
+
+const five = Date.parse('2026-01-01T05:00:00Z');
+const six = five + 3_600_000;
+
+/**
+ * Registers a test for each promise of `LatenessStore`.
+ * @param open gives an empty store to each test, since `since` tells all that there is
+ * @param openDown gives a store whose database cannot be reached; without it no test asks what is thrown then
+ * @example
+ * latenessStoreContract({ test }, () => postgresLatenessStore(pool, `lateness_${randomInt(1e9)}`));
+ */
+export function latenessStoreContract(hooks: ContractHooks, open: OpenStore<LatenessStore>, openDown?: OpenStore<LatenessStore>): void {
+  const { test } = hooks;
+  test('holds nothing at first', async () => {
+    const store = await open();
+    assert.deepEqual(await store.since(0), []);
+  });
+
+  test('gives back the counts of each counter and hour', async () => {
+    const store = await open();
+    const hours = [
+      { counter: 'a-1', hourAtMs: five, counts: { 1: 3, 500: 1 } },
+      { counter: 'a-2', hourAtMs: five, counts: { Infinity: 1 } },
+      { counter: 'a-1', hourAtMs: six, counts: { 2: Number.MAX_SAFE_INTEGER } },
+    ];
+    for (const hour of hours) await store.put(hour);
+    const found = (await store.since(five)).map((counts) => JSON.stringify(counts));
+    assert.deepEqual(found.sort(), hours.map(({ counts }) => JSON.stringify(counts)).sort());
+  });
+
+  test('counts of the same hour take the place of those before', async () => {
+    const store = await open();
+    await store.put({ counter: 'a', hourAtMs: five, counts: { 1: 3, 500: 1 } });
+    await store.put({ counter: 'a', hourAtMs: five, counts: { 1: 4 } });
+    assertStored(await store.since(0), [{ 1: 4 }]);
+  });
+
+  test('tells the hours that begin at an instant or later', async () => {
+    const store = await open();
+    for (const hourAtMs of [five, six]) await store.put({ counter: 'a', hourAtMs, counts: { 1: 1 } });
+    const hours = await Promise.all([five, five + 1, six, six + 1].map(async (fromMs) => (await store.since(fromMs)).length));
+    assert.deepEqual(hours, [2, 1, 1, 0]);
+  });
+
+  downTests(hooks, openDown, {
+    put: (store) => store.put({ counter: 'a', hourAtMs: five, counts: { 1: 1 } }),
+    since: (store) => store.since(0),
+  });
+}

@@ -1,0 +1,220 @@
+import assert from 'node:assert/strict';
+import type { PutResult, RecordStore, Revised, Stored, Version } from '../../shared/core/ports.ts';
+import { pause, system } from '../../shared/core/time.ts';
+import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
+
+/**
+ * Registers a test for each promise of `RecordStore`. The keys are new in each run, so the store may hold other records.
+ * @param openDown gives a store whose database cannot be reached; without it no test asks what is thrown then
+ * @example
+ * recordStoreContract({ test }, () => postgresStore(pool));
+ */
+export function recordStoreContract(
+  hooks: ContractHooks,
+  open: OpenStore<RecordStore<DedupRecord>>,
+  openDown?: OpenStore<RecordStore<DedupRecord>>,
+): void {
+  recordTests(hooks, open, openDown, dedupRecordOf);
+}
+
+/** What dedup stores of a key, with whatever a store may lose. */
+export const dedupRecordOf = (runId: string, rev: number): DedupRecord => ({
+  v: 1,
+  rev,
+  state: 'running',
+  runId,
+  attempts: 2,
+  leaseMs: 500,
+  ttlMs: 60_000,
+  key: 'k',
+  fingerprint: 'f',
+  supersedes: null,
+  seqRef: { stream: 's', epoch: 100, sequence: 7 },
+  messageId: 'm1',
+  originId: 'm1',
+  firstSeenAtMs: 1_769_853_000_123,
+  result: 'grüße\n"quoted"',
+  failure: { name: 'Error', code: '', place: 'charge.js:7', failedAtMs: 1_769_853_000_456 },
+});
+
+const keepMs = 60_000;
+/** An age may be told by what is left of a time to live, which a store rounds. */
+export const roundedMs = 2;
+/** Longer than a record is kept by a store that takes the minute's milliseconds for microseconds. */
+const laterMs = 65;
+
+/** The same promises of every store that is a record store among others. */
+export function recordTests<R extends Revised>(
+  hooks: ContractHooks,
+  open: OpenStore<RecordStore<R>>,
+  openDown: OpenStore<RecordStore<R>> | undefined,
+  recordOf: (runId: string, rev: number) => R,
+): void {
+  const { test } = hooks;
+  const newKey = () => `contract~${system.randomId()}`;
+
+  test('a key that was never written holds nothing', async () => {
+    const store = await open();
+    assert.equal(await store.get(newKey()), undefined);
+  });
+
+  test('what is written reads back as it was, instants to the millisecond', async () => {
+    const [store, key] = [await open(), newKey()];
+    const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
+    const stored = await store.get(key);
+    assertStored(stored?.record, recordOf('a', 1));
+    assert.equal(stored?.version, version);
+  });
+
+  test('a put where something is stored is refused and told what', async () => {
+    const [store, key] = [await open(), newKey()];
+    const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
+    const conflict = refused(await store.put(key, recordOf('b', 1), 'absent', keepMs));
+    assertStored(conflict?.record, recordOf('a', 1));
+    assert.equal(conflict?.version, version);
+    assertStored((await store.get(key))?.record, recordOf('a', 1));
+  });
+
+  test('a put with the version read replaces the record, and the version read before is over', async () => {
+    const [store, key] = [await open(), newKey()];
+    const first = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
+    const second = written(await store.put(key, recordOf('a', 2), first, keepMs));
+    assertStored(refused(await store.put(key, recordOf('c', 2), first, keepMs))?.record, recordOf('a', 2));
+    const stored = await store.get(key);
+    assertStored(stored?.record, recordOf('a', 2));
+    assert.equal(stored?.version, second);
+  });
+
+  test('a put with a version where nothing is stored is refused and told nothing', async () => {
+    const [store, key] = [await open(), newKey()];
+    const version = written(await store.put(newKey(), recordOf('a', 1), 'absent', keepMs));
+    assert.equal(refused(await store.put(key, recordOf('a', 2), version, keepMs)), undefined);
+    assert.equal(await store.get(key), undefined);
+  });
+
+  test('a put whose answer was lost lands late and changes nothing, though others have written what was there before', async () => {
+    const [store, key] = [await open(), newKey()];
+    const first = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
+    const second = written(await store.put(key, recordOf('b', 2), first, keepMs));
+    const third = written(await store.put(key, recordOf('a', 3), second, keepMs));
+    for (const expected of ['absent', first, second])
+      assertStored(refused(await store.put(key, recordOf('late', 2), expected, keepMs))?.record, recordOf('a', 3));
+    assert.equal((await store.get(key))?.version, third);
+  });
+
+  test('a version never comes again: not with another record either, such as one that is made anew under its key', async () => {
+    const [store, key] = [await open(), newKey()];
+    const before = written(await store.put(newKey(), recordOf('before', 1), 'absent', keepMs));
+    written(await store.put(key, recordOf('anew', 1), 'absent', keepMs));
+    assertStored(refused(await store.put(key, recordOf('late', 2), before, keepMs))?.record, recordOf('anew', 1));
+  });
+
+  test('of 50 puts at once where nothing is stored, one wins', async () => {
+    const [store, key] = [await open(), newKey()];
+    const runs = Array.from({ length: 50 }, (_, index) => `run-${index}`);
+    const results = await Promise.all(runs.map((runId) => store.put(key, recordOf(runId, 1), 'absent', keepMs)));
+    const winners = runs.filter((_, index) => 'version' in (results[index] ?? {}));
+    assert.equal(winners.length, 1);
+    assert.equal((await store.get(key))?.record.runId, winners[0]);
+  });
+
+  test('loses no update when 10 writers raise one record at once', async () => {
+    const [store, key] = [await open(), newKey()];
+    await store.put(key, recordOf('start', 0), 'absent', 'forever');
+    const raise = async (runId: string) => {
+      for (;;) {
+        const { record, version } = await there(store, key);
+        if ('version' in (await store.put(key, recordOf(runId, record.rev + 1), version, 'forever'))) return;
+      }
+    };
+    await Promise.all(Array.from({ length: 10 }, (_, writer) => raise(`run-${writer}`)));
+    assert.equal((await there(store, key)).record.rev, 10);
+  });
+
+  test('a record is read whole while it is written', async () => {
+    const [store, key] = [await open(), newKey()];
+    let version = written(await store.put(key, recordOf('run-0', 0), 'absent', keepMs));
+    for (let rev = 1; rev <= 20; rev++) {
+      const [result, ...reads] = await Promise.all([
+        store.put(key, recordOf(`run-${rev}`, rev), version, keepMs),
+        ...[1, 2, 3].map(() => there(store, key)),
+      ]);
+      version = written(result);
+      for (const { record } of reads) assertStored(record, recordOf(`run-${record.rev}`, record.rev));
+    }
+  });
+
+  for (const [howLong, kept] of [
+    ['for a minute', keepMs],
+    ['for ever', 'forever'],
+  ] as const) {
+    test(`what is kept ${howLong} stays, and tells its age by the store's own clock`, async () => {
+      const [store, key] = [await open(), newKey()];
+      await store.put(key, recordOf('a', 1), 'absent', kept);
+      const first = await there(store, key);
+      const later = await readLater(store, key);
+      assert.ok(first.writtenAtMs <= first.nowMs + roundedMs, 'a record was written after it is read');
+      assert.ok(Math.abs(later.writtenAtMs - first.writtenAtMs) <= roundedMs, 'the instant of a write moves');
+    });
+  }
+
+  test('a write that changes only rev begins the age anew', async () => {
+    const [store, key] = [await open(), newKey()];
+    const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
+    const before = await readLater(store, key);
+    await store.put(key, recordOf('a', 2), version, keepMs);
+    const { writtenAtMs } = await there(store, key);
+    assert.ok(writtenAtMs >= before.nowMs - roundedMs, 'a write is dated before a read that came before it');
+  });
+
+  test('what is over is in the way of a put for as long as it is read', async () => {
+    const [store, key, other] = [await open(), newKey(), newKey()];
+    await store.put(key, recordOf('a', 1), 'absent', 1);
+    await store.put(other, recordOf('a', 1), 'absent', keepMs);
+    await readLater(store, other);
+    const isRead = (await store.get(key)) !== undefined;
+    const isInTheWay = 'conflict' in (await store.put(key, recordOf('b', 1), 'absent', keepMs));
+    assert.deepEqual({ isInTheWay }, { isInTheWay: isRead });
+  });
+
+  test('keys that differ only in case or in a separator are different', async () => {
+    const [store, key] = [await open(), newKey()];
+    await store.put(key, recordOf('a', 1), 'absent', keepMs);
+    assert.equal(await store.get(key.toUpperCase()), undefined);
+    assert.equal(await store.get(`${key}~`), undefined);
+  });
+
+  downTests(hooks, openDown, {
+    get: (store) => store.get(newKey()),
+    put: (store) => store.put(newKey(), recordOf('a', 1), 'absent', keepMs),
+  });
+}
+
+export function written<R>(result: PutResult<R>): Version {
+  assert.ok('version' in result, 'a put that had to be applied was refused');
+  return result.version;
+}
+
+/** What the loser of a put is told. */
+export function refused<R>(result: PutResult<R>): Stored<R> | undefined {
+  assert.ok('conflict' in result, 'a put that had to be refused was applied');
+  return result.conflict;
+}
+
+async function there<R extends Revised>(store: RecordStore<R>, key: string): Promise<Stored<R>> {
+  const stored = await store.get(key);
+  assert.ok(stored, 'a record that must be kept is gone');
+  return stored;
+}
+
+/** Reads until the store's clock has gone on. */
+async function readLater<R extends Revised>(store: RecordStore<R>, key: string): Promise<Stored<R>> {
+  const { nowMs } = await there(store, key);
+  for (let reads = 0; reads < 100; reads++) {
+    await pause(system.clock, 5);
+    const stored = await there(store, key);
+    if (stored.nowMs >= nowMs + laterMs) return stored;
+  }
+  return assert.fail("the store's clock stands still");
+}

@@ -1,0 +1,247 @@
+import assert from 'node:assert/strict';
+import type { Version } from '../../shared/core/ports.ts';
+import type { Entry, Numbering } from '../../shared/outbox/decide.ts';
+import { entryIdOf, type PendingEntry, type StreamStore, unorderedIdOf } from '../../shared/outbox/store.ts';
+import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
+
+/** A store of streams, and its database's transactions. */
+export type StreamsUnderTest<Transaction> = {
+  readonly streams: StreamStore<Transaction>;
+  /** Commits what the work has written, or nothing of it where the work throws. */
+  readonly transact: (work: (transaction: Transaction) => Promise<void>) => Promise<unknown>;
+};
+
+const keepMs = 60_000;
+/** Later than any entry is due. */
+const endOfTimeMs = Date.UTC(2100, 0, 1);
+
+const entryOf = (key: string, seq: number, changes: Partial<Entry> = {}): Entry => ({
+  ...{ v: 1, state: 'pending', stream: 's', epoch: 100, seq, key, topic: 't', nextAttemptAtMs: 1_000, attempts: 0, messageId: null },
+  message: { data: Buffer.from([0, 255, 128]), attributes: { 'ptk-key': key, __x__: 'y' }, orderingKey: 'o' },
+  ...changes,
+});
+const unorderedOf = (key: string) => entryOf(key, 0, { stream: '', epoch: 0 });
+
+/** Gives the keys the numbers from the first on. */
+const numberingOf = (keys: readonly string[], first: number, expected: Version | 'absent', changes: Partial<Entry> = {}): Numbering => ({
+  counter: { v: 1, next: first + keys.length, epoch: 100, rev: first, topic: 't' },
+  expected,
+  entries: keys.map((key, index) => entryOf(key, first + index, changes)),
+});
+
+/**
+ * Registers a test for each promise of `StreamStore`.
+ * @param open gives an empty store to each test, since a relay looks for whatever is due
+ * @param openDown gives a store whose database cannot be reached; without it no test asks what is thrown then
+ * @example
+ * streamStoreContract({ test }, async () => {
+ *   await pool.query('truncate streams, outbox');
+ *   return { streams: postgresStreamStore(pool), transact: (work) => inTransaction(pool, work) };
+ * });
+ */
+export function streamStoreContract<Transaction>(
+  hooks: ContractHooks,
+  open: OpenStore<StreamsUnderTest<Transaction>>,
+  openDown?: OpenStore<StreamsUnderTest<Transaction>>,
+): void {
+  const { test } = hooks;
+  /** A store in which the keys have the numbers from 1 on. */
+  const numbered = async (keys: readonly string[], changes: Partial<Entry> = {}) => {
+    const { streams } = await open();
+    const appended = await streams.append('s', numberingOf(keys, 1, 'absent', changes));
+    assert.ok(appended, 'the first numbers of a stream were refused');
+    return { streams, version: appended.version };
+  };
+  /** A store in which entries without a stream are due at 1,000, 2,000 and so on. */
+  const unordered = async (keys: readonly string[]) => {
+    const { streams, transact } = await open();
+    await transact(async (transaction) => {
+      for (const key of keys) streams.setWithin(transaction, unorderedIdOf({ topic: 't', key }, 'a'), unorderedOf(key));
+    });
+    for (const pending of await streams.dueUnordered(endOfTimeMs, 10))
+      await streams.note(pending, { attempts: 0, nextAttemptAtMs: 1_000 * (1 + keys.indexOf(pending.entry.key)) });
+    return { streams, transact };
+  };
+
+  test('a stream without a number has no counter, and the read tells its instant', async () => {
+    const { streams } = await open();
+    const { state, entries } = await streams.look('s', [{ key: 'a' }]);
+    assert.ok('absentAtMs' in state && state.absentAtMs > 0, 'its epoch would begin at no instant');
+    assert.deepEqual(entries, [undefined]);
+  });
+
+  test('counter and entries come back as they were, the entries in the order of the keys', async () => {
+    const { streams, version } = await numbered(['a', 'b']);
+    const { state, entries } = await streams.look('s', [{ key: 'b' }, { key: 'c' }, { key: 'a' }]);
+    assertStored(state, { counter: numberingOf(['a', 'b'], 1, 'absent').counter, version });
+    assertEntry(entries[0], entryOf('b', 2));
+    assert.equal(entries[1], undefined);
+    assertEntry(entries[2], entryOf('a', 1));
+  });
+
+  test('of commits at once with one version, one is applied, and nothing of the others', async () => {
+    const { streams, version } = await numbered(['a']);
+    const keys = ['b', 'c', 'd', 'e'];
+    const results = await Promise.all(keys.map((key) => streams.append('s', numberingOf([key], 2, version))));
+    assert.equal(results.filter((result) => result).length, 1);
+    assert.equal(await streams.append('s', numberingOf(['f'], 1, 'absent')), undefined);
+    const winner = keys[results.findIndex((result) => result)];
+    assert.deepEqual(keysOf(await streams.pending('s', 10)), ['a', winner]);
+  });
+
+  test('a key that has a number gets no other, and nothing of that commit is applied', async () => {
+    const { streams, version } = await numbered(['a']);
+    assert.equal(await streams.append('s', numberingOf(['b', 'a'], 2, version)), undefined);
+    const { state, entries } = await streams.look('s', [{ key: 'a' }, { key: 'b' }]);
+    assert.equal('version' in state && state.version, version);
+    assert.deepEqual([entries[0]?.seq, entries[1]], [1, undefined]);
+  });
+
+  test('a published entry keeps its number, and its message where that is to be kept', async () => {
+    for (const keepBody of [false, true]) {
+      const { streams } = await numbered(['a'], { keepBody });
+      const entry = entryOf('a', 1, { keepBody });
+      await streams.markPublished([{ id: entryIdOf(entry), entry, messageId: 'm' }], keepMs);
+      const found = await streams.find('s', 100, 1);
+      assert.deepEqual([found?.state, found?.key, found?.messageId], ['published', 'a', 'm']);
+      assertStored(found?.message, keepBody ? entry.message : null);
+      assert.deepEqual(await streams.pending('s', 10), []);
+      assert.deepEqual([await streams.find('s', 99, 1), await streams.find('s', 100, 2)], [undefined, undefined]);
+    }
+  });
+
+  test('a mark with a version holds unless its entry has changed since, and those beside it hold', async () => {
+    const { streams } = await numbered(['a', 'b']);
+    const pending = await streams.pending('s', 10);
+    await streams.note(first(pending), { attempts: 1, nextAttemptAtMs: 2_000 });
+    await streams.markPublished(
+      pending.map((one) => ({ ...one, messageId: 'm' })),
+      keepMs,
+    );
+    assert.deepEqual(keysOf(await streams.pending('s', 10)), ['a']);
+  });
+
+  test('pending entries of a stream come from the lowest number, as many as are asked for', async () => {
+    const { streams } = await numbered(['c', 'a', 'b']);
+    const pending = await streams.pending('s', 2);
+    assert.deepEqual(keysOf(pending), ['c', 'a']);
+    assertStored(first(pending).entry.message, entryOf('c', 1).message);
+    assert.deepEqual(await streams.pending('t', 2), []);
+  });
+
+  test('a note changes an entry unless that has changed since: a published one is not set back', async () => {
+    const { streams } = await numbered(['a', 'b']);
+    const [a, b] = await streams.pending('s', 10);
+    assert.ok(a && b, 'entries are missing');
+    await streams.note(a, { state: 'dead' });
+    await streams.markPublished([{ ...b, messageId: 'm' }], keepMs);
+    for (const pending of [a, b]) await streams.note(pending, { attempts: 1, nextAttemptAtMs: 2_000 });
+    await streams.note(b, { state: 'dead' });
+    assert.deepEqual([(await streams.find('s', 100, 1))?.state, (await streams.find('s', 100, 2))?.state], ['dead', 'published']);
+    assert.deepEqual(await streams.pending('s', 10), []);
+    assert.deepEqual(await dueOf(streams, endOfTimeMs), []);
+  });
+
+  test('tells each stream once that has entries due, however many another one has', async () => {
+    const { streams } = await numbered(Array.from({ length: 120 }, (_, index) => `k${index}`));
+    for (const [stream, nextAttemptAtMs] of [
+      ['r', 2_000],
+      ['t', 1_000],
+    ] as const)
+      await streams.append(stream, numberingOf(['a'], 1, 'absent', { stream, nextAttemptAtMs }));
+    assert.deepEqual(await dueOf(streams, 999), []);
+    assert.deepEqual(await dueOf(streams, 1_000), ['s', 't']);
+    assert.deepEqual(await dueOf(streams, 2_000), ['r', 's', 't']);
+    assert.deepEqual(await dueOf(streams, 2_000, 's'), ['t']);
+  });
+
+  test('entries without a stream come once they are due, the longest due first', async () => {
+    const { streams } = await unordered(['c', 'a', 'b']);
+    assert.deepEqual(await dueOf(streams, 1_000), ['']);
+    assert.deepEqual(keysOf(await streams.dueUnordered(999, 10)), []);
+    assert.deepEqual(keysOf(await streams.dueUnordered(2_000, 10)), ['c', 'a']);
+    assert.deepEqual(keysOf(await streams.dueUnordered(3_000, 1)), ['c']);
+  });
+
+  test('a claim takes all its entries, or none where one of them has changed', async () => {
+    const { streams } = await unordered(['a', 'b']);
+    const due = await streams.dueUnordered(2_000, 10);
+    const claimed = await streams.claimUnordered(due.slice(0, 1), 5_000);
+    assert.ok(claimed, 'what nobody has changed cannot be claimed');
+    assert.deepEqual([first(claimed).entry.attempts, first(claimed).entry.nextAttemptAtMs], [1, 5_000]);
+    assert.equal(await streams.claimUnordered(due, 9_000), undefined);
+    assert.deepEqual(keysOf(await streams.dueUnordered(4_999, 10)), ['b']);
+    assert.deepEqual(keysOf(await streams.dueUnordered(5_000, 10)), ['b', 'a']);
+    await streams.markPublished([{ ...first(claimed), messageId: 'm' }], keepMs);
+    assert.deepEqual(keysOf(await streams.dueUnordered(5_000, 10)), ['b']);
+  });
+
+  test('numbers of a transaction are there once it is committed, and not where it fails', async () => {
+    const { streams, transact } = await open();
+    const add = (isFailing: boolean) =>
+      transact(async (transaction) => {
+        const { state, entries } = await streams.lookWithin(transaction, 's', [{ key: 'a' }]);
+        assert.ok('absentAtMs' in state, 'a transaction that failed has left its counter');
+        assert.deepEqual(entries, [undefined]);
+        streams.appendWithin(transaction, 's', numberingOf(['a'], 1, 'absent'));
+        if (isFailing) throw new Error('the work fails');
+      });
+    await assert.rejects(add(true), /the work fails/);
+    await add(false);
+    const [entry] = await streams.pending('s', 10);
+    assertStored(entry?.entry.message, entryOf('a', 1).message);
+    assert.deepEqual(await dueOf(streams, endOfTimeMs), ['s']);
+  });
+
+  test('an entry without a stream takes the place of one of the same id', async () => {
+    const { streams, transact } = await unordered(['a']);
+    const message = { data: Buffer.from('changed'), attributes: {} };
+    const id = first(await streams.dueUnordered(endOfTimeMs, 10)).id;
+    await transact(async (transaction) => streams.setWithin(transaction, id, { ...unorderedOf('a'), message }));
+    const due = await streams.dueUnordered(endOfTimeMs, 10);
+    assert.equal(due.length, 1);
+    assertStored(first(due).entry.message, message);
+  });
+
+  test('a watch tells when the next entry is due, now and at each change', async () => {
+    const { streams } = await numbered(['a']);
+    const pending = first(await streams.pending('s', 1));
+    const nextMs = await new Promise<number>((resolve, reject) => {
+      const stop = streams.watch(
+        2_000,
+        (dueAtMs) => {
+          // Nothing is due from then on, until the entry is.
+          if (dueAtMs === undefined) return void streams.note(pending, { attempts: 1, nextAttemptAtMs: 5_000 }).catch(reject);
+          stop();
+          resolve(dueAtMs);
+        },
+        reject,
+      );
+    });
+    assert.equal(nextMs, 5_000);
+  });
+
+  downTests(hooks, openDown, {
+    look: ({ streams }) => streams.look('s', [{ key: 'a' }]),
+    append: ({ streams }) => streams.append('s', numberingOf(['a'], 1, 'absent')),
+  });
+}
+
+/** A store may add fields of its own. */
+function assertEntry(actual: Entry | undefined, expected: Entry): void {
+  const names = Object.keys(expected) as (keyof Entry)[];
+  assertStored(Object.fromEntries(names.map((name) => [name, actual?.[name]])), expected);
+}
+
+const keysOf = (pending: readonly PendingEntry[]): string[] => pending.map(({ entry }) => entry.key);
+
+function first([pending]: readonly PendingEntry[]): PendingEntry {
+  assert.ok(pending, 'an entry is missing');
+  return pending;
+}
+
+async function dueOf(streams: StreamStore<never>, nowMs: number, after?: string): Promise<string[]> {
+  const found: string[] = [];
+  for await (const stream of streams.dueStreams(nowMs, after)) found.push(stream);
+  return found.sort();
+}

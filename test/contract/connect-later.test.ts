@@ -1,0 +1,133 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import express from 'express';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { connect } from '../../src/connect/connect.ts';
+import { manualTime } from '../../src/emulator/time.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { connections, recorder } from '../support/connected.ts';
+
+const time = manualTime(Date.UTC(2031, 0, 1));
+const { emulator, connectedAnew } = connections({ time });
+afterEach(() => vi.unstubAllEnvs());
+
+describe('a delayed message', () => {
+  test('comes at its time by the clock of the emulator, and not before', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('calls', handle);
+    const dueAt = new Date(time.nowMs() + 3_600_000);
+    expect(await ptk.publish('calls', { key: 'a', text: 'by date', deliverAt: dueAt })).toEqual({ key: 'a', dueAt });
+    expect(await ptk.publish('calls', { key: 'b', text: 'by text', deliverAt: dueAt.toISOString() })).toEqual({ key: 'b', dueAt });
+    expect(await ptk.publish('calls', { key: 'c', text: 'by wait', delayMs: 3_600_000 })).toEqual({ key: 'c', dueAt });
+    await time.advance(3_599_999);
+    expect(got).toEqual([]);
+    await time.advance(1);
+    await until(3);
+    expect(got.sort()).toEqual(['by date', 'by text', 'by wait']);
+    await expect.poll(() => emulator().pubsub.backlog()).toBe(0);
+  });
+
+  test('is moved, shown, listed and cancelled by its id, and replaced by the next one', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('calls', handle);
+    const startMs = time.nowMs();
+    await ptk.publish('calls', { key: 'a', id: 'call', text: 'first', delayMs: 60_000 });
+    await ptk.publish('calls', { key: 'b', id: 'call', text: 'second', delayMs: 60_000 });
+    expect(await ptk.delays.reschedule('call', { delayMs: 120_000 })).toBe('rescheduled');
+    expect(await ptk.delays.get('call')).toMatchObject({ id: 'call', state: 'pending', key: 'b', dueAt: new Date(startMs + 120_000) });
+    await ptk.publish('calls', { key: 'c', id: 'gone', text: 'never', delayMs: 60_000 });
+    const listed: string[] = [];
+    for await (const { id } of ptk.delays.list()) listed.push(id);
+    expect(listed).toEqual(['gone', 'call']);
+    expect(await ptk.delays.cancel('gone')).toBe('cancelled');
+    expect(await ptk.delays.reschedule('gone', { delayMs: 1 })).toBe('cancelled');
+    expect(await ptk.delays.reschedule('unknown', new Date(startMs + 1))).toBe('unknown');
+    await time.advance(60_000);
+    expect(got).toEqual([]);
+    await time.advance(60_000);
+    await until(1);
+    expect(got).toEqual(['second']);
+    expect(await ptk.delays.cancel('call')).toBe('tooLate');
+  });
+
+  test('comes again and again until it is cancelled', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('reports', handle);
+    const { dueAt } = await ptk.delays.schedule(
+      'reports',
+      { id: 'hourly', key: 'report', text: 'report' },
+      { cron: '0 * * * *', timeZone: 'Europe/Berlin' },
+    );
+    await time.advance(dueAt.getTime() - time.nowMs());
+    await until(1);
+    await time.advance(3_600_000);
+    await until(2);
+    expect(await ptk.delays.cancel('hourly')).toBe('cancelled');
+    await time.advance(7_200_000);
+    expect(got).toEqual(['report', 'report']);
+    await expect(ptk.delays.schedule('reports', { text: 'a', stream: 's' }, { everyMs: 60_000 })).rejects.toThrow(
+      'a number of a stream comes once',
+    );
+  });
+
+  test('is released by the program’s own server where the emulator was told of one', async () => {
+    const ptk = await connectedAnew();
+    const { handle, until } = recorder();
+    await ptk.subscribe('calls', handle);
+    await ptk.publish('calls', { key: 'a', text: 'express', delayMs: 1_000 });
+    const [task] = emulator().tasks.pending();
+    const app = express().use(express.json());
+    app.post('/tasks/release', ptk.release);
+    const servers = [app.listen(0, '127.0.0.1'), createServer(ptk.release).listen(0, '127.0.0.1')];
+    await Promise.all(servers.map((server) => once(server, 'listening')));
+    const call = async (server: (typeof servers)[number] | undefined, headers: Record<string, string>, method = 'POST') => {
+      const address = server?.address();
+      const port = typeof address === 'object' ? address?.port : 0;
+      const body = method === 'POST' ? { body: task?.body.toString() ?? '' } : {};
+      return (
+        await fetch(`http://127.0.0.1:${port}/tasks/release`, {
+          method,
+          headers: { 'content-type': 'application/json', ...headers },
+          ...body,
+        })
+      ).status;
+    };
+    const ours = { 'x-appengine-queuename': 'ptk', 'x-appengine-taskname': task?.name.replace(/.*\//, '') ?? '' };
+    expect(await call(servers[0], {})).toBe(403);
+    expect(await call(servers[1], { 'x-appengine-queuename': 'other' })).toBe(403);
+    expect(await call(servers[1], {}, 'GET')).toBe(405);
+    expect(await call(servers[0], ours)).toBe(200);
+    expect(await call(servers[1], ours)).toBe(200);
+    await until(1);
+    for (const server of servers) {
+      server.closeAllConnections();
+      server.close();
+    }
+  });
+});
+
+describe('emulators that the variables of Google’s clients name', () => {
+  const named = () => {
+    for (const [name, value] of Object.entries(emulator().env)) vi.stubEnv(name, value);
+  };
+
+  test('are used, and one that takes tasks is told who releases them', async () => {
+    named();
+    const ptk = await connect({ projectId: 'by-variables', log: silentLog });
+    const { handle, until } = recorder();
+    await ptk.subscribe('calls', handle);
+    await ptk.publish('calls', { key: 'a', text: 'a', deliverAt: new Date(time.nowMs() + 10) });
+    await time.advance(5_000);
+    await until(1);
+    await ptk.close();
+  });
+
+  test('are not mixed with Google Cloud: records of a test would stand among those of users', async () => {
+    named();
+    vi.stubEnv('FIRESTORE_EMULATOR_HOST', '');
+    await expect(connect({ projectId: 'mixed', log: silentLog })).rejects.toThrow('Pub/Sub is an emulator and Firestore is not');
+  });
+});

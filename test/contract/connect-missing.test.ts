@@ -1,0 +1,75 @@
+import { describe, expect, test } from 'vitest';
+import { connections, recorder } from '../support/connected.ts';
+
+const { connected, connectedAnew } = connections();
+
+/** As in the cloud, where nothing is made. */
+const strictly = () => connectedAnew({ create: false });
+
+describe('what is not there, and may not be made', () => {
+  test.each([
+    ['a message', {}],
+    ['a message of a stream', { stream: 's' }],
+    ['a delayed message', { delayMs: 1_000 }],
+  ])('a topic is named to whoever publishes %s, with what makes it, and nothing waits for it', async (_, how) => {
+    const ptk = await strictly();
+    const failing = ptk.publish('orders', { key: 'k', text: 'a', ...how });
+    await expect(failing).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await expect(failing).rejects.toThrow(
+      `topic orders is not there. \`gcloud pubsub topics create orders --project=${ptk.projectId}\` makes it`,
+    );
+    await (await connected()).subscribe('orders', recorder().handle);
+    expect(await ptk.publish('orders', { key: 'k', text: 'a', stream: 's' })).toMatchObject({ sequence: 1 });
+  });
+
+  test('a topic in a transaction ends it', async () => {
+    const ptk = await strictly();
+    const failing = ptk.firestore.runTransaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
+    await expect(failing).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  });
+
+  test('a subscription is named, with what makes it', async () => {
+    const ptk = await strictly();
+    await expect(ptk.subscribe('billing', recorder().handle, { topic: 'orders' })).rejects.toThrow(
+      `subscription billing is not there. \`gcloud pubsub subscriptions create billing --topic=orders --project=${ptk.projectId}\` makes it`,
+    );
+  });
+
+  test('a queue is named, with what makes it', async () => {
+    const ptk = await strictly();
+    await (await connected()).publish('orders', { text: 'makes the topic' });
+    await expect(ptk.publish('orders', { text: 'a', delayMs: 1_000 })).rejects.toThrow(
+      `queue projects/${ptk.projectId}/locations/local/queues/ptk is not there. \`gcloud tasks queues create ptk --location=local`,
+    );
+  });
+
+  test('a subscription of another topic is not taken for the one that is meant', async () => {
+    const ptk = await connectedAnew();
+    await ptk.subscribe('billing', recorder().handle, { topic: 'orders' }).then((billing) => billing.close());
+    await expect(ptk.subscribe('billing', recorder().handle, { topic: 'returns' })).rejects.toThrow(
+      `subscription billing is of projects/${ptk.projectId}/topics/orders, and not of topic returns`,
+    );
+  });
+});
+
+describe('what is wrong with a message is told before it is sent', () => {
+  const wrong: [string, object, string][] = [
+    ['without a body', { key: 'k' }, 'the message has no body: give it json, text or data'],
+    ['with two bodies', { text: 'a', json: 1 }, 'json and text are both set; a message has one body'],
+    ['with a member that was mistyped', { text: 'a', delay: 60_000 }, 'a message has no "delay"; it has key, stream, json'],
+    ['with two due times', { text: 'a', delayMs: 1, deliverAt: new Date() }, 'delayMs and deliverAt are both set'],
+    ['with a wait that is no time', { text: 'a', delayMs: '1 h' }, 'delayMs is "1 h"; it must be a number of ms from 0'],
+    ['with an instant that is none', { text: 'a', deliverAt: 'tomorrow' }, 'deliverAt is "tomorrow"; it must be an RFC 3339 instant'],
+    ['with an instant in seconds', { text: 'a', deliverAt: 1_767_225_600 }, 'most likely in seconds'],
+    ['with an attribute that is no text', { text: 'a', attributes: { n: 1 } }, 'attributes.n is of type number; it must be text'],
+  ];
+  test.each(wrong)('%s', async (_, message, told) => {
+    const ptk = await connectedAnew();
+    await expect(ptk.publish('orders', message as never)).rejects.toThrow(told);
+  });
+
+  test('a topic that can be none', async () => {
+    const ptk = await connectedAnew();
+    await expect(ptk.publish('or ders', { text: 'a' })).rejects.toThrow('the topic is "or ders"; a name has 3 to 255 letters');
+  });
+});

@@ -1,0 +1,53 @@
+import { PubSub } from '@google-cloud/pubsub';
+import { createClient } from 'redis';
+import { describe, expect, inject, test } from 'vitest';
+import { firestoreClient } from '../../src/shared/firestore/client.ts';
+import { redisClientOptions } from '../../src/shared/redis/client.ts';
+import { connections, recorder } from '../support/connected.ts';
+import { keptMeter } from '../support/memory-dedup-workers.ts';
+
+const { emulator, connectedAnew } = connections();
+
+describe('parts that are given', () => {
+  test('are used, and clients are left open', async () => {
+    const { address } = emulator().pubsub;
+    const pubsub = new PubSub({ projectId: 'given', apiEndpoint: address });
+    const firestore = firestoreClient({ projectId: 'given', host: emulator().firestore.address, ssl: false });
+    const meter = keptMeter();
+    const ptk = await connectedAnew({ projectId: 'given', pubsub, firestore, meter });
+    expect([ptk.pubsub, ptk.firestore]).toEqual([pubsub, firestore]);
+    const { handle, until } = recorder();
+    await ptk.subscribe('orders', handle, { consumer: 'billing', concurrency: 3 });
+    await ptk.publish('orders', { key: 'a', text: 'a' });
+    await until(1);
+    await ptk.close();
+    expect(meter.counts.get('ptk.dedup.handled processed')).toBe(1);
+    expect((await firestore.collection('ptk-dedup').get()).docs.map(({ id }) => id.startsWith('billing'))).toEqual([true]);
+    expect(await pubsub.topic('orders').exists()).toEqual([true]);
+    await Promise.all([pubsub.close(), firestore.terminate()]);
+  });
+
+  test.each(['redis', 'two-tier'] as const)('with Redis dedup keys are kept there: %s', async (store) => {
+    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const ptk = await connectedAnew({ redis, store });
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('orders', handle);
+    const message = { key: `${store} ${Date.now()}`, text: 'once' };
+    await ptk.publish('orders', message);
+    await until(1);
+    await ptk.publish('orders', [message, { key: `${message.key} next`, text: 'next' }]);
+    await until(2);
+    expect(got).toEqual(['once', 'next']);
+    expect((await ptk.firestore.collection('ptk-dedup').get()).size).toBe(store === 'redis' ? 0 : 2);
+    await ptk.close();
+    redis.destroy();
+  });
+
+  test('are checked: an option that does not exist, and Redis without a client', async () => {
+    await expect(connectedAnew({ project: 'shop' } as never)).rejects.toThrow(
+      'connect has no option project; there are projectId, emulator',
+    );
+    const ptk = await connectedAnew({ store: 'redis' });
+    await expect(ptk.subscribe('orders', recorder().handle)).rejects.toThrow('store "redis" needs redis: a connected client');
+  });
+});

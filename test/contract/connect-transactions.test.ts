@@ -1,0 +1,187 @@
+import { describe, expect, test, vi } from 'vitest';
+import { connections, recorder } from '../support/connected.ts';
+
+const { connected, connectedAnew } = connections();
+
+describe('what is published in a transaction', () => {
+  test('comes once it has committed, in the order of its stream, also where a message waits for its time', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('billing', handle, { topic: 'orders' });
+    const published = await ptk.firestore.runTransaction(async (transaction) => {
+      const sent = await ptk.publish(
+        'orders',
+        [
+          { key: 'a', text: 'a' },
+          { key: 'b', text: 'b', stream: 's' },
+          { key: 'c', text: 'c', stream: 's', delayMs: 400 },
+          { key: 'd', text: 'd', stream: 's' },
+          { key: 'e', text: 'e', delayMs: 100 },
+        ],
+        { transaction },
+      );
+      transaction.set(ptk.firestore.doc('orders/17'), { state: 'paid' });
+      return sent;
+    });
+    expect(published).toEqual([
+      { key: 'a' },
+      { key: 'b', sequence: 1 },
+      { key: 'c', sequence: 2, dueAt: expect.any(Date) },
+      { key: 'd', sequence: 3 },
+      { key: 'e', dueAt: expect.any(Date) },
+    ]);
+    await until(5);
+    expect(got.filter((text) => 'bcd'.includes(text))).toEqual(['b', 'c', 'd']);
+  });
+
+  test('never comes where it does not commit', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('billing', handle, { topic: 'orders' });
+    const failing = ptk.firestore.runTransaction(async (transaction) => {
+      await ptk.publish(
+        'orders',
+        [
+          { key: 'a', text: 'a' },
+          { key: 'b', text: 'b', delayMs: 1 },
+          { key: 'c', text: 'c', stream: 's' },
+        ],
+        {
+          transaction,
+        },
+      );
+      throw new Error('out of stock');
+    });
+    await expect(failing).rejects.toThrow('out of stock');
+    await ptk.publish('orders', { key: 'z', text: 'z', stream: 's' });
+    await until(1);
+    expect(got).toEqual(['z']);
+  });
+
+  test('comes also where its process died at once, by the next one', async () => {
+    const dying = await connectedAnew({ relay: false });
+    await dying.subscribe('billing', recorder().handle, { topic: 'orders' }).then((billing) => billing.close());
+    await dying.firestore.runTransaction((transaction) =>
+      dying.publish(
+        'orders',
+        [
+          { key: 'a', text: 'now' },
+          { key: 'b', text: 'later', delayMs: 10 },
+        ],
+        { transaction },
+      ),
+    );
+    await dying.close();
+    const next = await connected();
+    const { got, handle, until } = recorder();
+    await next.subscribe('billing', handle, { topic: 'orders' });
+    // What delays messages is opened with the first call that needs it, or where the settings name queues.
+    expect(await next.delays.get('none')).toBeUndefined();
+    await until(2);
+    expect(got.sort()).toEqual(['later', 'now']);
+  });
+
+  test('can be cancelled from the commit on, before anybody has made its task', async () => {
+    const dying = await connectedAnew({ relay: false });
+    await dying.firestore.runTransaction((transaction) =>
+      dying.publish('orders', { key: 'a', id: 'call', text: 'call', delayMs: 300 }, { transaction }),
+    );
+    expect(await dying.delays.cancel('call')).toBe('cancelled');
+    const next = await connected();
+    const { got, handle, until } = recorder();
+    await next.subscribe('orders', handle);
+    await next.publish('orders', { key: 'last', text: 'last', delayMs: 600 });
+    await until(1);
+    expect(got).toEqual(['last']);
+  });
+
+  test('has a number of its own each time that its key is delayed: one that was cancelled or replaced holds up nobody', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('orders', handle);
+    const call = { key: 'call', id: 'call', stream: 's' };
+    expect(await ptk.publish('orders', { ...call, text: 'cancelled', delayMs: 60_000 })).toMatchObject({ sequence: 1 });
+    expect(await ptk.delays.cancel('call')).toBe('cancelled');
+    expect(await ptk.publish('orders', { ...call, text: 'replaced', delayMs: 60_000 })).toMatchObject({ sequence: 2 });
+    expect(await ptk.publish('orders', { ...call, text: 'last', delayMs: 50 })).toMatchObject({ sequence: 3 });
+    expect(await ptk.publish('orders', { key: 'next', stream: 's', text: 'next' })).toMatchObject({ sequence: 4 });
+    await until(2);
+    expect(got).toEqual(['last', 'next']);
+    expect(await ptk.publish('orders', { key: 'call', stream: 's', text: 'last' })).toMatchObject({ sequence: 5 });
+    expect(await ptk.publish('orders', { key: 'end', stream: 's', text: 'end' })).toMatchObject({ sequence: 6 });
+    await until(3);
+    expect(got).toEqual(['last', 'next', 'end']);
+  });
+
+  test('is one call, with keys, before the writes; and whoever does otherwise is told', async () => {
+    const ptk = await connectedAnew();
+    const { firestore: db } = ptk;
+    const twice = db.runTransaction(async (transaction) => {
+      await ptk.publish('orders', { key: 'a', text: 'a' }, { transaction });
+      await ptk.publish('orders', { key: 'b', text: 'b' }, { transaction });
+    });
+    await expect(twice).rejects.toThrow('publish was called before in this transaction: give it all messages in one call');
+    const late = db.runTransaction(async (transaction) => {
+      transaction.set(db.doc('orders/1'), { state: 'paid' });
+      await ptk.publish('orders', { key: 'a', text: 'a' }, { transaction });
+    });
+    await expect(late).rejects.toThrow('this transaction has written already: publish comes after your reads and before your writes');
+    const keyless = db.runTransaction((transaction) => ptk.publish('orders', { text: 'a' }, { transaction }));
+    await expect(keyless).rejects.toThrow('needs a key of its own');
+    const sameId = db.runTransaction((transaction) =>
+      ptk.publish(
+        'orders',
+        [
+          { key: 'a', id: 'x', text: 'a' },
+          { key: 'b', id: 'x', text: 'b' },
+        ],
+        { transaction },
+      ),
+    );
+    await expect(sameId).rejects.toThrow('two messages of one call are delayed under the id "x"');
+  });
+
+  test('is not told twice where the transaction has to run again', async () => {
+    const ptk = await connectedAnew();
+    const { firestore: db } = ptk;
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('orders', handle);
+    await db.doc('stock/1').set({ left: 2 });
+    const buy = (key: string) =>
+      db.runTransaction(async (transaction) => {
+        const stock = await transaction.get(db.doc('stock/1'));
+        await ptk.publish('orders', { key, text: key, stream: 'orders' }, { transaction });
+        transaction.update(stock.ref, { left: stock.get('left') - 1 });
+      });
+    await Promise.all([buy('a'), buy('b')]);
+    await until(2);
+    expect(got.sort()).toEqual(['a', 'b']);
+    expect((await db.doc('stock/1').get()).get('left')).toBe(0);
+  });
+});
+
+describe('a handler with a transaction', () => {
+  test('has its effect once, with the record that its message is done, and what it publishes', async () => {
+    const ptk = await connectedAnew();
+    const { firestore: db } = ptk;
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('receipts', handle);
+    const runs = vi.fn();
+    await ptk.subscribe(
+      'ledger',
+      async (message, { transaction, send }) => {
+        const account = await transaction.get(db.doc('accounts/7'));
+        runs();
+        if (runs.mock.calls.length === 1) throw new Error('once');
+        await send({ topic: 'receipts', text: undefined, json: message.text() } as never);
+        await ptk.publish('receipts', { key: `by publish ${message.text()}`, text: `published ${message.text()}` }, { transaction });
+        transaction.set(account.ref, { total: (account.get('total') ?? 0) + Number(message.text()) });
+      },
+      { topic: 'bookings', transaction: true },
+    );
+    for (const amount of [5, 5, 7]) await ptk.publish('bookings', { key: `booking ${amount}`, stream: 'account-7', text: String(amount) });
+    await until(4);
+    expect((await db.doc('accounts/7').get()).get('total')).toBe(12);
+    expect(got.sort()).toEqual(['"5"', '"7"', 'published 5', 'published 7']);
+  });
+});

@@ -1,0 +1,119 @@
+import { describe, expect, test, vi } from 'vitest';
+import { connect } from '../../src/connect/connect.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { connections, recorder } from '../support/connected.ts';
+
+const { emulator, connectedAnew } = connections();
+
+describe('connect', () => {
+  test('starts an emulator of its own where it is asked to, and needs nothing else', async () => {
+    const ptk = await connect({ projectId: 'shop', emulator: true, log: silentLog });
+    const { got, handle, until } = recorder();
+    const orders = await ptk.subscribe('billing', handle, { topic: 'orders' });
+    expect(await ptk.publish('orders', { key: 'order-17', text: 'charge' })).toEqual({ key: 'order-17', messageId: expect.any(String) });
+    await ptk.publish('orders', { key: 'order-17', text: 'charge' });
+    await ptk.publish('orders', { key: 'order-18', text: 'charge too' });
+    await until(2);
+    await orders.close();
+    await ptk.close();
+    expect(got.sort()).toEqual(['charge', 'charge too']);
+    await expect(ptk.publish('orders', { text: 'late' })).rejects.toThrow('this connection is closed');
+  });
+
+  test('handles the messages of a stream in order, however they arrive, and each once', async () => {
+    emulator().faults.replace([
+      { kind: 'duplicate', probability: 0.5 },
+      { kind: 'reorder', probability: 0.5, delayMs: 200 },
+    ]);
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('billing', handle, { topic: 'orders' });
+    const steps = Array.from({ length: 12 }, (_, step) => `step ${step}`);
+    const published = await ptk.publish(
+      'orders',
+      steps.map((text) => ({ key: `17/${text}`, stream: 'order-17', text })),
+    );
+    expect(published.map(({ sequence }) => sequence)).toEqual(steps.map((_, index) => index + 1));
+    expect((await ptk.publish('orders', { key: '17/step 3', stream: 'order-17', text: 'step 3' })).sequence).toBe(4);
+    await until(12);
+    expect(got).toEqual(steps);
+  });
+
+  test('answers each message of a list in its place, whichever way it goes', async () => {
+    const ptk = await connectedAnew();
+    const published = await ptk.publish('orders', [
+      { key: 'a', text: 'a' },
+      { key: 'b', text: 'b', stream: 's' },
+      { key: 'c', text: 'c', delayMs: 60_000 },
+      { key: 'd', text: 'd' },
+    ]);
+    expect(published).toEqual([
+      { key: 'a', messageId: expect.any(String) },
+      { key: 'b', messageId: expect.any(String), sequence: 1 },
+      { key: 'c', dueAt: expect.any(Date) },
+      { key: 'd', messageId: expect.any(String) },
+    ]);
+    expect(await ptk.publish('orders', [])).toEqual([]);
+  });
+
+  test('gives a handler the body as it was given, and what handlers always get', async () => {
+    const ptk = await connectedAnew();
+    const seen: unknown[] = [];
+    await ptk.subscribe('billing', (message, context) => {
+      seen.push([message.json(), message.text(), Buffer.from(message.data).toString(), message.attributes.kind, context.idempotencyKey]);
+      expect(context.signal.aborted).toBe(false);
+    });
+    await ptk.publish('billing', { key: 'k', json: { grüße: [1, null] }, attributes: { kind: 'order' } });
+    await vi.waitUntil(() => seen.length > 0, { timeout: 15_000 });
+    const text = '{"grüße":[1,null]}';
+    expect(seen).toEqual([[{ grüße: [1, null] }, text, text, 'order', 'k']]);
+  });
+
+  test('a body that is no JSON is a dead letter, which the emulator keeps, and its text is in no log', async () => {
+    const lines: string[] = [];
+    const keep = (fields: object, text: string) => void lines.push(text + JSON.stringify(fields));
+    const ptk = await connectedAnew({ log: { debug: keep, info: keep, warn: keep, error: keep } });
+    await ptk.subscribe('billing', (message) => message.json());
+    await ptk.publish('billing', { key: 'k', text: 'secret' });
+    const letters = recorder();
+    await ptk.subscribe('dead-letters', letters.handle);
+    await letters.until(1);
+    expect(letters.got).toEqual(['secret']);
+    expect(lines.join()).toContain('the body of the message is no JSON');
+    expect(lines.join()).not.toContain('secret');
+  });
+
+  test('a message that can never be handled stays where nobody keeps dead letters', async () => {
+    const ptk = await connectedAnew();
+    await ptk.subscribe('billing', recorder().handle).then((billing) => billing.close());
+    const strict = await connectedAnew({ projectId: ptk.projectId, create: false });
+    const tries = vi.fn((message) => message.json());
+    await strict.subscribe('billing', tries);
+    await ptk.publish('billing', { key: 'k', text: 'no JSON' });
+    await vi.waitUntil(() => tries.mock.calls.length > 1, { timeout: 15_000 });
+    await strict.close();
+    expect(emulator().pubsub.backlog()).toBe(1);
+  });
+});
+
+describe('a connection that closes', () => {
+  test('waits for what is being handled, which may still publish', async () => {
+    const ptk = await connectedAnew();
+    const { promise: begun, resolve: begin } = Promise.withResolvers<void>();
+    const { promise: released, resolve: goOn } = Promise.withResolvers<void>();
+    const ended = vi.fn();
+    await ptk.subscribe('billing', async () => {
+      begin();
+      await released;
+      await ptk.publish('billed', { key: 'b', text: 'b' });
+      ended();
+    });
+    await ptk.publish('billing', { key: 'a', text: 'a' });
+    await begun;
+    const closing = ptk.close();
+    goOn();
+    await closing;
+    expect(ended).toHaveBeenCalledOnce();
+    expect(ptk.close()).toBe(ptk.close());
+  });
+});

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest';
+import { readMessage } from '../../src/console/reads/message.ts';
+import { readNow } from '../../src/console/reads/now.ts';
+import { readOnce } from '../../src/console/reads/once.ts';
+import type { Answer, Sources } from '../../src/console/reads/sources.ts';
+import { consoleWorlds, shippedIndexes } from '../support/emulator-console.ts';
+
+const { indexes = [], fieldOverrides = [] } = shippedIndexes;
+const reads: Record<string, (sources: Sources) => Promise<Answer>> = {
+  now: readNow,
+  message: (sources) => readMessage(sources, 'k'),
+  once: readOnce,
+};
+
+test.each([
+  ['ptk-cursors', 'blocked.since', 'now'],
+  ['ptk-outbox', 'keyHash', 'message'],
+  ['ptk-delays', 'keyHash', 'message'],
+  ['ptk-duplicates', 'hourAt', 'once'],
+  ['ptk-dedup', 'state, failure.name, failure.code', 'now once'],
+  ['ptk-dedup', 'state, renewedAt', 'now once'],
+])('the index of %s on %s is for %s alone', async (collection, fields, page) => {
+  const isLeft = ({ collectionGroup }: { readonly collectionGroup: string }, paths: string) =>
+    collectionGroup !== collection || paths !== fields;
+  const { open } = await consoleWorlds({
+    indexes: indexes.filter((index) => isLeft(index, index.fields.map(({ fieldPath }) => fieldPath).join(', '))),
+    fieldOverrides: fieldOverrides.filter((override) => isLeft(override, override.fieldPath)),
+  });
+  const { sources } = open();
+  const lacking = await Promise.all(Object.entries(reads).map(async ([name, read]) => ((await read(sources)).lacksIndex ? [name] : [])));
+  expect(lacking.flat().join(' ')).toEqual(page);
+});

@@ -1,0 +1,247 @@
+import { createClient } from 'redis';
+import { describe, expect, inject, onTestFinished, test } from 'vitest';
+import { readBody } from '../../src/console/reads/body.ts';
+import { readMessage } from '../../src/console/reads/message.ts';
+import { ToolkitError } from '../../src/shared/core/errors.ts';
+import { hash } from '../../src/shared/core/message.ts';
+import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
+import { redisRecordStore } from '../../src/shared/redis/records.ts';
+import { consoleWorlds, minute, shippedIndexes } from '../support/emulator-console.ts';
+import { draft } from '../support/emulator-sequencing.ts';
+
+const { open, time } = await consoleWorlds();
+const second = 1_000;
+const failing = () => Promise.reject(Object.assign(new TypeError('card 4111 refused'), { code: 'CARD_REFUSED' }));
+
+/** A world in which messages of stream `s` were published. */
+async function published(...keys: readonly string[]) {
+  const world = open();
+  const { publish, flush } = world.sequencer();
+  for (const key of keys) await publish(draft(key));
+  await flush();
+  return world;
+}
+
+describe('the life of a message', () => {
+  test('numbers 1, 3 and 2 come in that order: 3 is parked until 2 is done, and then has its four instants in order of time', async () => {
+    const { sequencer, consumer, read } = open();
+    const { publish, flush } = sequencer();
+    const startMs = time.nowMs();
+    for (const key of ['a', 'b', 'c']) {
+      await publish(draft(key));
+      await flush();
+      await time.advance(second);
+    }
+    const { deliver } = consumer('billing');
+    await deliver('a', 'c');
+    const early = await read(readMessage, 'c');
+    expect(early.lives).toMatchObject([
+      {
+        ...{ consumer: 'billing', place: { stream: 's', sequence: 3 }, topic: 't', messageId: 'm3' },
+        now: { kind: 'parked', reason: 'early', next: 2 },
+      },
+    ]);
+    expect(early.lives[0]?.steps.map(({ what }) => what)).toEqual(['numbered', 'published', 'parked']);
+
+    await time.advance(second);
+    await deliver('b');
+    const { lives, reads } = await read(readMessage, 'c');
+    expect(lives).toMatchObject([{ consumer: 'billing', now: { kind: 'done' } }]);
+    expect(lives[0]?.steps).toEqual([
+      { what: 'numbered', atMs: startMs + 2 * second },
+      { what: 'published', atMs: startMs + 2 * second },
+      { what: 'running', atMs: startMs + 4 * second },
+      { what: 'done', atMs: startMs + 4 * second },
+    ]);
+    expect(reads).toBeLessThanOrEqual(12);
+  });
+
+  test('each consumer that works on its stream has it in its own way', async () => {
+    const { consumer, read } = await published('a', 'b');
+    await consumer('billing').deliver('a', 'b');
+    await consumer('shipping').deliver('a');
+    const { lives } = await read(readMessage, 'b');
+    expect(lives.map(({ consumer, now }) => [consumer, now.kind])).toEqual([
+      ['billing', 'done'],
+      ['shipping', 'published'],
+    ]);
+  });
+
+  test('one that no relay has published yet, though its publisher died', async () => {
+    const { sequencer, publisher, read } = open();
+    publisher.refusal = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
+    await sequencer().publish(draft('a'));
+    const { lives } = await read(readMessage, 'a');
+    expect(lives).toMatchObject([
+      {
+        consumer: undefined,
+        now: { kind: 'unpublished', dueAtMs: time.nowMs() + 30 * second },
+        body: expect.stringContaining('ptk-outbox/'),
+      },
+    ]);
+  });
+
+  test('one that fails tells why, without the text of its error', async () => {
+    const { consumer, read } = await published('a');
+    await consumer('billing', failing).deliver('a');
+    const answer = await read(readMessage, 'a');
+    const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
+    expect(answer.lives).toMatchObject([{ now: { kind: 'failed', attempts: 1, failure, isStopped: false } }]);
+    expect(answer.lives[0]?.steps.map(({ what }) => what)).toEqual(['numbered', 'published', 'running', 'failed']);
+    expect(JSON.stringify(answer)).not.toContain('4111');
+  });
+
+  test('one that stops its stream, and one that its stream went on without', async () => {
+    const { consumer, read, deadLetters } = await published('a', 'b');
+    await consumer('billing', failing, { options: { maxAttempts: 1 } }).deliver('a');
+    await consumer('shipping', failing, { options: { maxAttempts: 1 }, onPoison: 'deadLetter' }).deliver('a', 'b');
+    const { lives } = await read(readMessage, 'a');
+    const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
+    expect(lives.map(({ consumer, now }) => [consumer, now])).toMatchObject([
+      ['billing', { kind: 'failed', attempts: 1, failure, isStopped: true }],
+      ['shipping', { kind: 'givenUp', attempts: 1, failure }],
+    ]);
+    expect(deadLetters.kept).toHaveLength(2);
+  });
+
+  test('one that an operator passed over', async () => {
+    const { consumer, commands, read } = await published('a', 'b');
+    await consumer('billing').deliver('b');
+    await commands('billing').reset('s', { epoch: (await read(readMessage, 'a')).lives[0]?.place?.epoch ?? 0, to: 1 });
+    await commands('billing').replay('s', 1);
+    await commands('billing').skip('s', 1);
+    expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', now: { kind: 'skipped' } }]);
+  });
+
+  test('a delayed one is found by its id and by its key, until it is cancelled and after', async () => {
+    const { delays, read } = open();
+    await delays().schedule({ key: 'order 17', data: 'x' }, { id: 'call-17', inMs: minute });
+    for (const asked of ['call-17', 'order 17'])
+      expect((await read(readMessage, asked)).lives).toMatchObject([
+        {
+          consumer: undefined,
+          delayId: 'call-17',
+          topic: 't',
+          now: { kind: 'delayed', dueAtMs: time.nowMs() + minute },
+          steps: [{ what: 'delayed' }],
+        },
+      ]);
+    await delays().cancel('call-17');
+    const { lives } = await read(readMessage, 'order 17');
+    expect(lives).toMatchObject([{ now: { kind: 'cancelled' }, steps: [{ what: 'delayed' }, { what: 'cancelled' }] }]);
+  });
+
+  test('one without a stream is told by whoever has handled it', async () => {
+    const { db, outbox, relay, consumer, read } = open();
+    await db.runTransaction((transaction) => outbox().add(transaction, { topic: 'mails', key: 'k', data: Buffer.from('') }));
+    expect((await read(readMessage, 'k')).lives).toMatchObject([{ consumer: undefined, place: undefined, now: { kind: 'unpublished' } }]);
+    await relay()();
+    await consumer('mailer').deliver('k');
+    const { lives } = await read(readMessage, 'k');
+    expect(lives).toMatchObject([{ consumer: 'mailer', topic: 'mails', place: undefined, now: { kind: 'done' } }]);
+    expect(lives[0]?.steps.map(({ what }) => what)).toEqual(['written', 'published', 'running', 'done']);
+  });
+
+  test('one that an earlier version wrote down needs its stream, until a consumer knows it', async () => {
+    const { db, consumer, read } = await published('a');
+    const document = db.doc(`ptk-outbox/${hash('s')}~${hash('a')}`);
+    const { keyHash: _, v: __, ...earlier } = (await document.get()).data() ?? {};
+    await document.set(earlier);
+    expect((await read(readMessage, 'a')).lives).toEqual([]);
+    expect((await read(readMessage, 'a', 's')).lives).toMatchObject([{ now: { kind: 'published' } }]);
+    await consumer('billing').deliver('a');
+    expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', place: { sequence: 1 }, now: { kind: 'done' } }]);
+  });
+
+  test.each(['"><img src=x onerror=alert(1)>', 'a/b.c~d_e é', '__key__', ' 17 ', '🂡'])(
+    'a key is found as its user types it: %s',
+    async (key) => {
+      const { sequencer, consumer, read } = open();
+      const { publish, flush } = sequencer();
+      await publish(draft(key, { stream: key.slice(0, 100) }));
+      await flush();
+      await consumer(key.slice(0, 20)).deliver(key);
+      for (const typed of key === key.trim() ? [key, ` ${key}\n`] : [key])
+        expect((await read(readMessage, typed)).lives).toMatchObject([
+          { consumer: key.slice(0, 20), place: { stream: key.slice(0, 100) }, now: { kind: 'done' } },
+        ]);
+    },
+  );
+
+  test('nothing is told of a key that nobody has used, and none of a text that can be no key', async () => {
+    const { read, sources } = await published('a');
+    expect(await read(readMessage, 'never')).toMatchObject({ key: 'never', lives: [] });
+    expect((await read(readMessage, 'a', 'another')).lives).toEqual([]);
+    for (const key of ['', '  ', '\ud800']) await expect(readMessage(sources, key)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+  });
+
+  test('one whose record is in Redis is found there, and what its run returned', async () => {
+    const redis = await createClient({ url: inject('redisUrl') }).connect();
+    onTestFinished(() => redis.destroy());
+    const { consumer, sources } = await published('in-redis', 'fails');
+    const dedup = { store: redisRecordStore<DedupRecord>(redis, 'ptk:dedup:'), replay: async () => {} };
+    await consumer('redis.console', async () => 's3cret', { dedup }).deliver('in-redis');
+    await consumer('redis.console', failing, { dedup }).deliver('fails');
+    const [life] = (await readMessage({ ...sources, redis }, 'in-redis')).lives;
+    expect(life).toMatchObject({ consumer: 'redis.console', place: { sequence: 1 }, now: { kind: 'done' } });
+    expect(await readBody({ ...sources, redis }, life?.result ?? '')).toEqual({ kind: 'result', value: 's3cret' });
+    const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
+    expect((await readMessage({ ...sources, redis }, 'fails')).lives).toMatchObject([{ now: { kind: 'failed', attempts: 1, failure } }]);
+  });
+
+  test('a position of a later version hides no other', async () => {
+    const { db, consumer, read } = await published('a');
+    await consumer('billing').deliver('a');
+    await consumer('shipping').deliver('a');
+    await db.doc('ptk-cursors/billing~s').update({ v: 2 });
+    const { lives } = await read(readMessage, 'a');
+    expect(lives.map(({ consumer, now }) => [consumer, now.kind])).toEqual([
+      ['billing', 'done'],
+      ['shipping', 'done'],
+    ]);
+  });
+});
+
+describe('what is read after a click alone', () => {
+  const text = (value: unknown) => JSON.stringify(value, (_, part) => (part?.type === 'Buffer' ? Buffer.from(part.data).toString() : part));
+
+  test('is the message, wherever it is stored, and what its run returned', async () => {
+    const { sequencer, consumer, delays, read, sources } = open();
+    const { publish, flush } = sequencer();
+    for (const key of ['a', 'b']) await publish(draft(key, { data: Buffer.from(`s3cret ${key}`), attributes: { __own__: 's3cret' } }));
+    await flush();
+    await consumer('billing').deliver('b');
+    await delays().schedule({ key: 'small', data: 's3cret' }, { id: 'small', inMs: minute });
+    await delays().schedule({ key: 'large', data: 's3cret'.repeat(20_000) }, { id: 'large', inMs: minute });
+    for (const key of ['b', 'small', 'large']) {
+      const answer = await read(readMessage, key);
+      expect(text(answer)).not.toContain('s3cret');
+      const body = await readBody(sources, answer.lives[0]?.body ?? '');
+      expect(body).toMatchObject({ kind: 'message', attributes: key === 'b' ? { __own__: 's3cret' } : {} });
+      expect(text(body)).toContain('s3cret');
+    }
+    await consumer('billing', async () => ({ paid: 's3cret' }), { dedup: { replay: async () => {} } }).deliver('a');
+    const [life] = (await read(readMessage, 'a')).lives;
+    expect(life).toMatchObject({ body: undefined, now: { kind: 'done' } });
+    expect(await readBody(sources, life?.result ?? '')).toEqual({ kind: 'result', value: { paid: 's3cret' } });
+  });
+
+  test('is nothing where it has gone, and an error where no message is ever kept', async () => {
+    const { sources } = open();
+    for (const gone of ['ptk-parked/x', 'ptk-outbox/x', 'ptk-delays/x', 'ptk-dedup/x'])
+      expect(await readBody(sources, gone)).toBeUndefined();
+    for (const wrong of ['', 'users/1', 'ptk-parked/x/y/z', 'ptk-streams/x', 'x ptk-parked/x'])
+      await expect(readBody(sources, wrong)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+  });
+});
+
+test('a database without the indexes of this version tells so, and what is found by ids', async () => {
+  const fieldOverrides = shippedIndexes.fieldOverrides?.filter(({ fieldPath }) => fieldPath !== 'keyHash') ?? [];
+  const { open } = await consoleWorlds({ ...shippedIndexes, fieldOverrides });
+  const { sequencer, consumer, sources } = open();
+  const { publish, flush } = sequencer();
+  await publish(draft('a'));
+  await flush();
+  await consumer('billing').deliver('a');
+  expect(await readMessage(sources, 'a')).toMatchObject({ lacksIndex: true, lives: [{ consumer: 'billing', now: { kind: 'done' } }] });
+});

@@ -1,0 +1,242 @@
+import type { Firestore } from '@google-cloud/firestore';
+import { createClient } from 'redis';
+import { describe, expect, inject, onTestFinished, test } from 'vitest';
+import { readNow } from '../../src/console/reads/now.ts';
+import { readOnce } from '../../src/console/reads/once.ts';
+import { readConsumers } from '../../src/console/reads/streams.ts';
+import { malformed } from '../../src/shared/core/errors.ts';
+import { hash, type Message } from '../../src/shared/core/message.ts';
+import type { Log, Meter, System } from '../../src/shared/core/ports.ts';
+import { system as machine } from '../../src/shared/core/time.ts';
+import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
+import { fieldsOf } from '../../src/shared/firestore/records.ts';
+import { duplicatesInFirestore, storedDuplicates } from '../../src/shell/duplicates.ts';
+import { memoryRecordStore, silentLog } from '../../src/testing/doubles.ts';
+import { connections, recorder } from '../support/connected.ts';
+import { startConsole } from '../support/console-world.ts';
+import { dedupRecord } from '../support/dedup-records.ts';
+import { consoleWorlds, minute } from '../support/emulator-console.ts';
+import { draft, upTo } from '../support/emulator-sequencing.ts';
+import { gate } from '../support/manual-system.ts';
+import { keptMeter } from '../support/memory-dedup-workers.ts';
+
+const { open, time } = await consoleWorlds();
+const { connectedAnew, connected, emulator } = connections();
+const hour = 60 * minute;
+
+describe('what fails now', () => {
+  test('stands in groups of one error, and is gone once its message is done', async () => {
+    const { sequencer, consumer, read } = open();
+    const { publish, flush } = sequencer();
+    const keys = upTo(6).map((n) => `k${n}`);
+    for (const key of keys) await publish(draft(key, { stream: key }));
+    await flush();
+    const errors = [new TypeError('s3cret'), Object.assign(new Error('s3cret'), { code: 'ECONNREFUSED' })];
+    let runs = 0;
+    await consumer('billing', () => Promise.reject(errors[runs++ % 2])).deliver(...keys);
+    const answer = await read(readOnce);
+    expect(answer.failed.rows.map(({ failure: { name, code } }) => `${name} ${code}`)).toEqual([
+      ...Array(3).fill('Error ECONNREFUSED'),
+      ...Array(3).fill('TypeError '),
+    ]);
+    expect(answer.failed.rows[0]).toMatchObject({ consumer: 'billing', attempts: 1, stream: expect.stringMatching(/^k/) });
+    expect(JSON.stringify(answer)).not.toContain('s3cret');
+    await consumer('billing').deliver(...keys.slice(1));
+    expect((await read(readOnce)).failed.rows.map(({ key }) => key)).toEqual(['k1']);
+  });
+
+  test('needs somebody while its message comes again, and has no stream whose page tells it', async () => {
+    const { db, outbox, relay, sequencer, consumer, read } = open();
+    const numbered = sequencer();
+    await numbered.publish(draft('in a stream'));
+    await numbered.flush();
+    const keys = ['comes again', 'malformed'];
+    for (const key of keys)
+      await db.runTransaction((transaction) => outbox().add(transaction, { topic: 'mails', key, data: Buffer.from('') }));
+    await relay()();
+    const failing = async ({ attributes }: Message) => {
+      throw attributes['ptk-key'] === 'malformed' ? malformed('no order') : new TypeError('no');
+    };
+    await consumer('billing', failing).deliver('in a stream', ...keys);
+    expect((await read(readNow)).failing.rows.map(({ key }) => key)).toEqual(['comes again']);
+    await time.advance(15 * minute);
+    expect((await read(readNow)).failing.rows).toEqual([]);
+  });
+});
+
+describe('duplicates', () => {
+  let processes = 0;
+  /** A process that writes them down. */
+  const counting = (db: () => Firestore, log: Log = silentLog) => {
+    const system: System = { clock: time, randomId: () => `process-${++processes}`, random: () => 0 };
+    const meter = keptMeter();
+    return Object.assign(storedDuplicates({ keep: duplicatesInFirestore(db, ''), system, log, meter }), { meter });
+  };
+  const duplicate = ['ptk.dedup.duplicates', { consumer: 'my.app', kind: 'hop' }] as const;
+
+  test('are told by hour, consumer and kind, over all processes', async () => {
+    const { db, outbox, relay, consumer, read } = open();
+    await db.runTransaction((transaction) => outbox().add(transaction, { topic: 'mails', key: 'k', data: Buffer.from('') }));
+    await relay()();
+    const [one, other] = [counting(() => db), counting(() => db)];
+    const deliver = (meter: Meter, ...keys: string[]) => consumer('my.app', undefined, { dedup: { meter } }).deliver(...keys);
+    await deliver(one, 'k', 'k', 'k');
+    await deliver(other, 'k');
+    await time.advance(hour);
+    one.record(...duplicate);
+    await Promise.all([one.close(), other.close()]);
+    const thisHourMs = Math.floor(time.nowMs() / hour) * hour;
+    const { duplicates } = await read(readOnce);
+    expect(duplicates).toEqual({
+      rows: [
+        { hourAtMs: thisHourMs, consumer: 'my.app', counts: { hop: 1 } },
+        { hourAtMs: thisHourMs - hour, consumer: 'my.app', counts: { redelivery: 3 } },
+      ],
+      isMore: false,
+    });
+    expect(one.meter.counts.get('ptk.dedup.duplicates redelivery')).toBe(2);
+  });
+
+  test('are written at once, since a function may be frozen then, and 10 s later what came meanwhile', async () => {
+    const { db } = open();
+    const counter = counting(() => db);
+    const counted = async () => (await db.collection('ptk-duplicates').get()).docs.map((document) => document.get('counts'));
+    expect(await counted()).toEqual([]);
+    counter.record(...duplicate);
+    await expect.poll(counted).toEqual([{ 'my%2Eapp~hop': 1 }]);
+    for (const _ of upTo(5)) counter.record(...duplicate);
+    counter.record('ptk.dedup.handled', { consumer: 'my.app', outcome: 'processed' });
+    await time.advance(9_000);
+    expect(await counted()).toEqual([{ 'my%2Eapp~hop': 1 }]);
+    await time.advance(1_000);
+    await expect.poll(counted).toEqual([{ 'my%2Eapp~hop': 6 }]);
+  });
+
+  test('cost no message anything while the store is away, and are written with the next one', async () => {
+    const { db } = open();
+    let isAway = true;
+    const warnings: object[] = [];
+    const away = () => {
+      if (isAway) throw new Error('away');
+      return db;
+    };
+    const counter = counting(away, { ...silentLog, warn: (fields) => void warnings.push(fields) });
+    counter.record(...duplicate);
+    await expect.poll(() => warnings).toEqual([{ reason: 'away' }]);
+    isAway = false;
+    counter.record(...duplicate);
+    await counter.close();
+    const [document] = (await db.collection('ptk-duplicates').get()).docs;
+    const { hourAt, expireAt, ...fields } = document?.data() ?? {};
+    expect(fields).toEqual({ v: 1, counts: { 'my%2Eapp~hop': 2 } });
+    expect(expireAt.toMillis() - hourAt.toMillis()).toBe(8 * 24 * hour);
+  });
+
+  test('of more processes than are added up the earlier hours are left out, and so is what is no count', async () => {
+    const { db, read } = open();
+    const hourAt = (ago: number) => new Date(Math.floor(time.nowMs() / hour - ago) * hour);
+    const batch = db.batch();
+    for (const n of upTo(150)) batch.set(db.doc(`ptk-duplicates/a${n}`), { v: 1, hourAt: hourAt(1), counts: { 'a~hop': 1 } });
+    for (const n of upTo(150)) batch.set(db.doc(`ptk-duplicates/b${n}`), { v: 1, hourAt: hourAt(2), counts: { 'a~hop': 1 } });
+    batch.set(db.doc('ptk-duplicates/c1'), { hourAt: hourAt(0), counts: { 'a~hop': 'many', b: 2, '%~hop': 1, 'c~hop': 5 } });
+    batch.set(db.doc('ptk-duplicates/c2'), { v: 2, hourAt: hourAt(0), counts: { 'a~hop': 1 } });
+    await batch.commit();
+    const { duplicates, reads } = await read(readOnce);
+    expect(duplicates).toEqual({
+      rows: [
+        { hourAtMs: hourAt(0).getTime(), consumer: 'c', counts: { hop: 5 } },
+        { hourAtMs: hourAt(1).getTime(), consumer: 'a', counts: { hop: 150 } },
+      ],
+      isMore: true,
+    });
+    expect(reads).toBeLessThanOrEqual(300);
+  });
+});
+
+describe('where the keys are in Redis alone', () => {
+  const opened = async () => {
+    const client = await createClient({ url: inject('redisUrl') }).connect();
+    onTestFinished(() => void client.close());
+    return client;
+  };
+
+  test('so are the duplicates of a connection, added up over its processes', async () => {
+    const redis = await opened();
+    const consumer = `billing-${process.pid}`;
+    const { sources } = open();
+    for (const _ of upTo(2)) {
+      const meter = keptMeter();
+      const ptk = await connectedAnew({ redis, meter });
+      const { handle, until } = recorder();
+      await ptk.subscribe(consumer, handle, { topic: 'orders' });
+      const key = machine.randomId();
+      await ptk.publish('orders', { key, text: 'first' });
+      await until(1);
+      await ptk.publish('orders', { key, text: 'first' });
+      await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry'), { timeout: 10_000 }).toBe(1);
+      await ptk.close();
+    }
+    const { duplicates } = await readOnce({ ...sources, clock: machine.clock, db: (await connectedAnew()).firestore, redis });
+    const counts = duplicates.rows.filter((row) => row.consumer === consumer).map((row) => row.counts.publisher_retry);
+    expect(counts.reduce((sum = 0, count = 0) => sum + count, 0)).toBe(2);
+    const [key = ''] = await redis.keys('ptk:duplicates:*');
+    expect(await redis.pTTL(key)).toBeGreaterThan(7 * 24 * hour);
+  });
+
+  test('the page says that its lists have none of them', async () => {
+    const environment = { GOOGLE_CLOUD_PROJECT: 'shop', STORE: 'redis', REDIS_URL: inject('redisUrl') };
+    const { url } = await startConsole({ project: 'shop', emulator: emulator(), environment });
+    expect(await (await fetch(`${url}once`)).text()).toContain('no list tells');
+  });
+});
+
+describe('a connection', () => {
+  test('notes which runs take long', async () => {
+    const ptk = await connectedAnew();
+    const end = gate();
+    const record = dedupRecord({ state: 'failed', firstSeenAtMs: machine.clock.nowMs() - hour, ttlMs: 24 * hour });
+    await ptk.firestore.doc(`ptk-dedup/billing~${hash('k')}`).set(fieldsOf(record, machine.clock, 'forever'));
+    await ptk.subscribe('billing', () => end.opened, { topic: 'orders' });
+    await ptk.publish('orders', { key: 'k', text: 'slow' });
+    const long = ptk.firestore.collection('ptk-dedup').where('state', '==', 'running').orderBy('renewedAt');
+    await expect.poll(async () => (await long.get()).docs.map((document) => document.get('key')), { timeout: 10_000 }).toEqual(['k']);
+    end.open();
+  });
+
+  test.each([
+    ['counts duplicates where Firestore has its records', {}, [{ 'billing~publisher_retry': 1 }]],
+    ['writes nothing where they are elsewhere', { store: memoryRecordStore<DedupRecord>(machine.clock) }, []],
+  ])('%s', async (_, options, expected) => {
+    const meter = keptMeter();
+    const ptk = await connectedAnew({ ...options, meter });
+    const { handle, until } = recorder();
+    await ptk.subscribe('billing', handle, { topic: 'orders' });
+    await ptk.publish('orders', { key: 'k', text: 'first' });
+    await until(1);
+    await ptk.publish('orders', { key: 'k', text: 'first' });
+    await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry'), { timeout: 10_000 }).toBe(1);
+    await ptk.close();
+    const { firestore } = await connected();
+    const { docs } = await firestore.collection('ptk-duplicates').get();
+    expect(docs.map((document) => document.get('counts'))).toEqual(expected);
+  });
+});
+
+test('consumers are found by what they keep: a position, a parked message or a key', async () => {
+  const { db, read, sources } = open();
+  expect((await read(readConsumers)).consumers).toEqual([]);
+  for (const path of [
+    'ptk-cursors/b%2Ec~s',
+    'ptk-cursors/b%2Ec~t',
+    'ptk-cursors/b-c~s',
+    'ptk-dedup/once~1',
+    'ptk-dedup/once~2~1',
+    'ptk-dedup/ptk-check~1',
+  ])
+    await db.doc(path).set({ v: 1 });
+  for (const n of upTo(3)) await db.doc(`ptk-parked/${n}`).set({ consumer: 'new', dueAt: new Date(n) });
+  const { consumers, reads } = await read(readConsumers);
+  expect(consumers).toEqual(['b-c', 'b.c', 'new', 'once']);
+  expect(reads).toBe(8);
+  expect((await readConsumers({ ...sources, consumers: ['known'] })).consumers).toContain('known');
+});

@@ -1,0 +1,196 @@
+import { describe, expect, test } from 'vitest';
+import { readStream } from '../../src/console/reads/stream.ts';
+import { readStreams, readWaiting } from '../../src/console/reads/streams.ts';
+import { ToolkitError } from '../../src/shared/core/errors.ts';
+import { attribute } from '../../src/shared/core/message.ts';
+import { consoleWorlds, minute } from '../support/emulator-console.ts';
+import { draft, upTo } from '../support/emulator-sequencing.ts';
+
+const { open, time } = await consoleWorlds();
+const failing = () => Promise.reject(new TypeError('no such card'));
+
+/** A world with numbers 1 to 12 of stream `s`, under keys that are the numbers; those given were never published. */
+async function numbered(...unpublished: readonly number[]) {
+  const world = open();
+  const isRefused = (seq: string | undefined) => unpublished.includes(Number(seq));
+  world.publisher.refusal = (_, messages) =>
+    messages.some(({ attributes }) => isRefused(attributes[attribute.sequence]))
+      ? new ToolkitError('SERVICE_UNAVAILABLE', 'down')
+      : undefined;
+  for (const seq of upTo(12)) {
+    const { publish, flush } = world.sequencer();
+    await publish(draft(`${seq}`));
+    await flush();
+  }
+  return world;
+}
+
+const states = async (answer: Promise<{ readonly squares: readonly { readonly state: string }[] }>) =>
+  (await answer).squares.map(({ state }) => state);
+
+describe('why a stream stands still', () => {
+  test('7 was never published: it is missing, 5 wait behind it, and a relay may publish it once it is due', async () => {
+    const { consumer, read, relay, publisher } = await numbered(7);
+    const { deliver } = consumer('billing');
+    await deliver('1', '2', '3', '4', '5', '6', '8', '9', '10', '11', '12');
+    const early = await read(readStream, 'billing', 's');
+    expect(early).toMatchObject({
+      numbering: { next: 13, topic: 't' },
+      position: { last: 6, start: 1, round: 0 },
+      standstill: { kind: 'unpublished', seq: 7 },
+      remedies: { main: undefined },
+      parked: { count: 5, isMore: false },
+    });
+    expect(early.squares.map(({ seq, state }) => `${seq} ${state}`)).toEqual([
+      ...upTo(6).map((seq) => `${seq} done`),
+      '7 missing',
+      ...[8, 9, 10, 11, 12].map((seq) => `${seq} parked`),
+    ]);
+    expect(early.squares[7]).toMatchObject({ reason: 'early', key: '8', messageId: 'm7', body: expect.stringMatching(/^ptk-parked\//) });
+
+    await time.advance(minute);
+    expect((await read(readStream, 'billing', 's')).remedies.main).toBe('relay');
+    publisher.refusal = () => undefined;
+    await relay()();
+    await deliver('7');
+    expect(await read(readStream, 'billing', 's')).toMatchObject({
+      standstill: { kind: 'idle' },
+      position: { last: 12 },
+      parked: { count: 0 },
+    });
+  });
+
+  test('a number that failed as often as it may says why', async () => {
+    const { consumer, commands, read } = await numbered();
+    await consumer('billing', failing, { options: { maxAttempts: 1 } }).deliver('1', '2');
+    const stopped = await read(readStream, 'billing', 's');
+    expect(stopped).toMatchObject({
+      standstill: {
+        kind: 'failed',
+        seq: 1,
+        attempts: 1,
+        sinceMs: time.nowMs(),
+        failure: { name: 'TypeError', code: '', place: expect.stringMatching(/^contract\/console-stream\.test\.ts:\d+$/) },
+      },
+      remedies: { main: 'resume', beside: ['skip'] },
+    });
+    await commands('billing').resume('s');
+    expect((await read(readStream, 'billing', 's')).standstill).toMatchObject({ kind: 'parked', seq: 1, isSwept: true });
+    await commands('billing').skip('s', 1);
+    expect((await states(read(readStream, 'billing', 's'))).slice(0, 3)).toEqual(['skipped', 'parked', 'missing']);
+  });
+
+  test('a number that waits in the ledger is due now by its id', async () => {
+    const { sequencer, consumer, delays, publisher, read } = open();
+    const { publish, flush } = sequencer();
+    for (const key of ['a', 'b']) await publish(draft(key));
+    await flush();
+    const [first] = publisher.published;
+    // As the function does with a message that says when it is due.
+    await delays().schedule({ key: 'a', data: 'a', attributes: first?.message.attributes ?? {} }, { id: 'call-17', inMs: minute });
+    await consumer('billing').deliver('b');
+    expect(await read(readStream, 'billing', 's')).toMatchObject({
+      standstill: { kind: 'delayed', seq: 1, dueAtMs: time.nowMs() + minute, delayId: 'call-17' },
+      remedies: { main: 'reschedule' },
+    });
+  });
+
+  test('no more than 65 documents are read, however much waits', async () => {
+    const { sequencer, consumer, read } = open();
+    const { publish, flush } = sequencer();
+    const keys = upTo(120).map(String);
+    await Promise.all(keys.map((key) => publish(draft(key))));
+    await flush();
+    await consumer('billing').deliver(...keys.slice(1));
+    const answer = await read(readStream, 'billing', 's');
+    expect(answer).toMatchObject({ parked: { count: 119 }, standstill: { kind: 'published', seq: 1 } });
+    expect(answer.squares).toHaveLength(50);
+    expect(answer.reads).toBeLessThanOrEqual(65);
+  });
+
+  test('of a stream or a consumer that is not there nothing is known', async () => {
+    const { consumer, read, sources } = await numbered();
+    await consumer('billing').deliver('1');
+    expect(await read(readStream, 'billing', 'never')).toMatchObject({
+      ...{ numbering: undefined, position: undefined, standstill: { kind: 'unknown' }, remedies: { main: undefined }, squares: [] },
+    });
+    expect(await read(readStream, 'never', 's')).toMatchObject({
+      numbering: { next: 13 },
+      position: undefined,
+      standstill: { kind: 'unknown' },
+    });
+    for (const name of ['', '\ud800'])
+      await expect(readStream(sources, 'billing', name)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+  });
+
+  test('a position of a later version is an error that says so', async () => {
+    const { db, consumer, sources } = await numbered();
+    await consumer('billing').deliver('1');
+    await db.doc('ptk-cursors/billing~s').update({ v: 2 });
+    await expect(readStream(sources, 'billing', 's')).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
+  });
+});
+
+describe('streams by name', () => {
+  test('120 of them are 50, 50 and 20, each once, though others are added meanwhile', async () => {
+    const { db, read } = open();
+    const counters = async (names: readonly string[]) => {
+      const batch = db.batch();
+      for (const name of names) batch.set(db.doc(`ptk-streams/${name}`), { v: 1, next: 2, epoch: 100, rev: 1, topic: 't' });
+      await batch.commit();
+    };
+    await counters(upTo(120).map((n) => `b${1_000 + n}`));
+    const pages: string[][] = [];
+    for (let after: string | undefined; pages.length === 0 || after !== undefined; ) {
+      const page = await read(readStreams, '', after);
+      pages.push(page.rows.map(({ stream }) => stream));
+      after = page.next;
+      await counters(upTo(10).map((n) => `a${pages.length}${n}`));
+    }
+    expect(pages.map(({ length }) => length)).toEqual([50, 50, 20]);
+    expect(new Set(pages.flat()).size).toBe(120);
+  });
+
+  test.each(['order/17', 'order.17', 'a~b_c', '"><img', 'Ä'])('%s is found by what it begins with, and by nothing else', async (name) => {
+    const { sequencer, read } = open();
+    const { publish, flush } = sequencer();
+    for (const stream of [name, `${name}0`, 'another', 'zz']) await publish(draft(stream, { stream }));
+    await flush();
+    expect((await read(readStreams, name)).rows.map(({ stream }) => stream)).toEqual([name, `${name}0`]);
+    expect((await read(readStreams, name.slice(0, 1))).rows.map(({ stream }) => stream)).toContain(name);
+    expect((await read(readStreams, `${name}1`)).rows).toEqual([]);
+  });
+
+  test('each tells how far its consumers have come', async () => {
+    const { consumer, read } = await numbered();
+    await consumer('billing').deliver('1', '2', '3', '5');
+    await consumer('shipping', failing, { options: { maxAttempts: 1 } }).deliver('1');
+    const { rows, consumers } = await read(readStreams);
+    expect(consumers).toEqual(['billing', 'shipping']);
+    expect(rows).toEqual([
+      {
+        ...{ stream: 's', next: 13, epoch: expect.any(Number), topic: 't' },
+        progress: [
+          { consumer: 'billing', last: 3, state: 'idle', behind: 9 },
+          { consumer: 'shipping', last: 0, state: 'blocked', behind: 12 },
+        ],
+      },
+    ]);
+    expect((await read(readStreams, '', undefined, 'shipping')).rows[0]?.progress).toHaveLength(1);
+  });
+
+  test('of those with parked messages a page has 25, by two documents each', async () => {
+    const { sequencer, consumer, read } = open();
+    const { publish, flush } = sequencer();
+    const streams = upTo(30).map((n) => `s${100 + n}`);
+    await Promise.all(streams.flatMap((stream) => upTo(4).map((n) => publish(draft(`${stream}-${n}`, { stream })))));
+    await flush();
+    for (const stream of streams) await consumer('billing').deliver(`${stream}-2`, `${stream}-3`, `${stream}-4`);
+    const first = await read(readWaiting, 'billing');
+    const second = await read(readWaiting, 'billing', first.next);
+    expect([...first.rows, ...second.rows].map(({ stream, seq }) => `${stream} ${seq}`)).toEqual(streams.map((stream) => `${stream} 2`));
+    expect([first.rows.length, second.rows.length, second.next]).toEqual([25, 5, undefined]);
+    expect(first.reads).toBeLessThanOrEqual(52);
+    expect((await read(readWaiting, 'shipping')).rows).toEqual([]);
+  });
+});

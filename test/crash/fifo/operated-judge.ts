@@ -1,0 +1,110 @@
+import type { Finding } from '../book.ts';
+import type { Operated } from './plan.ts';
+import type { Begin } from './sink.ts';
+
+/** When what a worker had begun might come again: it was killed or frozen then, or its writes landed late. */
+export type Excuse = { readonly worker: string; readonly fromMs: number; readonly toMs: number };
+
+export type Seen = {
+  /** The last number of the stream. */
+  readonly last: number;
+  readonly begins: readonly Begin[];
+  readonly commands: readonly Operated[];
+  /** Numbers that are dead letters, with the reason. */
+  readonly letters: readonly { readonly seq: number; readonly reason: string }[];
+  readonly excuses: readonly Excuse[];
+};
+
+/** What happened in a stream, to find out why it is broken. */
+export function eventsOf({ begins, commands }: Seen): string {
+  const events = [
+    ...begins.map(({ fence, seq, worker }) => ({ at: fence, text: `${seq} by ${worker}` })),
+    ...commands.map(({ verb, seq, force, kind, revs }) => ({
+      at: revs.at(-1) ?? 0,
+      text: `${verb} ${seq}${force ? ' by force' : ''} ${kind}`,
+    })),
+  ];
+  const inOrder = events.filter(({ at }) => at > 0).sort((a, b) => a.at - b.at);
+  return inOrder.map(({ at, text }) => `${at}: ${text}`).join('; ');
+}
+
+/**
+ * Goes through the runs and the commands of a stream in the order in which they held it. By the commands' own answers that tells which number is next: a
+ * number begins when the one before it has begun or was passed over, and comes again only after a command that says so, or where its run lost the stream.
+ */
+export function judgeOperated({ last, begins, commands, letters, excuses }: Seen): Finding[] {
+  const findings: Finding[] = [];
+  const lost = (text: string) => void findings.push({ kind: 'lost', text });
+  const repeated = (text: string) => void findings.push({ kind: 'repeated', text });
+  /** Where a command took the stream from its holder. */
+  const taken = commands.filter(({ force }) => force).flatMap(({ revs }) => revs.slice(0, 1));
+  const isExcused = (begun: Begin, again: Pick<Begin, 'fence' | 'atMs'>): boolean =>
+    taken.some((rev) => begun.fence < rev && rev < again.fence) ||
+    excuses.some(({ worker, fromMs, toMs }) => worker === begun.worker && begun.atMs <= toMs && again.atMs >= fromMs);
+
+  /** Passed over, and not gone back behind since. */
+  const passed = new Set<number>();
+  const mayBeLetters = new Set<number>();
+  /** The number at which a command has set the stream, until that begins; then the one that has begun, and may be done. */
+  let next: number | undefined = 1;
+  let begun: Begin | undefined;
+
+  const pass = (from: number, to: number) => {
+    for (let seq = from; seq <= to; seq++) passed.add(seq);
+    for (let seq = from; seq <= to; seq++) mayBeLetters.add(seq);
+  };
+  const goBack = (to: number) => {
+    for (const seq of passed) if (seq > to) passed.delete(seq);
+  };
+  const begin = (run: Begin) => {
+    const { seq } = run;
+    const before = begun?.seq ?? 0;
+    if (next !== undefined && seq !== next) lost(`number ${seq} began, and ${next} was the next one`);
+    if (next === undefined && seq !== before && seq !== before + 1) lost(`number ${seq} began after ${before}`);
+    if (next === undefined && begun && seq === before && !isExcused(begun, run)) repeated(`number ${seq} came again for no reason`);
+    [begun, next] = [run, undefined];
+  };
+  const command = ({ verb, seq, revs }: Operated) => {
+    const due: number = next ?? (begun?.seq ?? 0) + 1;
+    if (verb === 'resume') return;
+    if (verb === 'skip') {
+      const isTaken =
+        next === undefined && begun?.seq === seq && isExcused(begun, { fence: (revs.at(-1) ?? 0) + 1, atMs: performance.now() });
+      if (seq !== due && !isTaken) lost(`number ${seq} was skipped, and ${due} was the next one`);
+      pass(seq, seq);
+    } else if (verb === 'reset') {
+      goBack(seq);
+      pass(due, seq);
+      // It has begun, and nobody has told whether it was done before.
+      if (next === undefined && begun && begun.seq <= seq) mayBeLetters.add(begun.seq);
+    } else goBack(seq - 1);
+    next = verb === 'replay' ? seq : seq + 1;
+  };
+
+  const done = commands.filter(({ kind }) => kind === 'done');
+  const events = [
+    ...begins.map((run) => ({ at: run.fence, act: () => begin(run) })),
+    ...done.map((each) => ({ at: each.revs.at(-1) ?? 0, act: () => command(each) })),
+  ];
+  for (const { act } of events.sort((a, b) => a.at - b.at)) act();
+  const end = next === undefined ? (begun?.seq ?? 0) : next - 1;
+  if (end !== last) lost(`its stream ends with number ${end} of ${last}`);
+
+  for (const run of begins) {
+    for (const worker of run.beside) {
+      const other = begins.slice(0, begins.indexOf(run)).findLast((each) => each.worker === worker);
+      const [first, second] = other && other.fence > run.fence ? [run, other] : [other, run];
+      if (first && second && !isExcused(first, { fence: second.fence, atMs: run.atMs }))
+        lost(`number ${run.seq} began while number ${other?.seq} was in flight`);
+    }
+  }
+
+  // A command that lost the stream on its way may have stored its letter: one too many is better than one too few.
+  for (const { verb, kind, seq, revs } of commands) if (verb === 'skip' && kind !== 'done' && revs.length > 0) mayBeLetters.add(seq);
+  const found = new Set(letters.map(({ seq }) => seq));
+  for (const seq of passed) if (!found.has(seq)) lost(`number ${seq} was passed over, and is no dead letter`);
+  for (const { seq, reason } of letters)
+    if (!mayBeLetters.has(seq)) lost(`number ${seq} is a dead letter (${reason}), and no command passed over it`);
+  for (const { verb, seq, kind, reason } of commands) if (kind === 'failed') lost(`${verb} ${seq} failed: ${reason}`);
+  return findings;
+}

@@ -1,0 +1,82 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../src/connect/connect.ts';
+import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { useBrowser } from '../support/browser.ts';
+import { inLongForm } from '../support/long-form.ts';
+import { openNetwork } from '../support/network.ts';
+
+const open = useBrowser();
+const root = fileURLToPath(new URL('../../', import.meta.url));
+let emulator: Emulator;
+beforeAll(async () => {
+  emulator = await startEmulator();
+});
+afterAll(() => emulator.close());
+
+/** The built command; resolves to the process and its first line. */
+async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}) {
+  const child = spawn(process.execPath, ['dist/src/cli/main.js', 'console', '--port', '0', ...args], {
+    cwd: root,
+    env: { PATH: process.env.PATH, GOOGLE_CLOUD_PROJECT: 'shop', ...emulator.env, ...env },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const [line] = (await once(createInterface({ input: child.stdout }), 'line')) as [string];
+  return { child, line };
+}
+
+test('it prints its address, serves the start page there, and ends with 0 on SIGTERM', async () => {
+  const { child, line } = await start([]);
+  expect(line).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/ {2}with actions$/);
+  const page = await open(line.split(' ')[0] ?? '');
+  expect(await page.getByText('Nothing needs you.').count()).toBe(1);
+  expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
+  child.kill('SIGTERM');
+  expect(await once(child, 'exit')).toEqual([0, null]);
+});
+
+test('the first page at its address is whole: where it looks, what needs somebody, and the way to every other page', async () => {
+  const ptk = await connect({ projectId: 'shop', emulator, log: silentLog });
+  onTestFinished(() => ptk.close());
+  const refused = () => Promise.reject(new RangeError('the card 4242 is refused'));
+  await ptk.subscribe('billing', refused, { topic: 'orders', fifo: { maxAttempts: 1, holdMs: 0 } });
+  await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
+  const stopped = ptk.firestore.collection('ptk-cursors').orderBy('blocked.since');
+  await expect.poll(async () => (await stopped.get()).size, { timeout: 10_000 }).toBe(1);
+
+  const { line } = await start([]);
+  const page = await open(line.split(' ')[0] ?? '');
+  expect(await page.title()).toBe('Now · shop');
+  expect(await page.locator('.place, .why p').allInnerTexts()).toEqual(['Emulator shop', '1 stream stands still']);
+  const place = String.raw`RangeError at e2e/console-command\.test\.ts:\d+`;
+  expect(await page.locator('tbody tr').allInnerTexts()).toEqual([expect.stringMatching(`^order-17\tbilling\t1\t${place}\t`)]);
+  expect(await page.locator('#foot').textContent()).toMatch(/^\d+ documents read$/);
+  // Its style and its script have come too.
+  expect(await page.locator('header').evaluate((header) => getComputedStyle(header).display)).toBe('flex');
+  expect(await page.getByRole('button', { name: 'Live' }).isVisible()).toBe(true);
+  const links = await page
+    .locator('nav a')
+    .evaluateAll((all) => all.map((link) => ({ name: link.textContent, href: (link as HTMLAnchorElement).href })));
+  expect(links.map(({ name }) => name)).toEqual(['Now', 'Message', 'Streams', 'Delayed', 'Outbox', 'Dead letters', 'Once']);
+  for (const { name, href } of links) expect([name, (await page.goto(href))?.status()]).toEqual([name, 200]);
+  expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
+});
+
+// It waits until the clients have given up.
+inLongForm(() => {
+  test('its address is there before a service is asked, and a page tells that none answers', async () => {
+    const network = await openNetwork();
+    onTestFinished(() => network.close());
+    await network.cut();
+    const { line } = await start(['--json', '--read-only'], { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${network.port}` });
+    const { console: told } = JSON.parse(line);
+    expect(told).toEqual({ url: expect.any(String), access: 'read' });
+    const response = await fetch(told.url);
+    expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('This could not be read')]);
+  });
+});

@@ -1,0 +1,74 @@
+import type { Page, Route } from 'playwright-core';
+import { expect, test } from 'vitest';
+import { useBrowser } from '../support/browser.ts';
+import { connections } from '../support/connected.ts';
+import { startConsole } from '../support/console-world.ts';
+
+const open = useBrowser();
+const { connectedAnew, emulator } = connections();
+
+/** A page of a stream in a time that only the test moves, and the requests by which it refreshes, which only the test answers. */
+async function openStream() {
+  const ptk = await connectedAnew({ relay: false });
+  await ptk.subscribe('billing', async () => {}, { topic: 'orders', fifo: { holdMs: 0 } });
+  const messageOf = (number: number) => ({ stream: 'order-17', key: `${number}`, text: `${number}` });
+  const publish = (number: number) => ptk.publish('orders', messageOf(number));
+  await publish(1);
+  // Without a relay the second one never comes, and the others wait for it.
+  await ptk.firestore.runTransaction(async (transaction) => void (await ptk.publish('orders', messageOf(2), { transaction })));
+  await publish(3);
+  await expect.poll(async () => (await ptk.firestore.collection('ptk-parked').get()).size).toBe(1);
+  const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
+  const page = await open(url);
+  await page.clock.install();
+  const asked: Route[] = [];
+  await page.route(/./, (route) => (route.request().resourceType() === 'fetch' ? void asked.push(route) : route.continue()));
+  await page.goto(`${url}stream?stream=order-17&consumer=billing`);
+  /** Lets the page ask, and answers it. */
+  const refresh = async () => {
+    await page.clock.runFor(5_000);
+    await expect.poll(() => asked.length).toBe(1);
+    const answered = page.waitForEvent('requestfinished');
+    await asked.pop()?.continue();
+    await answered;
+  };
+  return { page, asked, refresh, publish };
+}
+
+const setHidden = (page: Page, isHidden: boolean) =>
+  page.evaluate((hidden) => {
+    Object.defineProperty(document, 'hidden', { value: hidden, configurable: true });
+    document.dispatchEvent(new Event('visibilitychange'));
+  }, isHidden);
+
+test('a page whose answers take long asks once at a time', async () => {
+  const { page, asked } = await openStream();
+  await page.clock.runFor(60_000);
+  await expect.poll(() => asked.length).toBe(1);
+  await page.clock.runFor(60_000);
+  await asked[0]?.fulfill({ body: '' });
+  await page.locator('body.stale').waitFor({ state: 'detached' });
+  await page.clock.runFor(5_000);
+  await expect.poll(() => asked.length).toBe(2);
+});
+
+test('a page that nobody sees asks nothing, and refreshes as soon as it is seen', async () => {
+  const { page, asked } = await openStream();
+  await setHidden(page, true);
+  await page.clock.runFor(30_000);
+  expect(asked.length).toBe(0);
+  await setHidden(page, false);
+  await expect.poll(() => asked.length).toBe(1);
+});
+
+test('what has the focus and what is open stay so while the numbers change', async () => {
+  const { page, refresh, publish } = await openStream();
+  const squares = page.locator('.squares .parked');
+  await page.getByText('1 parked', { exact: true }).click();
+  const button = page.getByRole('button', { name: 'Show body' }).first();
+  await button.focus();
+  await publish(4);
+  for (let refreshes = 0; refreshes < 3 || (await squares.count()) < 2; refreshes++) await refresh();
+  expect(await button.evaluate((element) => element === document.activeElement)).toBe(true);
+  expect(await button.isVisible()).toBe(true);
+});

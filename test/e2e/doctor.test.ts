@@ -1,0 +1,227 @@
+import { execFile, spawn } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer as createHttpServer } from 'node:http';
+import { type AddressInfo, createServer, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import type { Firestore } from '@google-cloud/firestore';
+import { PubSub } from '@google-cloud/pubsub';
+import type { CloudTasksClient } from '@google-cloud/tasks';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
+import { runDoctor } from '../../src/cli/doctor.ts';
+import type { Emulator } from '../../src/emulator/server.ts';
+import { startEmulator } from '../../src/emulator/server.ts';
+import { system } from '../../src/shared/core/time.ts';
+import { createFifo } from '../../src/shared/fifo/fifo.ts';
+import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
+import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
+import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { inLongForm } from '../support/long-form.ts';
+import { context } from '../support/memory-fifo-processes.ts';
+import { firestoreClient } from '../support/targets.ts';
+
+const projectId = 'ptk-doctor';
+const root = fileURLToPath(new URL('../../', import.meta.url));
+const queue = `projects/${projectId}/locations/local/queues/q`;
+const retryPolicy = { minimumBackoff: { seconds: 10 }, maximumBackoff: { seconds: 600 } };
+let emulator: Emulator;
+let pubsub: PubSub;
+let db: Firestore;
+let tasks: CloudTasksClient;
+let env: Record<string, string>;
+
+beforeAll(async () => {
+  emulator = await startEmulator();
+  // The clients of Firestore and Pub/Sub look into the environment of their process.
+  for (const [name, value] of Object.entries(emulator.env)) vi.stubEnv(name, value);
+  pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
+  db = firestoreClient(emulator.firestore.address, projectId);
+  tasks = cloudTasksClient(projectId, emulator.tasks.address);
+  env = {
+    PATH: process.env.PATH ?? '',
+    HOME: process.env.HOME ?? '',
+    NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? '',
+    ...emulator.env,
+    GOOGLE_CLOUD_PROJECT: projectId,
+    CONSUMER: 'billing',
+  };
+});
+
+afterAll(async () => {
+  await Promise.all([db.terminate(), pubsub.close(), tasks.close()]);
+  await emulator.close();
+  vi.unstubAllEnvs();
+});
+
+/** The built command, which `npx pubsub-toolkit` takes a second to find. */
+const built = 'node dist/src/cli/main.js';
+
+/** A line in a shell that has the variables: its exit code, and what it prints. Bash reads `.bashrc` where its input is a socket, as it is here. */
+async function shell(line: string, more: Record<string, string> = {}) {
+  return promisify(execFile)('bash', ['--norc', '-c', line], { cwd: root, env: { ...env, ...more } }).then(
+    ({ stdout, stderr }) => ({ code: 0, stdout, stderr }),
+    ({ code, stdout, stderr }: { code: number; stdout: string; stderr: string }) => ({ code, stdout, stderr }),
+  );
+}
+
+/** The command in this process, which is quicker. */
+async function doctor(more: Record<string, string>, ...args: string[]): Promise<Diagnosis & { readonly code: number }> {
+  const lines: string[] = [];
+  const code = await runDoctor(['--json', ...args], { ...env, ...more }, (line: string) => void lines.push(line));
+  return { code, ...JSON.parse(lines.join()).doctor };
+}
+
+/** Doctor finds these things, the command of each is run as it stands, and doctor finds nothing more. */
+async function mended(things: readonly string[], more: Record<string, string>, ...args: string[]): Promise<void> {
+  const before = await doctor(more, ...args);
+  expect([before.code, before.findings.map(({ what }) => what)]).toEqual([1, things]);
+  for (const { command } of before.findings) {
+    const line = command.replace('npx pubsub-toolkit', built);
+    expect([line, await shell(line, more)]).toMatchObject([line, { code: 0 }]);
+  }
+  expect(await doctor(more, ...args)).toMatchObject({ code: 0, findings: [] });
+}
+
+test('topics and subscriptions that are missing are made by the commands that it names', async () => {
+  const more = { DEAD_LETTER_TOPIC: 'letters', SINK: 'topic:out', SUBSCRIPTION: 'orders' };
+  await mended(['topic letters', 'topic orders', 'topic out', 'subscription orders'], more);
+});
+
+test('a queue that is missing is made, and one that is paused goes on', async () => {
+  await mended([`queue ${queue}`], { TASK_QUEUES: queue });
+  await tasks.pauseQueue({ name: queue });
+  await mended([`queue ${queue}`], { TASK_QUEUES: queue });
+});
+
+inLongForm(() => {
+  test('indexes that the emulator lacks, and a setting that no program takes, are mended in the same shell', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
+    writeFileSync(join(folder, 'indexes.json'), '{"indexes":[],"fieldOverrides":[]}');
+    const ports = '--pubsub-port 0 --firestore-port 0 --tasks-port 0';
+    const strict = await emulatorBy(`${built} emulator ${ports} --firestore-indexes ${folder}/indexes.json`);
+    const more = { ...strict.env, LOG_LEVEL: 'loud' };
+    const { code, stdout } = await shell(`${built} doctor --json`, more);
+    const { findings }: Diagnosis = JSON.parse(stdout).doctor;
+    expect([code, findings.map(({ what }) => what)]).toEqual([
+      1,
+      ['setting LOG_LEVEL', expect.stringMatching(/^\d+ indexes of the emulator$/)],
+    ]);
+    const again = await emulatorBy(findings[1]?.command ?? '');
+    expect(again.env).toEqual(strict.env);
+    expect(await shell(`${findings[0]?.command}; ${built} doctor --json`, more)).toMatchObject({ code: 0 });
+    rmSync(folder, { recursive: true });
+  });
+});
+
+test('it tells people in short lines, and without a project that it could not run', async () => {
+  const [missing, homeless] = await Promise.all([
+    shell(`${built} doctor`, { FINAL_TOPIC: 'nowhere' }),
+    shell(`${built} doctor --json`, { GOOGLE_CLOUD_PROJECT: '' }),
+  ]);
+  expect([missing.code, missing.stdout.split('\n').slice(0, 2)]).toEqual([
+    1,
+    [
+      'error  topic nowhere: there is none, and FINAL_TOPIC is where delayed messages go when they are due',
+      `    node -e 'const { PubSub } = require("@google-cloud/pubsub"); new PubSub().createTopic("nowhere")'`,
+    ],
+  ]);
+  expect(homeless).toMatchObject({ code: 2, stderr: '' });
+  expect(JSON.parse(homeless.stdout)).toEqual({
+    error: { code: 'INVALID_SETTINGS', message: expect.stringContaining('GOOGLE_CLOUD_PROJECT is not set') },
+  });
+});
+
+inLongForm(() => {
+  test('a subscription that fits no consumer in order is changed, and made anew where that cannot be', async () => {
+    const [steps] = await pubsub.createTopic('steps');
+    const deadLetterPolicy = { deadLetterTopic: `projects/${projectId}/topics/letters`, maxDeliveryAttempts: 5 };
+    await steps.createSubscription('steps', { retryPolicy, deadLetterPolicy });
+    await steps.createSubscription('ordered', { retryPolicy, enableMessageOrdering: true });
+    const more = { FIFO_EARLY: 'nack', DEDUP_TTL_SECONDS: '8640000' };
+    const both = ['--subscription', 'steps', '--subscription', 'ordered'];
+    await mended(['subscription steps', 'subscription ordered'], more, ...both);
+  });
+
+  test('streams that wait for a relay, a sweep, an operator or a lost number go on by the commands that it names', async () => {
+    const publisher = { publish: () => Promise.reject(new Error('it is dead')) };
+    const streams = firestoreStreamStore(db, system.clock);
+    const sequencer = createSequencer({ streams, publisher, system, log: silentLog, topicOrder: 'strict' });
+    await sequencer.publish({ stream: 'left', topic: 'steps', key: 'a', data: Buffer.from('a') });
+    const { docs } = await db.collection('ptk-outbox').where('stream', '==', 'left').get();
+    const longAgoMs = system.clock.nowMs() - 600_000;
+    for (const { ref } of docs) await ref.update({ nextAttemptAt: new Date(longAgoMs) });
+
+    const store = firestoreFifoStore(db, system.clock);
+    const options = { maxAttempts: 1 };
+    const handled: string[] = [];
+    const fifo = createFifo({ consumer: 'billing', store, system, log: silentLog, deadLetters: keptDeadLetters(), options })(
+      async ({ attributes }) => {
+        if (attributes['ptk-stream'] === "it's") throw new Error('poison');
+        handled.push(attributes['ptk-stream'] ?? '');
+      },
+    );
+    const numbered = (stream: string, seq: number, epoch = 100) =>
+      testMessage({
+        messageId: `${stream} ${epoch}`,
+        attributes: { 'ptk-stream': stream, 'ptk-seq': `${seq}`, 'ptk-epoch': `${epoch}`, 'ptk-key': `${epoch}` },
+      });
+    await fifo(numbered("it's", 1), context());
+    for (const epoch of [100, 200]) await fifo(numbered('remade', 1, epoch), context());
+    const park = (stream: string, seq: number, dueAtMs: number) => {
+      const place = { consumer: 'billing', stream, epoch: 100, seq };
+      return store.park({ ...place, v: 1, reason: 'early', parkedAtMs: longAgoMs, dueAtMs, message: numbered(stream, seq) });
+    };
+    await park('forgotten', 1, longAgoMs);
+    await park('gap', 3, system.clock.nowMs());
+
+    const swept = createHttpServer((_, response) => void fifo.sweep('forgotten').then(() => response.end()));
+    const PORT = String(await listening(swept));
+    await mended(['relay', `stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap'], { PORT });
+    expect(handled).toEqual(['remade', 'forgotten']);
+    swept.close();
+  });
+
+  test('services that give no answer are found, with the command that starts an emulator on their ports', async () => {
+    const silent = createServer(() => {});
+    const port = await listening(silent);
+    const address = `127.0.0.1:${port}`;
+    const variables = { PUBSUB_EMULATOR_HOST: address, FIRESTORE_EMULATOR_HOST: address, CLOUD_TASKS_EMULATOR_HOST: address };
+    const { code, stdout } = await shell(`${built} doctor --json`, variables);
+    const start = `npx pubsub-toolkit emulator --pubsub-port ${port} --firestore-port ${port} --tasks-port ${port}`;
+    const { findings }: Diagnosis = JSON.parse(stdout).doctor;
+    expect([code, findings.map(({ what, command }) => [what, command])]).toEqual([
+      1,
+      [
+        ['Pub/Sub', start],
+        ['Firestore', start],
+      ],
+    ]);
+    silent.close();
+  });
+});
+
+/** An emulator that a line in a shell runs until the test is over: the variables that it prints. */
+async function emulatorBy(line: string): Promise<{ readonly env: Record<string, string> }> {
+  const child = spawn('bash', ['-c', line], { cwd: root, env, detached: true, stdio: ['ignore', 'pipe', 'inherit'] });
+  onTestFinished(() => {
+    if (child.pid && child.exitCode === null) process.kill(-child.pid, 'SIGKILL');
+  });
+  const variables: Record<string, string> = {};
+  for await (const printed of createInterface({ input: child.stdout })) {
+    const [, name, value] = /^export (\w+)=(.*)$/.exec(printed) ?? [];
+    if (name && value) variables[name] = value;
+    if (printed.startsWith('# faults')) break;
+  }
+  return { env: variables };
+}
+
+async function listening(server: Server): Promise<number> {
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  return (server.address() as AddressInfo).port;
+}

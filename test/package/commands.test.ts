@@ -1,0 +1,89 @@
+import { spawn } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { type Running, run } from '../../src/cli/processes.ts';
+import { installed } from './installed.ts';
+
+let folder: string;
+let command: string;
+let emulator: Running;
+let env: Readonly<Record<string, string>>;
+
+beforeAll(async () => {
+  folder = installed('newest');
+  rmSync(join(folder, 'node_modules/redis'));
+  command = join(folder, 'node_modules/pubsub-toolkit/dist/src/cli/main.js');
+  emulator = await run({
+    name: 'emulator',
+    script: command,
+    args: ['emulator', '--json', '--pubsub-port=0', '--firestore-port=0', '--tasks-port=0'],
+    env: {},
+    untilReady: async (firstLine) => {
+      const { pubsub, firestore, tasks } = JSON.parse(await firstLine);
+      env = { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore, CLOUD_TASKS_EMULATOR_HOST: tasks };
+    },
+  });
+});
+afterAll(() => emulator.kill());
+
+/** What a command prints and with which code it ends. */
+async function told(line: string, more: Readonly<Record<string, string>> = {}): Promise<string> {
+  const own = { ...more, GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'billing', TASK_QUEUES: 'projects/shop/locations/local/queues/q' };
+  const child = spawn(process.execPath, [command, ...line.split(' ')], { cwd: folder, env: { ...process.env, ...own, ...env } });
+  let text = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (text += chunk));
+  const code = await new Promise((resolve) => child.once('close', resolve));
+  return `${code}: ${text}`;
+}
+
+/** A use of each command that `--help` lists; that of `emulator` runs already. */
+const uses: readonly (readonly [string, string])[] = [
+  ['emulator env', '0: export PUBSUB_EMULATOR_HOST='],
+  ['console --port none', '2: pubsub-toolkit console: --port is "none"'],
+  ['demo', '1: pubsub-toolkit demo: it runs in a checkout of the repository'],
+  ['redrive --subscription dead --list', '1: pubsub-toolkit redrive: no dead letter can be pulled from'],
+  ['fifo blocked', '0: no stream stands still'],
+  ['delay plan --rate 10', '0: 10 messages a second need 1 queue'],
+  ['delay list', '0: '],
+  ['relay --once', '0: published 0'],
+  ['doctor', '1: error  queue projects/shop/locations/local/queues/q: it is missing'],
+  ['completion bash', '0: # bash completion for pubsub-toolkit'],
+  ['help', '0: Usage: pubsub-toolkit'],
+];
+
+// A command gives a store five seconds to answer, which a busy machine may take.
+test.each(uses)('from the archive `pubsub-toolkit %s` runs', { retry: 2 }, async (line, wanted) => {
+  expect(await told(line)).toContain(wanted);
+});
+
+test('each command that the help lists is tried here', async () => {
+  const [, commands = ''] = (await told('--help')).split('\nCommands:\n');
+  const listed = [...commands.matchAll(/^ {2}(\w+) .* {2}/gm)].map(([, name]) => name);
+  const tried = new Set(uses.map(([line]) => line.split(' ')[0]));
+  expect(listed.length).toBeGreaterThan(5);
+  expect(listed.filter((name) => !tried.has(name))).toEqual([]);
+});
+
+test('from the archive the console serves its pages', async () => {
+  let url = '';
+  const pages = await run({
+    name: 'console',
+    script: command,
+    args: ['console', '--json', '--port=0'],
+    cwd: folder,
+    env: { ...env, GOOGLE_CLOUD_PROJECT: 'shop' },
+    untilReady: async (firstLine) => {
+      url = JSON.parse(await firstLine).console.url;
+    },
+  });
+  const asked = ['', 'script.js', 'look.css', 'delayed', 'dead-letters'].map(async (path) => (await fetch(url + path)).status);
+  expect(await Promise.all(asked)).toEqual([200, 200, 200, 200, 200]);
+  await pages.kill();
+});
+
+test('a command that keeps keys in Redis names the package that is not installed', async () => {
+  expect(await told('redrive --subscription dead --as keep-old --store redis', { REDIS_URL: 'redis://127.0.0.1' })).toContain(
+    'keys in Redis need the package redis, which is not installed: npm install redis',
+  );
+});

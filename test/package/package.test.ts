@@ -1,0 +1,54 @@
+import { spawnSync } from 'node:child_process';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { inForm } from '../support/long-form.ts';
+import { type End, installed, root } from './installed.ts';
+
+const programs = join(import.meta.dirname, 'programs');
+const tsc = join(root, 'node_modules/typescript/bin/tsc');
+
+/** What a program of a project prints, or why it ended otherwise. */
+function run(folder: string, ...args: string[]): string {
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' });
+  return status === 0 ? stdout.trim() : `ended with ${status}: ${stdout}${stderr}`;
+}
+
+const tried: readonly End[] = inForm({ short: ['newest'], long: ['newest', 'oldest'] });
+
+describe.each(tried)('installed beside the %s of Google’s clients that it allows', (end) => {
+  let folder: string;
+  beforeAll(() => {
+    folder = installed(end);
+    for (const name of ['once.mjs', 'once.cjs', 'clients.ts']) copyFileSync(join(programs, name), join(folder, name));
+    for (const name of ['dedup', 'delay', 'fifo', 'setting', 'shop', 'transaction'])
+      copyFileSync(join(root, `examples/${name}.ts`), join(folder, `${name}.ts`));
+    copyFileSync(join(root, 'examples/quickstart.mjs'), join(folder, 'quickstart.mjs'));
+  });
+
+  test('each message has its effect once, in order and later, from an ES module', () => {
+    expect(run(folder, 'once.mjs')).toBe('{"handled":["paid","packed","sent"],"later":true,"isOwn":true}');
+  });
+
+  test('the first program of the README says what the README says', () => {
+    const [, printed] = /It prints\n+```text\n([\s\S]*?)\n```/.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
+    expect(run(folder, 'quickstart.mjs')).toBe(printed);
+  });
+
+  test('it is required by CommonJS, with the classes that an import gives', () => {
+    expect(run(folder, 'once.cjs')).toBe('{"handled":["last","order-17"],"isSame":true}');
+  });
+
+  test.each([
+    ['nodenext', 'nodenext'],
+    ['esnext', 'bundler'],
+  ])('the README’s examples, and clients passed to every function, compile for module %s', (module, moduleResolution) => {
+    const compilerOptions = {
+      ...{ module, moduleResolution, target: 'es2022', types: ['node'], strict: true, noEmit: true, allowImportingTsExtensions: true },
+      // The oldest clients have declarations that TypeScript 7 finds wrong.
+      skipLibCheck: end === 'oldest',
+    };
+    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.ts'] }));
+    expect(run(folder, tsc, '-p', '.', '--pretty', 'false')).toBe('');
+  });
+});

@@ -1,0 +1,57 @@
+import { afterAll, afterEach, beforeAll, onTestFailed, vi } from 'vitest';
+import type { ConnectOptions, Toolkit } from '../../src/connect/connect.ts';
+import { connect } from '../../src/connect/connect.ts';
+// Loaded with the file, and not in the time of its first test.
+import '../../src/connect/later.ts';
+import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/emulator/server.ts';
+import type { Time } from '../../src/emulator/time.ts';
+import type { Log } from '../../src/shared/core/ports.ts';
+
+/** One emulator for the tests of a file, each of which has a project of its own; what a test connects is closed after it. */
+export function connections<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}) {
+  let emulator: Emulator<T>;
+  let project = 0;
+  const open: Toolkit[] = [];
+  beforeAll(async () => {
+    emulator = await startEmulator(options);
+  });
+  afterEach(async () => {
+    await Promise.all(open.splice(0).map((ptk) => ptk.close()));
+    emulator.faults.reset();
+  });
+  afterAll(() => emulator.close());
+  const connected = async (given: ConnectOptions = {}): Promise<Toolkit> => {
+    const ptk = await connect({ projectId: `shop-${project}`, emulator, log: shownOnFailure(), ...given });
+    open.push(ptk);
+    return ptk;
+  };
+  return {
+    emulator: () => emulator,
+    /** Another process of the same project. */
+    connected,
+    /** The first of a project. */
+    connectedAnew(given?: ConnectOptions): Promise<Toolkit> {
+      project += 1;
+      return connected(given);
+    },
+  };
+}
+
+/** What the toolkit logged tells why a test failed. */
+function shownOnFailure(): Log {
+  const lines: string[] = [];
+  const at = (level: string) => (fields: object, text: string) =>
+    void lines.push(`${Date.now()} ${level} ${text} ${JSON.stringify(fields)}`);
+  onTestFailed(() => console.log(lines.join('\n')));
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+}
+
+/** What a handler was given, as text. */
+export function recorder() {
+  const got: string[] = [];
+  return {
+    got,
+    handle: async (message: { text(): string }) => void got.push(message.text()),
+    until: (count: number) => vi.waitUntil(() => got.length >= count, { timeout: 15_000 }),
+  };
+}

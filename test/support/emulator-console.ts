@@ -1,0 +1,119 @@
+/** Real: publishers, consumers and what the pages read. Emulated: Firestore, in a time that a test moves and with the indexes that Terraform makes. */
+
+import { readFileSync } from 'node:fs';
+import { afterAll, expect } from 'vitest';
+import type { Answer, Sources } from '../../src/console/reads/sources.ts';
+import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
+import { startEmulator } from '../../src/emulator/server.ts';
+import { manualTime } from '../../src/emulator/time.ts';
+import { calendar } from '../../src/shared/calendar.ts';
+import type { Handler } from '../../src/shared/core/delivery.ts';
+import type { Message, OutgoingMessage } from '../../src/shared/core/message.ts';
+import { system as machine } from '../../src/shared/core/time.ts';
+import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
+import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
+import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
+import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
+import { createFifo } from '../../src/shared/fifo/fifo.ts';
+import type { FifoParts } from '../../src/shared/fifo/options.ts';
+import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
+import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
+import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
+import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
+import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { sequencing } from './emulator-sequencing.ts';
+import { firestoreClient } from './targets.ts';
+
+export const shippedIndexes: IndexDefinitions = checkIndexes(
+  JSON.parse(readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8')),
+);
+
+export const minute = 60_000;
+export const noon = Date.parse('2026-01-01T12:00:00Z');
+
+/** One emulator for a test file; `open` gives an empty database with everybody who works on it. */
+export async function consoleWorlds(indexes = shippedIndexes) {
+  const time = manualTime(noon);
+  const emulator = await startEmulator({ time, firestore: { indexes } });
+  // Only a test lets time pass, and what waits for an answer waits in real time.
+  const system = { ...machine, clock: { ...machine.clock, nowMs: () => time.nowMs() } };
+  const clients: ReturnType<typeof firestoreClient>[] = [];
+  let projects = 0;
+  afterAll(async () => {
+    await Promise.all(clients.map((client) => client.terminate()));
+    await emulator.close();
+  });
+  const databases = {
+    emulator,
+    open() {
+      const projectId = `ptk-console-${++projects}`;
+      const client = () => {
+        const db = firestoreClient(emulator.firestore.address, projectId);
+        clients.push(db);
+        return db;
+      };
+      return { projectId, client };
+    },
+  };
+
+  const open = () => {
+    const parts = sequencing(databases, system);
+    const { db, publisher } = parts;
+    const deadLetters = keptDeadLetters();
+    const shared = { system, log: silentLog };
+    const sources: Sources = { db, prefix: '', clock: system.clock };
+    const signal = new AbortController().signal;
+    const arrived = ({ attributes, data, orderingKey = '' }: OutgoingMessage, messageId: string): Message =>
+      testMessage({ messageId, attributes, data, orderingKey, publishTimeMs: time.nowMs() });
+    return {
+      ...parts,
+      sources,
+      time,
+      deadLetters,
+      /** A process of a consumer, `fifo(dedup(handle))`: it is given what was published under the keys, in their order. */
+      consumer(
+        consumer: string,
+        handle: Handler = async () => {},
+        { dedup, ...fifo }: { dedup?: Partial<DedupParts> } & Partial<FifoParts> = {},
+      ) {
+        const store = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
+        const once = createDedup({ ...shared, consumer, store, ...dedup })(handle);
+        const inOrder = createFifo({ ...shared, consumer, store: firestoreFifoStore(db, system.clock), deadLetters, ...fifo })(once);
+        const deliver = async (...keys: readonly string[]) => {
+          const verdicts: string[] = [];
+          for (const key of keys) {
+            const one = publisher.published.findLast(({ message }) => message.attributes['ptk-key'] === key);
+            if (!one) throw new Error(`nothing was published under ${key}`);
+            const { kind, reason } = await inOrder(arrived(one.message, one.messageId), { signal });
+            verdicts.push(`${kind} ${reason}`);
+          }
+          return verdicts;
+        };
+        return { deliver, sweep: inOrder.sweep };
+      },
+      commands: (consumer: string) => createFifoCommands({ ...shared, consumer, store: firestoreFifoStore(db, system.clock), deadLetters }),
+      /** Messages under ids; their tasks are made nowhere. */
+      delays: (): Delays =>
+        createDelays({
+          ...{ ...shared, publisher, finalTopic: 't', targets: 'any', queues: ['q'], calendar },
+          ledger: firestoreDelayLedger(db, system.clock),
+          payloads: firestorePayloadStore(db, system.clock),
+          scheduler: { schedule: async () => {}, remove: async () => {}, exists: async () => true, stateOf: async () => 'running' },
+        }),
+      /** What a page reads; it must tell what it costs. */
+      async read<Given extends readonly unknown[], A extends Answer>(
+        of: (sources: Sources, ...given: Given) => Promise<A>,
+        ...given: Given
+      ): Promise<A> {
+        const before = emulator.firestore.documentReads();
+        const answer = await of(sources, ...given);
+        expect({ reads: answer.reads, lacksIndex: answer.lacksIndex }).toEqual({
+          reads: emulator.firestore.documentReads() - before,
+          lacksIndex: false,
+        });
+        return answer;
+      },
+    };
+  };
+  return { open, time, emulator };
+}

@@ -1,0 +1,16 @@
+import { execFileSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+import { quoted } from '../../../src/cli/quoted.ts';
+
+test.each([
+  ['order-17', 'order-17'],
+  ['orders/17', 'orders/17'],
+  ['', "''"],
+  ['order 17', "'order 17'"],
+  ["it's $HOME", `'it'\\''s $HOME'`],
+  ['a\u001b[2Jb', `$'a\\x1b[2Jb'`],
+  ["\u202e'\\", `$'\\xe2\\x80\\xae\\'\\\\'`],
+])('%j is written as %s, which a shell reads as it was', (word, written) => {
+  expect(quoted(word)).toBe(written);
+  expect(execFileSync('bash', ['-c', `printf %s ${written}`]).toString()).toBe(word);
+});

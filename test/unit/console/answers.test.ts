@@ -1,0 +1,53 @@
+import { expect, test } from 'vitest';
+import { createAnswers } from '../../../src/console/answers.ts';
+import type { Sources } from '../../../src/console/reads/sources.ts';
+
+/** Answers of a store that counts how often it is asked, in a time that the test moves. */
+function world(isFree = false) {
+  const clock = { ms: 0, monotonicMs: () => clock.ms };
+  const cost: number[] = [];
+  const answers = createAnswers({} as Sources, clock, isFree);
+  const read = answers.reader(({ reads }) => cost.push(reads));
+  const store = { isDown: false };
+  const readPage = async (_: Sources, name: string) => {
+    if (store.isDown) throw new Error('away');
+    return { reads: 7, nowMs: clock.ms, lacksIndex: false, name };
+  };
+  return { answers, clock, cost, ask: (name: string) => read(readPage, name), store };
+}
+
+test('who asks the same within 5 s gets the same answer, which cost nothing more', async () => {
+  const { clock, cost, ask } = world();
+  await Promise.all([ask('a'), ask('a')]);
+  clock.ms = 4_999;
+  expect((await ask('a')).nowMs).toBe(0);
+  await ask('b');
+  clock.ms = 5_000;
+  expect((await ask('a')).nowMs).toBe(5_000);
+  expect(cost.toSorted()).toEqual([0, 0, 7, 7, 7]);
+});
+
+test('after an action everything is read anew, and again half a second later', async () => {
+  const { answers, clock, ask } = world();
+  await ask('a');
+  clock.ms = 100;
+  answers.forget();
+  expect((await ask('a')).nowMs).toBe(100);
+  clock.ms = 600;
+  expect((await ask('a')).nowMs).toBe(600);
+});
+
+test('an error is for who has met it, and the next one asks again', async () => {
+  const { ask, store } = world();
+  store.isDown = true;
+  await expect(ask('a')).rejects.toThrow('away');
+  store.isDown = false;
+  expect((await ask('a')).name).toBe('a');
+});
+
+test('on an emulator each viewer sees what is there now', async () => {
+  const { clock, ask } = world(true);
+  await ask('a');
+  clock.ms = 1;
+  expect((await ask('a')).nowMs).toBe(1);
+});

@@ -1,0 +1,10 @@
+import { expect, test } from 'vitest';
+import { assets } from '../../../src/console/assets.ts';
+
+const bytesOf = (name: string) => Buffer.byteLength(assets[name]?.body ?? '');
+
+test('a page loads one script of 4 kB at most, and little else', () => {
+  expect(bytesOf('script.js')).toBeGreaterThan(0);
+  expect(bytesOf('script.js')).toBeLessThanOrEqual(4_096);
+  expect(Object.keys(assets).reduce((sum, name) => sum + bytesOf(name), 0)).toBeLessThan(60_000);
+});

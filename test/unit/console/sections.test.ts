@@ -1,0 +1,17 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { sections } from '../../../src/console/sections.ts';
+
+const named = sections.flatMap(({ actions = {}, looks = {} }) => [...Object.keys(actions), ...Object.keys(looks)]);
+
+test('an action has a name of its own, and stands in the manual by it', () => {
+  const manual = readFileSync(new URL('../../../docs/console.md', import.meta.url), 'utf8');
+  expect(named.length).toBeGreaterThan(10);
+  expect(named.filter((name, index) => named.indexOf(name) !== index)).toEqual([]);
+  expect(named.filter((name) => !manual.includes(`\`${name}\``))).toEqual([]);
+});
+
+test('a page that is reached from another one is under a page of the menu', () => {
+  const menu = sections.filter(({ under }) => under === undefined).map(({ path }) => path);
+  expect(sections.flatMap(({ under }) => under ?? []).filter((path) => !menu.includes(path))).toEqual([]);
+});

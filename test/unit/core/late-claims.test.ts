@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { createLateClaims } from '../../../src/shared/core/late-claims.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { memoryRecordStore } from '../../../src/testing/memory.ts';
+import { manualSystem } from '../../support/manual-system.ts';
+
+type Held = { readonly rev: number; readonly runId: string; readonly leaseMs: number };
+
+test.each([600, 4_000, 9_900])(
+  'a claim that was given up, and lands %i ms later, is taken back before its lease is over',
+  async (afterMs) => {
+    const system = manualSystem();
+    const store = memoryRecordStore<Held>(system.clock);
+    const late = createLateClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, (record, writeId) =>
+      record.runId === '' ? undefined : { record: { ...record, rev: record.rev + 1, runId: `free ${writeId}` }, keepMs: 'forever' },
+    );
+    late.forsake('k', { runId: 'given up', leaseMs: 10_000 }, 'absent');
+    await system.time.advance(afterMs);
+    await store.put('k', { rev: 1, runId: 'given up', leaseMs: 10_000 }, 'absent', 'forever');
+    await system.time.advance(10_000 - afterMs);
+    expect((await store.get('k'))?.record.runId).toMatch(/^free /);
+  },
+);

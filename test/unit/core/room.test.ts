@@ -1,0 +1,67 @@
+import { expect, test } from 'vitest';
+import { createRoom } from '../../../src/shared/core/room.ts';
+
+const kb = 1_000;
+
+/** A room for 1 MB; `come` lets somebody in by name, `inside` are those who are in, in their order. */
+function setUp() {
+  const room = createRoom(1_000 * kb);
+  const leaves = new Map<string, () => void>();
+  return {
+    come: (name: string, bytes: number) => room.enter(bytes, (leave) => void leaves.set(name, leave)),
+    go(name: string) {
+      const leave = leaves.get(name) ?? expect.fail(`${name} is not in`);
+      leaves.delete(name);
+      leave();
+    },
+    inside: () => [...leaves.keys()],
+  };
+}
+
+test('lets in what fits, and the others by their order as room is left', () => {
+  const { come, go, inside } = setUp();
+  for (const [name, size] of Object.entries({ a: 600, b: 400, c: 700, d: 200, e: 200 })) come(name, size * kb);
+  expect(inside()).toEqual(['a', 'b']);
+  go('b');
+  expect(inside()).toEqual(['a']);
+  go('a');
+  expect(inside()).toEqual(['c', 'd']);
+  go('d');
+  expect(inside()).toEqual(['c', 'e']);
+});
+
+test('lets in what is larger than the room once nothing large is in it', () => {
+  const { come, go, inside } = setUp();
+  come('a', 200 * kb);
+  come('huge', 5_000 * kb);
+  come('b', 200 * kb);
+  expect(inside()).toEqual(['a']);
+  go('a');
+  expect(inside()).toEqual(['huge']);
+  go('huge');
+  expect(inside()).toEqual(['b']);
+});
+
+test('never holds back what is small', () => {
+  const { come, inside } = setUp();
+  come('huge', 5_000 * kb);
+  come('large', 101 * kb);
+  come('small', 100 * kb);
+  expect(inside()).toEqual(['huge', 'small']);
+});
+
+test('lets each in once where one leaves as it comes in', () => {
+  const room = createRoom(1_000 * kb);
+  const came: string[] = [];
+  let leaveFirst = () => {};
+  room.enter(900 * kb, (leave) => {
+    leaveFirst = leave;
+  });
+  for (const name of ['a', 'b', 'c'])
+    room.enter(900 * kb, (leave) => {
+      came.push(name);
+      leave();
+    });
+  leaveFirst();
+  expect(came).toEqual(['a', 'b', 'c']);
+});

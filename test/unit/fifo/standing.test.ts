@@ -1,0 +1,138 @@
+import { describe, expect, test } from 'vitest';
+import { ack } from '../../../src/shared/core/delivery.ts';
+import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
+import { freshCursor, skippedNext } from '../../../src/shared/fifo/cursor.ts';
+import { type Arrival, decideSequence, isUnderWay, triedMs } from '../../../src/shared/fifo/decide.ts';
+import { context, fifoProcesses, numbered, recording } from '../../support/memory-fifo-processes.ts';
+import { recordingPublisher } from '../../support/recording-publisher.ts';
+
+const arrival = (sequence: number): Arrival => ({ epoch: 100, sequence, key: 'k', originMs: 1, isTombstone: false });
+const stored = (record: Cursor, nowMs = 0) => ({ record, version: 'v', writtenAtMs: 0, nowMs });
+const taking = { runId: 'mine', leaseMs: 1, by: 1 };
+
+describe('numbers that were passed over', () => {
+  test('are dead letters when they come late, however many they are', () => {
+    let cursor = { ...freshCursor(100, 1), last: 1 };
+    for (let count = 0; count < 1_300; count++) cursor = skippedNext(cursor, `write ${count}`);
+    expect([cursor.last, cursor.start, cursor.skipped.length]).toEqual([1_301, 302, 1_000]);
+    const late = (sequence: number) => decideSequence(stored(cursor), arrival(sequence), taking, 1);
+    expect(late(2)).toMatchObject({ kind: 'lost', reason: 'beforeStart' });
+    expect(late(301)).toMatchObject({ kind: 'lost', reason: 'beforeStart' });
+    expect(late(302)).toMatchObject({ kind: 'lost', reason: 'skipped' });
+    expect(late(1_301)).toMatchObject({ kind: 'lost', reason: 'skipped' });
+  });
+});
+
+describe('a diverted stream', () => {
+  const diverted: Cursor = { ...freshCursor(100, 1), last: 4, blocked: { seq: 2, reason: 'attempts', sinceMs: 1, lane: 'lane' } };
+
+  test('goes on to its lane behind a number that was passed over', () => {
+    expect(skippedNext(diverted, 'w')).toMatchObject({ last: 5, blocked: { lane: 'lane' } });
+    expect(skippedNext({ ...diverted, blocked: { seq: 5, reason: 'attempts', sinceMs: 1 } }, 'w').blocked).toBeNull();
+  });
+
+  test('is resumed behind its lane, and tells what is there: sent back, that is handled after a replay', async () => {
+    const lane = recordingPublisher();
+    const { process, commands, cursor } = fifoProcesses('park');
+    const handle = recording(new Error('poison'));
+    const worker = process({ onPoison: { divert: { publisher: lane, topic: 'lane' } }, options: { maxAttempts: 1 } })(handle);
+    for (const number of [1, 2, 3]) await worker(numbered(number), context());
+    const outcome = await commands({ sweep: worker.sweep }).resume('s');
+    expect(outcome).toMatchObject({ kind: 'done', status: { last: 3 }, inLane: { topic: 'lane', from: 1, to: 3 } });
+    await worker(numbered(4), context());
+    await commands().replay('s', 1);
+    for (const number of [1, 2, 3, 4]) await worker(numbered(number), context());
+    expect([handle.runs, (await cursor())?.last]).toEqual([[1, 4, 1, 2, 3, 4], 4]);
+  });
+});
+
+describe('a number that fails', () => {
+  test('is no gap while its message is on its way again', () => {
+    const failing = { ...freshCursor(100, 1), last: 1, started: 2, attempts: 3 };
+    expect(isUnderWay(failing, 1_799_999)).toBe(true);
+    expect(isUnderWay(failing, 1_800_000)).toBe(false);
+    expect(isUnderWay({ ...failing, started: 1, attempts: 0 }, 0)).toBe(false);
+  });
+
+  test('is not passed over by a sweep, though those behind it wait for longer than a gap may last', async () => {
+    const gaps = { ledger: { find: async () => undefined }, publisher: recordingPublisher(), onMissing: 'skip' } as const;
+    const { system, process, cursor } = fifoProcesses('park');
+    const handle = recording(ack('processed'), new Error('sink down'), new Error('sink down'));
+    const worker = process({ gaps })(handle);
+    await worker(numbered(1), context());
+    await worker(numbered(2), context());
+    await worker(numbered(3), context());
+    for (let minute = 0; minute < 9; minute++) {
+      await system.time.advance(60_000);
+      await worker.sweep();
+    }
+    expect(await cursor()).toMatchObject({ last: 1, attempts: 1 });
+    await worker(numbered(2), context());
+    expect(await worker(numbered(2), context())).toEqual(ack('processed'));
+    expect(await cursor()).toMatchObject({ last: 3 });
+  });
+
+  test('tells since when it has been tried, over all its tries', async () => {
+    const { system, process, records } = fifoProcesses('park');
+    const worker = process()(recording(new Error('no'), new Error('no')));
+    await worker(numbered(1), context());
+    await system.time.advance(70_000);
+    await worker(numbered(1), context());
+    await system.time.advance(30_000);
+    const found = await records.get('c~s');
+    expect(found && triedMs(found)).toBe(100_000);
+    await worker(numbered(1), context());
+    const done = await records.get('c~s');
+    expect(done && triedMs(done)).toBe(0);
+  });
+});
+
+describe('what the operator is shown', () => {
+  const long = 300_000;
+
+  test('a stream whose handler does not end, or whose next number does not come, is among those that stand still', async () => {
+    const { system, process, commands } = fifoProcesses('park');
+    const worker = process()(({ attributes }) => (attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve()));
+    const stands = async () => (await commands().blocked()).map(({ stream, state }) => `${stream} ${state}`).sort();
+    void worker(numbered(1, { 'ptk-stream': 'hung' }), context());
+    await system.time.advance(0);
+    await worker(numbered(2, { 'ptk-stream': 'hung' }), context());
+    await worker(numbered(1, { 'ptk-stream': 'missing' }), context());
+    await worker(numbered(3, { 'ptk-stream': 'missing' }), context());
+    await system.time.advance(long - 1);
+    expect(await stands()).toEqual([]);
+    await system.time.advance(1);
+    expect(await stands()).toEqual(['hung held', 'missing waiting']);
+  });
+
+  test('a sweep tells of a handler that does not end, once it has had the time of a gap, and not of one whose messages all came in time', async () => {
+    const { system, process, logged, meter } = fifoProcesses('park');
+    const worker = process()(({ attributes }) => (attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve()));
+    for (const stream of ['hung', 'well']) {
+      void worker(numbered(1, { 'ptk-stream': stream }), context());
+      await system.time.advance(0);
+      await worker(numbered(2, { 'ptk-stream': stream }), context());
+    }
+    const told = async () => {
+      await worker.sweep();
+      return logged.map(({ text, fields }) => [text, fields]);
+    };
+    await system.time.advance(long - 1);
+    expect(await told()).toEqual([]);
+    await system.time.advance(60_000);
+    expect(await told()).toEqual([
+      ['stream stands still: its next number is not done', expect.objectContaining({ stream: 'hung', seq: 1, triedMs: long + 59_999 })],
+    ]);
+    expect(meter.counts.get('ptk.fifo.stuck')).toBe(1);
+  });
+
+  test('what can run after a command is delivered again, and runs at once', async () => {
+    const { process, commands, cursor } = fifoProcesses('park');
+    const handle = recording(new Error('no price'));
+    const worker = process({ options: { maxAttempts: 1 } })(handle);
+    for (const number of [1, 2]) await worker(numbered(number), context());
+    const bring = async (message: ReturnType<typeof numbered>) => void (await worker(message, context()));
+    expect(await commands({ bring }).resume('s')).toMatchObject({ kind: 'done', status: { last: 2, parked: 0 } });
+    expect([handle.runs, (await cursor())?.last]).toEqual([[1, 1, 2], 2]);
+  });
+});

@@ -1,0 +1,59 @@
+import { expect, test } from 'vitest';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import { patientPublisher } from '../../../src/shared/outbox/publishing.ts';
+import { manualSystem } from '../../support/manual-system.ts';
+
+/** A publisher for relays over topics of which `silent` never answers, and the seconds at which that one was asked. */
+function setUp() {
+  const system = manualSystem();
+  const asked: number[] = [];
+  const answers: { silent: () => Promise<readonly string[]> } = { silent: () => new Promise(() => {}) };
+  const publisher = patientPublisher(
+    {
+      async publish(topic) {
+        if (topic !== 'silent') return ['m'];
+        asked.push(system.clock.monotonicMs());
+        return answers.silent();
+      },
+    },
+    system,
+  );
+  const outcome = (topic: string) => publisher.publish(topic, []).then(String, (error: Error) => error.message);
+  const beganAtMs = system.clock.monotonicMs();
+  return { system, answers, outcome, askedAfterS: () => asked.map((atMs) => Math.round(atMs - beganAtMs) / 1_000) };
+}
+const resting = 'topic silent does not answer; it is asked again later';
+
+test('a topic that does not answer fails after 20 s, and is asked by nobody else from the second second on', async () => {
+  const { system, outcome, askedAfterS } = setUp();
+  const first = outcome('silent');
+  await system.time.advance(1_999);
+  void outcome('silent');
+  await system.time.advance(1);
+  expect([await outcome('silent'), await outcome('good')]).toEqual([resting, 'm']);
+  await system.time.advance(18_000);
+  expect(await first).toBe('topic silent gave no answer within 20000 ms');
+  expect(askedAfterS()).toEqual([0, 1.999]);
+});
+
+test('it is asked again with pauses that double, by one request at a time, until it answers', async () => {
+  const { system, answers, outcome, askedAfterS } = setUp();
+  void outcome('silent');
+  for (let second = 1; second <= 70; second++) {
+    await system.time.advance(1_000);
+    void outcome('silent');
+    void outcome('silent');
+  }
+  // 20 s for each answer, and then 1, 2 and 4 s. The first second is over before the topic is silent.
+  expect(askedAfterS()).toEqual([0, 1, 1, 22, 44, 68]);
+  answers.silent = async () => ['m'];
+  await system.time.advance(60_000);
+  expect([await outcome('silent'), await outcome('silent')]).toEqual(['m', 'm']);
+});
+
+test('an error that comes at once is an answer: the next message is tried', async () => {
+  const { answers, outcome, askedAfterS } = setUp();
+  answers.silent = () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down'));
+  expect([await outcome('silent'), await outcome('silent')]).toEqual(['down', 'down']);
+  expect(askedAfterS()).toEqual([0, 0]);
+});
