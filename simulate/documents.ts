@@ -1,0 +1,334 @@
+import { isDeepStrictEqual } from 'node:util';
+import type { Firestore } from '@google-cloud/firestore';
+
+/** An instant as Firestore's client tells it. */
+class Instant {
+  readonly seconds: number;
+  readonly nanoseconds: number;
+  constructor(seconds: number, nanoseconds: number) {
+    this.seconds = seconds;
+    this.nanoseconds = nanoseconds;
+  }
+  static of = (us: number) => new Instant(Math.floor(us / 1e6), (us % 1e6) * 1_000);
+  toMillis(): number {
+    return this.seconds * 1_000 + Math.floor(this.nanoseconds / 1e6);
+  }
+  /** Microseconds since 1970. */
+  valueOf(): number {
+    return this.seconds * 1e6 + this.nanoseconds / 1_000;
+  }
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+type Kept = { readonly fields: Fields; readonly updatedAt: Instant };
+type Precondition = { readonly lastUpdateTime?: Instant };
+type Write = {
+  readonly kind: 'create' | 'set' | 'update' | 'delete';
+  readonly ref: Ref;
+  readonly fields: Fields;
+  readonly only: Precondition;
+};
+type Condition = { readonly field: string; readonly op: string; readonly value: unknown };
+type Bound = { readonly values: readonly unknown[]; readonly isInclusive: boolean };
+type Asked = {
+  readonly collection: string;
+  readonly conditions: readonly Condition[];
+  readonly orders: readonly string[];
+  readonly from?: Bound;
+  readonly to?: Bound;
+  readonly most?: number;
+  readonly selected?: readonly string[];
+};
+type Found = { readonly id: string; readonly kept: Kept };
+
+/** An error as the client throws it. */
+const coded = (code: number, text: string) => Object.assign(new Error(`${code}: ${text}`), { code });
+const codes = { notFound: 5, alreadyExists: 6, failedPrecondition: 9, aborted: 10 } as const;
+/** Stands in a write for the instant of its commit. */
+const ofCommit = Symbol('the instant of the commit');
+
+/** What Firestore holds in a run: documents, each with the instant of its last change. */
+export type Documents = {
+  get(collection: string, id: string): Kept | undefined;
+  find(asked: Asked): Found[];
+  /** All of the writes, or an error and none. */
+  commit(writes: readonly Write[]): Instant[];
+  readonly now: () => Instant;
+  onCommit(listener: () => void): () => void;
+  /** Collections with the documents in them. */
+  readonly collections: ReadonlyMap<string, ReadonlyMap<string, Kept>>;
+};
+
+export function createDocuments(nowMs: () => number): Documents {
+  const collections = new Map<string, Map<string, Kept>>();
+  const listeners = new Set<() => void>();
+  let lastUs = 0;
+  const now = () => Instant.of(Math.max(nowMs() * 1_000, lastUs));
+  const get = (collection: string, id: string) => collections.get(collection)?.get(id);
+
+  const refuse = ({ kind, ref, only }: Write): void => {
+    const there = get(ref.parent, ref.id);
+    if (kind === 'create' && there) throw coded(codes.alreadyExists, `${ref.path} already exists`);
+    if (kind === 'update' && !there) throw coded(codes.notFound, `${ref.path} is not there`);
+    if (only.lastUpdateTime && Number(only.lastUpdateTime) !== Number(there?.updatedAt))
+      throw coded(codes.failedPrecondition, `${ref.path} has changed`);
+  };
+  const apply = ({ kind, ref, fields }: Write, at: Instant): Instant => {
+    const documents = collections.get(ref.parent) ?? new Map<string, Kept>();
+    collections.set(ref.parent, documents);
+    const there = documents.get(ref.id);
+    if (kind === 'delete') {
+      documents.delete(ref.id);
+      return at;
+    }
+    const next = { ...(kind === 'update' && there?.fields), ...(stored(fields, at) as Fields) };
+    // A write that changes nothing keeps the instant of the last one.
+    if (there && isDeepStrictEqual(next, there.fields)) return there.updatedAt;
+    documents.set(ref.id, { fields: next, updatedAt: at });
+    return at;
+  };
+
+  return {
+    collections,
+    now,
+    get,
+    find(asked) {
+      const { conditions, orders, from, to, most, selected } = asked;
+      const found = [...(collections.get(asked.collection) ?? [])].flatMap(([id, kept]) => {
+        const at = (field: string) => valueAt(id, kept.fields, field);
+        return conditions.every((condition) => fits(at(condition.field), condition)) && orders.every((field) => at(field) !== undefined)
+          ? [{ id, kept, key: [...orders.map(at), id] }]
+          : [];
+      });
+      const inOrder = found.toSorted((a, b) => comparedAll(a.key, b.key));
+      const within = inOrder.filter(({ key }) => {
+        const begins = from ? comparedAll(key.slice(0, from.values.length), from.values) : 1;
+        const ends = to ? comparedAll(key.slice(0, to.values.length), to.values) : -1;
+        return (begins > 0 || (begins === 0 && from?.isInclusive)) && (ends < 0 || (ends === 0 && to?.isInclusive));
+      });
+      return within
+        .slice(0, most)
+        .map(({ id, kept }) => ({ id, kept: selected ? { ...kept, fields: picked(kept.fields, selected) } : kept }));
+    },
+    commit(writes) {
+      for (const write of writes) refuse(write);
+      lastUs = Math.max(nowMs() * 1_000, lastUs + 1);
+      const at = Instant.of(lastUs);
+      const times = writes.map((write) => apply(write, at));
+      for (const listener of listeners) listener();
+      return times;
+    },
+    onCommit(listener) {
+      listeners.add(listener);
+      return () => void listeners.delete(listener);
+    },
+  };
+}
+
+const picked = (fields: Fields, names: readonly string[]): Fields =>
+  Object.fromEntries(names.flatMap((name) => (name in fields ? [[name, fields[name]]] : [])));
+
+const isPlain = (value: unknown): value is Fields =>
+  typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+
+/** A value as it is kept: a copy, with instants in place of dates. */
+function stored(value: unknown, at: Instant): unknown {
+  if (value === ofCommit) return at;
+  if (value instanceof Date) return Instant.of(value.getTime() * 1_000);
+  if (Array.isArray(value)) return value.map((one) => stored(one, at));
+  if (!isPlain(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, stored(one, at)]));
+}
+
+const valueAt = (id: string, fields: Fields, field: string): unknown =>
+  field === '__name__' ? id : field.split('.').reduce<unknown>((value, name) => (isPlain(value) ? value[name] : undefined), fields);
+
+/** `undefined`: values of two kinds, which no inequality compares. */
+function compared(left: unknown, right: unknown): number | undefined {
+  const [a, b] = [left, right].map((value) => (value instanceof Date ? Instant.of(value.getTime() * 1_000) : value));
+  if (a instanceof Instant && b instanceof Instant) return Number(a) - Number(b);
+  if (typeof a === 'number' && typeof b === 'number') return a - b;
+  if (typeof a === 'string' && typeof b === 'string') return a < b ? -1 : a > b ? 1 : 0;
+  return a === b ? 0 : undefined;
+}
+
+function comparedAll(left: readonly unknown[], right: readonly unknown[]): number {
+  for (const [index, value] of left.entries()) {
+    const order = compared(value, right[index]) ?? (value === null ? -1 : 1);
+    if (order !== 0) return order;
+  }
+  return 0;
+}
+
+function fits(value: unknown, { op, value: wanted }: Condition): boolean {
+  if (op === 'in') return (wanted as readonly unknown[]).some((one) => compared(value, one) === 0);
+  const order = compared(value, wanted);
+  if (order === undefined) return false;
+  return op === '==' ? order === 0 : op === '<' ? order < 0 : op === '<=' ? order <= 0 : op === '>' ? order > 0 : order >= 0;
+}
+
+const pathsOf = (writes: readonly Write[]): string => writes.map(({ ref }) => ref.path).join(', ') || 'nothing';
+
+type Ref = { readonly parent: string; readonly id: string; readonly path: string };
+
+export type Connection = {
+  /** One request to Firestore: what it does there is done when it arrives, if it does. */
+  readonly call: <T>(what: string, apply: () => T) => Promise<T>;
+  readonly pause: (ms: number) => Promise<void>;
+  /** Has something happen where the client runs. */
+  readonly here: (run: () => void) => void;
+};
+
+/** The calls of Firestore's client that the toolkit makes, on one machine's connection. */
+export function documentsClient(documents: Documents, { call, pause, here }: Connection): Firestore {
+  const snapshot = (ref: Ref, kept: Kept | undefined) => ({
+    ref,
+    id: ref.id,
+    exists: kept !== undefined,
+    readTime: documents.now(),
+    updateTime: kept?.updatedAt,
+    data: () => (kept ? { ...kept.fields } : undefined),
+    get: (field: string) => kept && valueAt(ref.id, kept.fields, field),
+  });
+  const read = (ref: Ref) => snapshot(ref, documents.get(ref.parent, ref.id));
+  const answerOf = (asked: Asked) => {
+    const docs = documents.find(asked).map(({ id, kept }) => snapshot(documentRef(asked.collection, id), kept));
+    return { docs, size: docs.length, empty: docs.length === 0, readTime: documents.now() };
+  };
+
+  const documentRef = (parent: string, id: string) => {
+    const ref = { parent, id, path: `${parent}/${id}`, firestore: client };
+    const write = (kind: Write['kind'], fields: Fields = {}, only: Precondition = {}) =>
+      call(`the ${kind} of ${ref.path}`, () => ({ writeTime: documents.commit([{ kind, ref, fields, only }])[0] }));
+    return {
+      ...ref,
+      get: () => call(`a read of ${ref.path}`, () => read(ref)),
+      create: (fields: Fields) => write('create', fields),
+      set: (fields: Fields) => write('set', fields),
+      update: (fields: Fields, only?: Precondition) => write('update', fields, only),
+      delete: (only?: Precondition) => write('delete', {}, only),
+    };
+  };
+
+  const query = (asked: Asked) => {
+    const but = (change: Partial<Asked>) => query({ ...asked, ...change });
+    const bound = (values: readonly unknown[], isInclusive: boolean): Bound => {
+      const [first] = values as [{ readonly id: string; get(field: string): unknown }];
+      return {
+        isInclusive,
+        values: typeof first?.get === 'function' ? [...asked.orders.map((field) => first.get(field)), first.id] : values,
+      };
+    };
+    return {
+      asked,
+      where: (field: string, op: string, value: unknown) => {
+        const isRange = op !== '==' && op !== 'in' && !asked.orders.includes(field);
+        return but({
+          conditions: [...asked.conditions, { field, op, value }],
+          ...(isRange && asked.orders.length === 0 && { orders: [field] }),
+        });
+      },
+      orderBy: (field: string) => but({ orders: asked.orders.includes(field) ? asked.orders : [...asked.orders, field] }),
+      limit: (most: number) => but({ most }),
+      select: (...selected: string[]) => but({ selected }),
+      startAt: (...values: unknown[]) => but({ from: bound(values, true) }),
+      startAfter: (...values: unknown[]) => but({ from: bound(values, false) }),
+      endBefore: (...values: unknown[]) => but({ to: bound(values, false) }),
+      get: () => call(`a query of ${asked.collection}`, () => answerOf(asked)),
+      count: () => ({
+        get: () => call(`a count of ${asked.collection}`, () => ({ data: () => ({ count: documents.find(asked).length }) })),
+      }),
+      onSnapshot(onNext: (answer: ReturnType<typeof answerOf>) => void) {
+        let last: string | undefined;
+        const look = () => {
+          const answer = answerOf(asked);
+          const seen = answer.docs.map(({ id, updateTime }) => `${id} ${Number(updateTime)}`).join();
+          if (seen === last) return;
+          last = seen;
+          here(() => onNext(answer));
+        };
+        const end = documents.onCommit(look);
+        look();
+        return end;
+      },
+    };
+  };
+
+  const writing = (writes: Write[]) => ({
+    create: (ref: Ref, fields: Fields) => void writes.push({ kind: 'create', ref, fields, only: {} }),
+    set: (ref: Ref, fields: Fields) => void writes.push({ kind: 'set', ref, fields, only: {} }),
+    update: (ref: Ref, fields: Fields, only: Precondition = {}) => void writes.push({ kind: 'update', ref, fields, only }),
+    delete: (ref: Ref, only: Precondition = {}) => void writes.push({ kind: 'delete', ref, fields: {}, only }),
+  });
+
+  /** One try: what it has read must be so still at each further read, and when it commits. */
+  const transact = async <T>(work: (transaction: object) => Promise<T>): Promise<T> => {
+    const writes: Write[] = [];
+    const seen: (() => boolean)[] = [];
+    const versionsIn = (asked: Asked) =>
+      documents
+        .find(asked)
+        .map(({ id, kept }) => `${id} ${Number(kept.updatedAt)}`)
+        .join();
+    const check = () => {
+      if (!seen.every((isSo) => isSo())) throw coded(codes.aborted, 'another transaction has won');
+    };
+    const noting = (what: Ref | { readonly asked: Asked }) => {
+      if ('asked' in what) {
+        const versions = versionsIn(what.asked);
+        seen.push(() => versionsIn(what.asked) === versions);
+        return answerOf(what.asked);
+      }
+      const before = documents.get(what.parent, what.id);
+      seen.push(() => documents.get(what.parent, what.id) === before);
+      return snapshot(what, before);
+    };
+    const reading = <R>(what: string, answer: () => R) =>
+      call(what, () => {
+        check();
+        return answer();
+      });
+    const result = await work({
+      ...writing(writes),
+      _writeBatch: {
+        get isEmpty() {
+          return writes.length === 0;
+        },
+      },
+      get: (what: Ref | { readonly asked: Asked }) => reading('a read in a transaction', () => noting(what)),
+      getAll: (...refs: Ref[]) => reading('a read in a transaction', () => refs.map(noting)),
+    });
+    await reading(`the commit of ${pathsOf(writes)}`, () => (writes.length > 0 ? documents.commit(writes) : []));
+    return result;
+  };
+
+  class Client {
+    static readonly FieldValue = { serverTimestamp: () => ofCommit };
+    collection = (path: string) => ({
+      ...query({ collection: path, conditions: [], orders: [] }),
+      path,
+      doc: (id: string) => documentRef(path, id),
+    });
+    doc = (path: string) => documentRef(path.slice(0, path.lastIndexOf('/')), path.slice(path.lastIndexOf('/') + 1));
+    getAll = (...refs: Ref[]) => call(`a read of ${refs.map(({ path }) => path).join(', ')}`, () => refs.map(read));
+    batch = () => {
+      const writes: Write[] = [];
+      return {
+        ...writing(writes),
+        commit: () => call(`the write of ${pathsOf(writes)}`, () => documents.commit(writes).map((writeTime) => ({ writeTime }))),
+      };
+    };
+    runTransaction = async <T>(work: (transaction: object) => Promise<T>, { maxAttempts = 5 } = {}): Promise<T> => {
+      for (let tries = 1; ; tries++) {
+        try {
+          return await transact(work);
+        } catch (error) {
+          if ((error as { code?: unknown }).code !== codes.aborted || tries >= maxAttempts) throw error;
+          await pause(100 * tries);
+        }
+      }
+    };
+  }
+  const client = new Client();
+  return client as unknown as Firestore;
+}

@@ -1,0 +1,149 @@
+import { ToolkitError } from '../src/shared/core/errors.ts';
+import type { Clock, System } from '../src/shared/core/ports.ts';
+import type { Dice } from './chance.ts';
+import type { VirtualTime } from './time.ts';
+
+/** How likely a call of a machine to a service is to end badly. */
+export type CallTrouble = {
+  /** It never arrives. */
+  readonly refused: number;
+  /** It is done, and its caller hears an error. */
+  readonly lost: number;
+  /** Its caller hears an error, and it is done long after that. */
+  readonly late: number;
+  /** It takes seconds. */
+  readonly slow: number;
+  /** The machine is frozen before it hears the answer. */
+  readonly frozen: number;
+};
+
+export type Machine = {
+  readonly name: string;
+  readonly system: System;
+  isAlive(): boolean;
+  /** When it was stopped, for a while or for good. */
+  readonly stops: readonly number[];
+  kill(): void;
+  /** Nothing of it happens until then; what came meanwhile happens at once after that. */
+  freeze(untilMs: number): void;
+  /** Runs on this machine, as soon as it can. */
+  here(run: () => void): void;
+  /** Does something at a service, and hears of it; `failure` is what it hears where the service gives no answer. */
+  call<T>(what: string, apply: () => T | Promise<T>, failure?: () => Error): Promise<T>;
+  /** A service, each of whose methods is a call of this machine. */
+  reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE'): Port;
+};
+
+export type MachineParts = {
+  readonly name: string;
+  readonly time: VirtualTime;
+  readonly dice: Dice;
+  /** How far its clock is ahead. */
+  readonly skewMs: number;
+  readonly trouble: () => CallTrouble;
+  /** A service that is down for everybody refuses all calls. */
+  readonly isDown: () => boolean;
+  readonly tell: (text: () => string) => void;
+};
+
+/** A call that its caller has given up is done after so long at most. */
+const lateMs = 90_000;
+const lateInOutage = 0.3;
+const longestFreezeMs = 150_000;
+
+const ends = {
+  refused: 'does not arrive',
+  lost: 'is done, and its answer is lost',
+  late: 'is given up, and done later',
+  slow: 'takes seconds',
+} as const;
+
+/** What Google's clients throw for a service that gave no answer. */
+const unavailable = () => Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
+
+export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell }: MachineParts): Machine {
+  const bootedAtMs = time.nowMs();
+  let isDead = false;
+  let frozenUntilMs = 0;
+  const stops: number[] = [];
+  let ids = 0;
+
+  /** Runs on this machine at an instant, or when it thaws; never, where it is dead by then. */
+  const at = (atMs: number, run: () => void): (() => void) => {
+    let cancel = time.at(atMs, () => {
+      if (isDead) return;
+      if (time.nowMs() < frozenUntilMs) cancel = at(frozenUntilMs, run);
+      else run();
+    });
+    return () => cancel();
+  };
+  const clock: Clock = {
+    nowMs: () => time.nowMs() + skewMs,
+    monotonicMs: () => time.nowMs() - bootedAtMs,
+    after: (delayMs, run) => at(time.nowMs() + delayMs, run),
+  };
+
+  const freeze = (untilMs: number) => {
+    tell(() => `${name} is frozen for ${untilMs - time.nowMs()} ms`);
+    frozenUntilMs = Math.max(frozenUntilMs, untilMs);
+    stops.push(time.nowMs());
+  };
+
+  const endOf = (): 'answered' | 'refused' | 'lost' | 'late' | 'slow' => {
+    const { refused, lost, late, slow, frozen } = trouble();
+    // What was sent when a service went down may be done once it is back.
+    if (isDown()) return dice.strikes('late', lateInOutage) ? 'late' : 'refused';
+    if (dice.strikes('refused', refused)) return 'refused';
+    if (dice.strikes('lost', lost)) return 'lost';
+    if (dice.strikes('late', late)) return 'late';
+    if (dice.strikes('frozen', frozen)) freeze(time.nowMs() + dice.below(longestFreezeMs));
+    return dice.strikes('slow', slow) ? 'slow' : 'answered';
+  };
+
+  const call = <T>(what: string, apply: () => T | Promise<T>, failure: () => Error = unavailable): Promise<T> =>
+    new Promise((resolve, reject) => {
+      const end = endOf();
+      if (end !== 'answered') tell(() => `${name}: ${what} ${ends[end]}`);
+      const answer = (tell: () => void) => void at(time.nowMs() + 1 + dice.below(10), tell);
+      if (end === 'refused') return answer(() => reject(failure()));
+      const toMs = end === 'late' ? dice.below(lateMs) : end === 'slow' ? dice.below(9_000) : 1 + dice.below(10);
+      if (end === 'late') answer(() => reject(failure()));
+      time.at(time.nowMs() + toMs, () => {
+        // What is thrown at once is an answer too.
+        const done = (async () => apply())();
+        if (end === 'lost' || end === 'late') {
+          const lost = () => end === 'lost' && answer(() => reject(failure()));
+          void done.then(lost, lost);
+          return;
+        }
+        done.then(
+          (value) => answer(() => resolve(value)),
+          (error: unknown) => answer(() => reject(error)),
+        );
+      });
+    });
+
+  return {
+    name,
+    system: { clock, randomId: () => `${name}-${++ids}`, random: () => dice.next() },
+    isAlive: () => !isDead,
+    stops,
+    kill() {
+      isDead = true;
+      stops.push(time.nowMs());
+    },
+    freeze,
+    here: (run) => void at(time.nowMs() + 1 + dice.below(10), run),
+    call,
+    reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE'): Port {
+      const failure = () => new ToolkitError(code, 'no answer');
+      const calls = Object.entries(port).map(([name, member]: [string, unknown]) => [
+        name,
+        typeof member === 'function'
+          ? (...args: unknown[]) => call(`a call of ${name}`, () => Reflect.apply(member, port, args), failure)
+          : member,
+      ]);
+      return Object.fromEntries(calls) as Port;
+    },
+  };
+}

@@ -1,0 +1,144 @@
+import type { BrokerTrouble } from './broker.ts';
+import { createDice } from './chance.ts';
+import type { CallTrouble } from './machine.ts';
+
+/** A message that somebody publishes; instants are counted from the beginning of the run. */
+export type Sent = {
+  readonly key: string;
+  readonly atMs: number;
+  /**
+   * `direct`: by `publish`. `transaction`: with a document of its publisher's. `regretted`: the same, and the transaction is rolled back. `function`: to the
+   * topic of the delay function.
+   */
+  readonly way: 'direct' | 'transaction' | 'regretted' | 'function';
+  readonly stream?: string;
+  readonly dueMs?: number;
+  /** Its publisher tries again then, though it was told that the message is published. */
+  readonly againMs?: number;
+};
+
+/** What an operator does to a delayed message. */
+export type Act = { readonly kind: 'cancel' | 'move'; readonly key: string; readonly atMs: number; readonly toMs: number };
+
+/** What happens to a process, or to all of them; after a kill another one takes its place in `forMs`. */
+export type Disaster = {
+  readonly kind: 'kill' | 'freeze' | 'outage' | 'failover';
+  readonly atMs: number;
+  readonly place: number;
+  readonly forMs: number;
+};
+
+/** How the consumer is set up. */
+export type Setup = {
+  readonly store: 'firestore' | 'redis' | 'two-tier';
+  /** The handler's writes commit with the record that its message is done. */
+  readonly transaction: boolean;
+  /** A handler that writes in a transaction reads there before. */
+  readonly reads: boolean;
+  readonly ledgerAll: boolean;
+  readonly leaseMs: number;
+  readonly storeTimeoutMs: number;
+  /** Numbers of a stream that are committed together. */
+  readonly commitEvery: number;
+  /** What becomes of a number that has failed too often. */
+  readonly onPoison: 'block' | 'deadLetter';
+  /** After how many failures a message is given up; 0: never. */
+  readonly maxAttempts: number;
+};
+
+/** How likely a run of a handler is to end badly. */
+export type HandlerTrouble = {
+  readonly fails: number;
+  /** It takes minutes. */
+  readonly slow: number;
+  /** Its process is killed before or after the effect. */
+  readonly killed: number;
+  /** Its process is frozen there. */
+  readonly frozen: number;
+};
+
+/** Everything that is to happen in a run, so that a run can be repeated and shortened. */
+export type Plan = {
+  readonly seed: number;
+  readonly setup: Setup;
+  readonly messages: readonly Sent[];
+  readonly acts: readonly Act[];
+  readonly disasters: readonly Disaster[];
+  /** For so long things go wrong. */
+  readonly troubledMs: number;
+  readonly broker: BrokerTrouble;
+  readonly calls: CallTrouble;
+  readonly handler: HandlerTrouble;
+  /** How far the clock of each process is ahead. */
+  readonly skewsMs: readonly number[];
+  /** What would go wrong by chance, and does not. */
+  readonly spared: readonly string[];
+};
+
+/** When each run begins. */
+export const startMs = Date.UTC(2026, 0, 1);
+const minute = 60_000;
+export const places = 3;
+
+export function planOf(seed: number): Plan {
+  const dice = createDice(seed, 'plan', { spared: new Set(), struck: [] });
+  const troubledMs = (2 + dice.below(8)) * minute;
+  const some = <T>(most: number, make: (index: number) => T): T[] =>
+    Array.from({ length: dice.below(most + 1) }, (_, index) => make(index));
+  const chance = (most: number) => (dice.isBelow(0.5) ? 0 : dice.next() * most);
+  const when = () => dice.below(troubledMs);
+  const pick = <T>(...all: readonly [T, ...T[]]): T => all[dice.below(all.length)] ?? all[0];
+  const streams = 1 + dice.below(2);
+  const stream = () => ({ stream: `s${dice.below(streams)}` });
+  const later = (atMs: number) => ({ dueMs: atMs + dice.below(8 * minute) });
+  const messages: Sent[] = [
+    ...some(4, (index): Sent => {
+      const atMs = when();
+      const way = pick('direct', 'transaction', 'regretted');
+      return { key: `plain-${index}`, atMs, way, ...(way === 'direct' && { againMs: atMs + dice.below(10 * minute) }) };
+    }),
+    ...some(
+      8,
+      (index): Sent => ({ key: `number-${index}`, atMs: when(), way: pick('direct', 'direct', 'transaction', 'regretted'), ...stream() }),
+    ),
+    ...some(4, (index): Sent => {
+      const atMs = when();
+      const way = pick('direct', 'transaction', 'function');
+      return { key: `later-${index}`, atMs, way, ...later(atMs), ...(way !== 'function' && dice.isBelow(0.3) && stream()) };
+    }),
+  ];
+  const leaseMs = pick(10_000, 10_000, 60_000);
+  const delayed = messages.filter(({ dueMs, way }) => dueMs !== undefined && way !== 'function');
+  return {
+    ...{ seed, messages, troubledMs, spared: [] },
+    setup: {
+      store: pick('firestore', 'redis', 'two-tier'),
+      transaction: dice.isBelow(0.4),
+      reads: dice.isBelow(0.5),
+      ledgerAll: dice.isBelow(0.7),
+      leaseMs,
+      // As by default, a lease outlasts some calls that get no answer.
+      storeTimeoutMs: leaseMs === 60_000 ? pick(1_000, 10_000) : 1_000,
+      commitEvery: pick(1, 1, 5),
+      onPoison: pick('block', 'deadLetter'),
+      maxAttempts: pick(0, 2, 2, 5),
+    },
+    acts: delayed.flatMap(({ key, atMs, dueMs }): Act[] => {
+      if (dice.isBelow(0.5)) return [];
+      // Often just when the message is due.
+      const thenMs = dice.isBelow(0.5) ? atMs + dice.below(8 * minute) : (dueMs ?? 0) + dice.below(400) - 200;
+      return [{ kind: pick('cancel', 'move'), key, atMs: thenMs, toMs: thenMs + dice.below(8 * minute) }];
+    }),
+    disasters: some(6, () => ({
+      kind: pick('kill', 'kill', 'kill', 'freeze', 'freeze', 'outage', 'failover'),
+      atMs: when(),
+      place: dice.below(places),
+      forMs: dice.below(90_000),
+    })),
+    broker: { duplicate: chance(0.5), detour: chance(0.5), lostAck: chance(0.2) },
+    // More than a quarter of all calls for minutes, and a store may not take the end of a run for a whole lease.
+    calls: { refused: chance(0.08), lost: chance(0.08), late: chance(0.08), slow: chance(0.12), frozen: chance(0.01) },
+    handler: { fails: chance(0.6), slow: chance(0.4), killed: chance(0.3), frozen: chance(0.4) },
+    skewsMs: Array.from({ length: places }, () => (dice.isBelow(0.3) ? dice.below(2 * minute) - minute : 0)),
+  };
+}

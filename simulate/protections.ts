@@ -1,0 +1,242 @@
+import { readFileSync } from 'node:fs';
+import { registerHooks } from 'node:module';
+import { fileURLToPath } from 'node:url';
+
+/** A line of the toolkit that keeps a promise, and what stands there without it. */
+export type Protection = {
+  /** What `--without` takes. */
+  readonly name: string;
+  /** Under `src/`. */
+  readonly file: string;
+  /** Once in the file. */
+  readonly line: string;
+  readonly without: string;
+};
+
+export const protections: readonly Protection[] = [
+  {
+    name: 'a write whose answer was lost is known again',
+    file: 'shared/core/records.ts',
+    line: 'if (current && isWrite(record, current.record)) return',
+    without: 'if (false) return',
+  },
+  {
+    name: 'a write is known by its run',
+    file: 'shared/core/records.ts',
+    line: 'stored.rev === rev && stored.runId === runId && stored.opId === opId',
+    without: 'stored.rev === rev',
+  },
+  {
+    name: 'a lease is renewed while its handler runs',
+    file: 'shared/core/lease.ts',
+    line: 'this.renew()\n      .catch',
+    without: 'Promise.resolve()\n      .catch',
+  },
+  {
+    name: 'no revision is used twice',
+    file: 'shared/core/lease.ts',
+    line: 'this.#sentRev = Math.max(this.#sentRev, this.#record.rev) + 1;',
+    without: 'this.#sentRev = this.#record.rev + 1;',
+  },
+  {
+    name: 'the end of a run is not written over another run',
+    file: 'shared/core/lease.ts',
+    line: "if (current.record.runId !== this.#record.runId) return 'lost';",
+    without: '',
+  },
+  {
+    name: 'a signal looks at the lease when it is asked',
+    file: 'shared/core/lease.ts',
+    line: 'if (this.isOver()) this.#loseToTime();',
+    without: '',
+  },
+  {
+    name: 'a signal aborts when its lease is over',
+    file: 'shared/core/lease.ts',
+    line: '#loseToTime(): void {',
+    without: '#loseToTime(): void {\n    return;',
+  },
+  {
+    name: 'a claim that lands late is taken back',
+    file: 'shared/dedup/run.ts',
+    line: 'late.forsake(key, claim, expected);',
+    without: ';',
+  },
+  {
+    name: 'a key is held for a lease',
+    file: 'shared/dedup/decide.ts',
+    line: 'if (nowMs >= leaseEndsAtMs) {',
+    without: 'if (true) {',
+  },
+  {
+    name: 'a finished key does not run again',
+    file: 'shared/dedup/decide.ts',
+    line: "if (record.state === 'done') return",
+    without: 'if (false) return',
+  },
+  {
+    name: 'a finished key does not run again in a transaction',
+    file: 'shared/dedup/decide.ts',
+    line: "if (record.state !== 'done') {",
+    without: 'if (true) {',
+  },
+  {
+    name: 'a run that the store did not take the end of tries again',
+    file: 'shared/dedup/run.ts',
+    line: 'void finishLater(claim, finish);',
+    without: '',
+  },
+  {
+    name: 'a frozen process asks for its key before it begins',
+    file: 'shared/dedup/run.ts',
+    line: "if (lease.isOver() && !(await renewed(lease, claimed, claim))) return { kind: 'leaseLost' };",
+    without: '',
+  },
+  {
+    name: 'a copy is not acked for a run that failed',
+    file: 'shared/dedup/dedup.ts',
+    line: "if (verdict.kind !== 'ack') return verdict;",
+    without: '',
+  },
+  {
+    name: 'a new record is only created',
+    file: 'shared/firestore/records.ts',
+    line: "if (expected === 'absent') batch.create(ref, fields);",
+    without: "if (expected === 'absent') batch.set(ref, fields);",
+  },
+  {
+    name: 'a record is written over the version that was read',
+    file: 'shared/firestore/records.ts',
+    line: 'fields, unchangedSince(db, expected));',
+    without: 'fields);',
+  },
+  {
+    name: 'a stream is held for a lease',
+    file: 'shared/fifo/decide.ts',
+    line: "if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };",
+    without: '',
+  },
+  {
+    name: 'a number waits for the one before it',
+    file: 'shared/fifo/decide.ts',
+    line: "if (delta > 1) return { kind: 'early', delta };",
+    without: '',
+  },
+  {
+    name: 'a number that is over does not run again',
+    file: 'shared/fifo/decide.ts',
+    line: 'if (delta < 1) return decideOld(cursor, arrival);',
+    without: '',
+  },
+  {
+    name: 'an early message is acked once it is stored',
+    file: 'shared/fifo/fifo.ts',
+    line: 'const there = await store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs));',
+    without: 'const there = undefined; void store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs)).catch(() => {});',
+  },
+  {
+    name: 'a sweep runs what was forgotten',
+    file: 'shared/fifo/sweep.ts',
+    line: 'if (!lowest) return;\n',
+    without: 'return;\n',
+  },
+  {
+    name: 'a number that reads what one before it writes gets a transaction of its own',
+    file: 'shared/firestore/transactions.ts',
+    line: 'isStale: () => stale || reads.areLost,',
+    without: 'isStale: () => reads.areLost,',
+  },
+  {
+    name: 'the position tells whether a transaction committed',
+    file: 'shared/fifo/inbox-fifo.ts',
+    line: 'if (found && isWrite(cursor, found.record)) {',
+    without: 'if (found) {',
+  },
+  {
+    name: 'a counter gives each number once',
+    file: 'shared/firestore/streams.ts',
+    line: '{ ...counter }, unchangedSince(db, expected));',
+    without: '{ ...counter });',
+  },
+  {
+    name: 'a key that has its number keeps it',
+    file: 'shared/outbox/numbering.ts',
+    line: 'old.push(...seen.entries.filter((entry) => entry !== undefined));',
+    without: '',
+  },
+  {
+    name: 'the task of another generation publishes nothing',
+    file: 'shared/delay/decide.ts',
+    line: "if (record.generation > task.generation) return { kind: 'rearm', record };",
+    without: '',
+  },
+  {
+    name: 'a cancelled message is not released',
+    file: 'shared/delay/decide.ts',
+    line: "record.state === 'fired' || record.state === 'cancelled' || record.generation",
+    without: "record.state === 'fired' || record.generation",
+  },
+  {
+    name: 'a cancel that comes during the release is too late',
+    file: 'shared/delay/decide.ts',
+    line: "if (state === 'pending' || state === 'cancelled') return { kind: 'write', record: cancelled(record, current.nowMs, opId) };",
+    without: "if (state !== 'fired') return { kind: 'write', record: cancelled(record, current.nowMs, opId) };",
+  },
+  {
+    name: 'a cancelled number goes back to its stream',
+    file: 'shared/delay/client.ts',
+    line: 'await publishOwed(parts, end.record.owed);',
+    without: '',
+  },
+  {
+    name: 'a delayed message is acked once it has its task',
+    file: 'shared/delay/on-message.ts',
+    line: 'await armTask(parts, scheduled);',
+    without: 'void armTask(parts, scheduled).catch(() => {});',
+  },
+  {
+    name: 'a transaction leaves a mark for the task that is to be made',
+    file: 'connect/task-marks.ts',
+    line: 'transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0 });',
+    without: '',
+  },
+  {
+    name: 'the mark of a task goes once there is the task',
+    file: 'connect/delays-within.ts',
+    line: "if (record.state === 'pending') await armEntry(parts.scheduler, record);",
+    without: "if (record.state === 'pending') void armEntry(parts.scheduler, record).catch(() => {});",
+  },
+  {
+    name: 'the relay publishes what its publisher did not',
+    file: 'shared/outbox/relay.ts',
+    line: 'if (atWork.has(stream)) return;',
+    without: 'return;',
+  },
+  {
+    name: 'an entry is marked once its message is published',
+    file: 'shared/outbox/relay-turns.ts',
+    line: 'const messageIds = await publishRequest(publisher, entries);',
+    without: 'const messageIds = []; void publishRequest(publisher, entries).catch(() => {});',
+  },
+  {
+    name: 'a dead letter is kept before its number is over',
+    file: 'shared/fifo/failures.ts',
+    line: 'await publish();',
+    without: 'void publish().catch(() => {});',
+  },
+];
+
+const sourceOf = ({ file }: Protection): URL => new URL(`../src/${file}`, import.meta.url);
+
+/** Has this thread load the toolkit without a protection. To be called before anything of it is loaded. */
+export function takeOut(protection: Protection): void {
+  const url = sourceOf(protection).href;
+  const source = readFileSync(fileURLToPath(url), 'utf8');
+  if (source.split(protection.line).length !== 2) throw new Error(`${protection.file} must have this line once: ${protection.line}`);
+  registerHooks({
+    load(loaded, context, nextLoad) {
+      if (loaded !== url) return nextLoad(loaded, context);
+      return { format: 'module-typescript', shortCircuit: true, source: source.replace(protection.line, () => protection.without) };
+    },
+  });
+}
