@@ -49,6 +49,7 @@ const project = (name: string, extra: Record<string, unknown> = {}) => ({
     env: { METADATA_SERVER_DETECTION: 'none', GOOGLE_CLOUD_PROJECT: 'ptk-test' },
     // A file leaves nothing behind, so one process takes many: Google's clients alone take longer to load than most files to run.
     isolate: false,
+    setupFiles: ['test/support/own-environment.ts'],
     testTimeout: 20_000,
     hookTimeout: 60_000,
     expect: { poll: { timeout: 10_000 } },
