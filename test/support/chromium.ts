@@ -15,9 +15,12 @@ export const quietChromium: string[] = [
   ...['--no-first-run', '--disable-gpu'],
 ];
 
-/** By `CHROMIUM`, or on PATH, where Debian's package is installed if the machine lets us. */
-export const chromiumPath = (): string | undefined =>
-  process.env.CHROMIUM || (installed('chromium') ? spawnSync('which', ['chromium'], { encoding: 'utf8' }).stdout.trim() : undefined);
+/** By `CHROMIUM`, or on PATH, where Debian's package is installed if the machine lets us. The headless shell comes first: it draws no browser window around each page. */
+export function chromiumPath(): string | undefined {
+  if (process.env.CHROMIUM) return process.env.CHROMIUM;
+  const command = (['chromium-headless-shell', 'chromium'] as const).find(installed);
+  return command && spawnSync('which', [command], { encoding: 'utf8' }).stdout.trim();
+}
 
 /** Looks for it once, for the tests of all files. */
 export default function setup(project: TestProject): void {

@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 
 /** Whether a command is on PATH, if need be by Debian's package of the same name. */
-export function installed(command: 'redis-server' | 'valkey-server' | 'chromium'): boolean {
+export function installed(command: 'redis-server' | 'valkey-server' | 'chromium' | 'chromium-headless-shell'): boolean {
   const isThere = () => spawnSync(command, ['--version']).status === 0;
   if (isThere()) return true;
   if (process.getuid?.() !== 0) return false;
