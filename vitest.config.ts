@@ -29,9 +29,11 @@ const withLongForm = {
 /**
  * What `npm test` leaves out whole. There `crash` kills functions of fifo, `dedup-settings` one of dedup and `emulator-flags` the emulator,
  * `delay-shutdown` ends a release, `console` and `console-emulator` click and are refused, and the demo's messages go through what
- * `terraform/deployment` deploys.
+ * `terraform/deployment` deploys; `terraform/bad-input` has plans refused.
  */
-const onlyLong = ['console-streams', 'crash-*', 'demo'].map((file) => `test/e2e/${file}.test.ts`);
+const onlyLong = ['e2e/console-streams', 'e2e/crash-*', 'e2e/demo', 'terraform/changes', 'terraform/existing'].map(
+  (file) => `test/${file}.test.ts`,
+);
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
@@ -82,7 +84,7 @@ const projects = () => [
   project('unit', { exclude: alone }),
   project('unit-alone', { include: alone, isolate: true }),
   project('rules'),
-  project('terraform', { testTimeout: 90_000, globalSetup: [build] }),
+  project('terraform', { testTimeout: 90_000, exclude: onlyLong, globalSetup: [build] }),
   project('contract', { globalSetup: [redis] }),
   project('emulator', { globalSetup: [google] }),
   project('package', { testTimeout: 90_000, globalSetup: [build, pack] }),

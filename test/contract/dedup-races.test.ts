@@ -17,7 +17,7 @@ import { inForm } from '../support/long-form.ts';
 import { gate } from '../support/manual-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
-const messages = inForm({ short: 30, long: 200 });
+const messages = inForm({ short: 10, long: 200 });
 const copies = 50;
 /** So many messages are raced for at the same time. */
 const atOnce = 5;

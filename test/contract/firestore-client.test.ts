@@ -18,7 +18,7 @@ import { firestoreClient } from '../support/targets.ts';
 const databases = await firestoreDatabases();
 const another = secondFirestore(databases, databases.open().projectId);
 const lines = Array.from({ length: 20 }, (_, line) => `orders/o/lines/l${line + 10}`);
-const transactions = inForm({ short: 100, long: 200 });
+const transactions = inForm({ short: 60, long: 200 });
 /** Outside of a transaction, and as often inside. */
 const readings = inForm({ short: 6, long: 20 });
 const right = { count: 20, total: 2_000 };

@@ -1,5 +1,4 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { inLongForm, isLong } from '../support/long-form.ts';
 import { projectId } from './cases.ts';
 import type { Resource } from './provider/cloud.ts';
 import { type Provider, startProvider } from './provider/server.ts';
@@ -40,8 +39,6 @@ afterAll(async () => {
 
 const sentence = (errors: readonly string[]) => errors.join('\n').replaceAll(/\s+/g, ' ');
 
-/** Each takes a plan. In short: what goes with its messages, what keeps them for less time, and an input that keeps its first value. */
-const sample = ['a queue with its tasks', 'messages of a week', 'the database'];
 const refusals: readonly (readonly [string, Readonly<Record<string, unknown>>, string])[] = [
   ['the release that tasks call', { delay: { mode: 'handler-less', target_topics: ['reminders'] } }, 'the release on App Engine goes'],
   ['the grant on a topic that messages wait for', { delay: {} }, 'may wait for projects/my-project-1/topics/reminders, where nobody'],
@@ -61,7 +58,7 @@ const refusals: readonly (readonly [string, Readonly<Record<string, unknown>>, s
   ['the database', { firestore: { name: 'another' } }, 'firestore.name was "pubsub-toolkit" and is now "another"'],
 ];
 
-test.each(refusals.filter(([what]) => isLong || sample.includes(what)))('the plan refuses to take away %s', async (_, change, says) => {
+test.each(refusals)('the plan refuses to take away %s', async (_, change, says) => {
   expect(sentence(await withChange(change).plan())).toContain(says);
 });
 
@@ -70,15 +67,11 @@ test('what must stay for messages that wait can stay beside what is new', async 
   expect(await withChange({ queues, delay: { target_topics: ['reminders', 'orders'] } }).plan()).toEqual([]);
 });
 
-inLongForm(() => {
-  test('once nothing waits it changes, and is kept from then on', async () => {
-    const change = { topics: { final: 'orders' }, delay: { target_topics: ['reminders', 'ptk-final'] } };
-    expect(await withChange({ ...change, drained: ['topics.final'] }).apply()).toEqual([]);
-    expect(provider.cloud.find('google_pubsub_topic', `projects/${projectId}/topics/ptk-final`)).toBeDefined();
-    expect(await withChange(change).apply()).toEqual([]);
-    expect(await withChange(change).changes()).toEqual([]);
-    expect(sentence(await withChange({ ...change, topics: {} }).plan())).toContain(
-      'topics.final was "projects/my-project-1/topics/orders"',
-    );
-  });
+test('once nothing waits it changes, and is kept from then on', async () => {
+  const change = { topics: { final: 'orders' }, delay: { target_topics: ['reminders', 'ptk-final'] } };
+  expect(await withChange({ ...change, drained: ['topics.final'] }).apply()).toEqual([]);
+  expect(provider.cloud.find('google_pubsub_topic', `projects/${projectId}/topics/ptk-final`)).toBeDefined();
+  expect(await withChange(change).apply()).toEqual([]);
+  expect(await withChange(change).changes()).toEqual([]);
+  expect(sentence(await withChange({ ...change, topics: {} }).plan())).toContain('topics.final was "projects/my-project-1/topics/orders"');
 });

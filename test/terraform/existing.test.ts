@@ -1,7 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { inLongForm } from '../support/long-form.ts';
 import { projectId } from './cases.ts';
 import type { Resource } from './provider/cloud.ts';
 import { startProvider } from './provider/server.ts';
@@ -63,61 +62,59 @@ test('a database that exists is told of by apply, and is used with create = fals
   });
 });
 
-inLongForm(() => {
-  test('what exists is adopted as the guide says, and then changed like anything else', async () => {
-    const imports = importsIn('docs/deploy.md');
-    expect(imports).toHaveLength(3);
-    await inProject(Object.values(held), async ({ root, withVariables }) => {
-      writeFileSync(join(root, 'imports.tf'), imports.join('\n\n'));
-      const features = { features: { delay: true }, app_engine: { create: false, location: 'europe-west' } };
-      const adopting = withVariables(features);
-      expect(await adopting.apply()).toEqual([]);
-      expect(await adopting.changes()).toEqual([]);
-      const ending = withVariables({ ...features, labels: { team: 'orders' }, firestore: { delete_on_destroy: true } });
-      expect(await ending.apply()).toEqual([]);
-      expect(await ending.destroy()).toEqual([]);
-      expect(await ending.leftovers()).toEqual([]);
-    });
+test('what exists is adopted as the guide says, and then changed like anything else', async () => {
+  const imports = importsIn('docs/deploy.md');
+  expect(imports).toHaveLength(3);
+  await inProject(Object.values(held), async ({ root, withVariables }) => {
+    writeFileSync(join(root, 'imports.tf'), imports.join('\n\n'));
+    const features = { features: { delay: true }, app_engine: { create: false, location: 'europe-west' } };
+    const adopting = withVariables(features);
+    expect(await adopting.apply()).toEqual([]);
+    expect(await adopting.changes()).toEqual([]);
+    const ending = withVariables({ ...features, labels: { team: 'orders' }, firestore: { delete_on_destroy: true } });
+    expect(await ending.apply()).toEqual([]);
+    expect(await ending.destroy()).toEqual([]);
+    expect(await ending.leftovers()).toEqual([]);
   });
+});
 
-  test('what a destroy leaves is deployed to again as the README says', async () => {
-    await inProject([], async ({ withVariables }) => {
-      const features = { features: { dedup: true, fifo: true, delay: true } };
-      const first = withVariables(features);
-      expect(await first.apply()).toEqual([]);
-      expect(await first.destroy()).toEqual([]);
-      const refused = (await first.apply()).map((error) => /409: .* already exists/.exec(error)?.[0]).sort();
-      expect(refused).toEqual(['409: my-project-1 already exists', '409: projects/my-project-1/databases/pubsub-toolkit already exists']);
-      // A queue waits for the application, so its own refusal needs one that exists.
-      const without = {
-        ...features,
-        firestore: { create: false },
-        app_engine: { create: false, location: 'europe-west1', service: 'default' },
-      };
-      expect((await withVariables(without).apply()).join('\n')).toMatch(/400: a queue of the name \S+ was deleted a short while ago/);
-      const again = withVariables({ ...without, queues: { generation: 2 } });
-      expect(await again.apply()).toEqual([]);
-      expect(await again.changes()).toEqual([]);
-    });
+test('what a destroy leaves is deployed to again as the README says', async () => {
+  await inProject([], async ({ withVariables }) => {
+    const features = { features: { dedup: true, fifo: true, delay: true } };
+    const first = withVariables(features);
+    expect(await first.apply()).toEqual([]);
+    expect(await first.destroy()).toEqual([]);
+    const refused = (await first.apply()).map((error) => /409: .* already exists/.exec(error)?.[0]).sort();
+    expect(refused).toEqual(['409: my-project-1 already exists', '409: projects/my-project-1/databases/pubsub-toolkit already exists']);
+    // A queue waits for the application, so its own refusal needs one that exists.
+    const without = {
+      ...features,
+      firestore: { create: false },
+      app_engine: { create: false, location: 'europe-west1', service: 'default' },
+    };
+    expect((await withVariables(without).apply()).join('\n')).toMatch(/400: a queue of the name \S+ was deleted a short while ago/);
+    const again = withVariables({ ...without, queues: { generation: 2 } });
+    expect(await again.apply()).toEqual([]);
+    expect(await again.changes()).toEqual([]);
   });
+});
 
-  test('a Valkey of the first version gets a larger node in place, by a change of nothing else, and keeps its keys', async () => {
-    await inProject([], async ({ withVariables }) => {
-      const valkey = { dedup_backend: 'valkey', features: { observability: false } };
-      const cacheOf = async (deployment: Deployment) => {
-        const [cache] = worldOf(await deployment.state()).all('google_memorystore_instance');
-        return { ...cache?.values };
-      };
-      // The first version had no other type.
-      const first = withVariables({ ...valkey, cache: { node_type: 'SHARED_CORE_NANO' } });
-      expect(await first.apply()).toEqual([]);
-      const before = await cacheOf(first);
-      const next = withVariables(valkey);
-      expect(await next.changes()).toEqual(['module.cache[0].google_memorystore_instance.this[0]: update']);
-      expect(await next.apply()).toEqual([]);
-      // With another member beside the node type, but for engine_configs, the service refuses the update.
-      expect(await cacheOf(next)).toEqual({ ...before, node_type: 'STANDARD_SMALL' });
-      expect(await next.changes()).toEqual([]);
-    });
+test('a Valkey of the first version gets a larger node in place, by a change of nothing else, and keeps its keys', async () => {
+  await inProject([], async ({ withVariables }) => {
+    const valkey = { dedup_backend: 'valkey', features: { observability: false } };
+    const cacheOf = async (deployment: Deployment) => {
+      const [cache] = worldOf(await deployment.state()).all('google_memorystore_instance');
+      return { ...cache?.values };
+    };
+    // The first version had no other type.
+    const first = withVariables({ ...valkey, cache: { node_type: 'SHARED_CORE_NANO' } });
+    expect(await first.apply()).toEqual([]);
+    const before = await cacheOf(first);
+    const next = withVariables(valkey);
+    expect(await next.changes()).toEqual(['module.cache[0].google_memorystore_instance.this[0]: update']);
+    expect(await next.apply()).toEqual([]);
+    // With another member beside the node type, but for engine_configs, the service refuses the update.
+    expect(await cacheOf(next)).toEqual({ ...before, node_type: 'STANDARD_SMALL' });
+    expect(await next.changes()).toEqual([]);
   });
 });

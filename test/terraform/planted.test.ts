@@ -9,8 +9,8 @@ import { treeOfRepository } from './tiers/tier-b.ts';
 import { trees } from './trees.ts';
 import { copyOf, plant } from './workspace.ts';
 
-/** Of what Terraform must find: a missing grant, a missing setting and a wrong name. Each takes a plan of the whole deployment. */
-const sample = ['no grant on the dead-letter topic', 'nobody sweeps', 'an alert on a metric that there is not'];
+/** Of what Terraform must find: a missing grant. Each fault takes a plan of the whole deployment. */
+const sample = ['no grant on the dead-letter topic'];
 const withTerraform = plantedFaults.filter(({ tier }) => tier === 'B');
 const tried = inForm({ short: withTerraform.filter(({ kind }) => sample.includes(kind)), long: withTerraform });
 const deployed = inForm({ short: ['terraform'] as const, long: Object.keys(trees) as (keyof typeof trees)[] });

@@ -42,7 +42,7 @@ export async function readTree(root: string): Promise<Tree> {
     try {
       // The parser must see a name that it knows the syntax of.
       const name = path.endsWith('.tf') ? path : `${path}.tf`;
-      files.push({ path, configuration: (await parse(name, readFileSync(join(root, path), 'utf8'))) as Configuration });
+      files.push({ path, configuration: await parsedOnce(name, readFileSync(join(root, path), 'utf8')) });
     } catch (error) {
       unparsed.push({ path, reason: error instanceof Error ? error.message : String(error) });
     }
@@ -111,3 +111,12 @@ export function expressionsIn(text: string): readonly string[] {
 
 /** Whether a value is known from the text alone. */
 export const isLiteral = (value: unknown): boolean => !(typeof value === 'string' && /(^|[^$])[$%]\{/.test(value));
+
+const parsed = new Map<string, Configuration>();
+
+/** A tree with a planted fault differs from the one before in one file. */
+async function parsedOnce(name: string, text: string): Promise<Configuration> {
+  const configuration = parsed.get(text) ?? ((await parse(name, text)) as Configuration);
+  parsed.set(text, configuration);
+  return configuration;
+}
