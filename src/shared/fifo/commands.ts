@@ -135,7 +135,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const look = async ({ stream }: Pick<Place, 'stream'>): Promise<void> => {
       const status = await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream)));
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
-      const isMissing = status.state === 'waiting' && waitsMs >= gapTimeoutMs;
+      // A stream whose first number is missing has no cursor yet.
+      const isMissing = (status.state === 'waiting' || status.state === 'unknown') && waitsMs >= gapTimeoutMs;
       if (!status.blocked && (isMissing || (waitsMs > 0 && status.triedMs >= gapTimeoutMs))) found.push(status);
     };
     // Also those that a sweep has looked at just now, which puts them off.

@@ -99,10 +99,11 @@ describe('what the operator is shown', () => {
     await worker(numbered(2, { 'ptk-stream': 'hung' }), context());
     await worker(numbered(1, { 'ptk-stream': 'missing' }), context());
     await worker(numbered(3, { 'ptk-stream': 'missing' }), context());
+    await worker(numbered(2, { 'ptk-stream': 'never begun' }), context());
     await system.time.advance(long - 1);
     expect(await stands()).toEqual([]);
     await system.time.advance(1);
-    expect(await stands()).toEqual(['hung held', 'missing waiting']);
+    expect(await stands()).toEqual(['hung held', 'missing waiting', 'never begun unknown']);
   });
 
   test('a sweep tells of a handler that does not end, once it has had the time of a gap, and not of one whose messages all came in time', async () => {
