@@ -8,6 +8,8 @@ type Forsaken = { readonly claims: Map<string, Version | 'absent'>; untilMs: num
 
 const firstPauseMs = 500;
 const longestPauseMs = 10_000;
+/** A look that fails is not the last one, unless the store stays away for so long. */
+const longestOutageMs = 120_000;
 /** Keys that are remembered after the search for their claims has ended, so that a redelivery still knows them. */
 const mostKeys = 10_000;
 
@@ -32,12 +34,14 @@ export function createLateClaims<R extends Leased>(parts: StoreParts<R>, log: Lo
   };
 
   const watch = async (key: string, given: Forsaken): Promise<void> => {
+    const latestMs = given.untilMs + longestOutageMs;
     for (let pauseMs = firstPauseMs; clock.monotonicMs() < given.untilMs; pauseMs = Math.min(pauseMs * 2, longestPauseMs)) {
       // The last look is at the end: the claim may have landed just before.
       await pause(clock, Math.min(jittered(parts.system, pauseMs), given.untilMs - clock.monotonicMs()));
       try {
         if (!(await look(key, given))) return void forsaken.delete(key);
       } catch (error) {
+        given.untilMs = Math.max(given.untilMs, Math.min(clock.monotonicMs() + pauseMs, latestMs));
         log.debug({ key, reason: textOf(error) }, 'not known yet whether a claim has landed');
       }
     }

@@ -1,19 +1,22 @@
 import { expect, test } from 'vitest';
-import { createLateClaims } from '../../../src/shared/core/late-claims.ts';
+import { createLateClaims, type FreeClaim } from '../../../src/shared/core/late-claims.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
 type Held = { readonly rev: number; readonly runId: string; readonly leaseMs: number };
 
+const free: FreeClaim<Held> = (record, writeId) => ({
+  record: { ...record, rev: record.rev + 1, runId: `free ${writeId}` },
+  keepMs: 'forever',
+});
+
 test.each([600, 4_000, 9_900])(
   'a claim that was given up, and lands %i ms later, is taken back before its lease is over',
   async (afterMs) => {
     const system = manualSystem();
     const store = memoryRecordStore<Held>(system.clock);
-    const late = createLateClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, (record, writeId) =>
-      record.runId === '' ? undefined : { record: { ...record, rev: record.rev + 1, runId: `free ${writeId}` }, keepMs: 'forever' },
-    );
+    const late = createLateClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, free);
     late.forsake('k', { runId: 'given up', leaseMs: 10_000 }, 'absent');
     await system.time.advance(afterMs);
     await store.put('k', { rev: 1, runId: 'given up', leaseMs: 10_000 }, 'absent', 'forever');
@@ -21,3 +24,17 @@ test.each([600, 4_000, 9_900])(
     expect((await store.get('k'))?.record.runId).toMatch(/^free /);
   },
 );
+
+test('a claim that landed in an outage longer than its lease is taken back once the store answers', async () => {
+  const system = manualSystem();
+  const records = memoryRecordStore<Held>(system.clock);
+  let isDown = true;
+  const store = { put: records.put, get: (key: string) => (isDown ? new Promise<never>(() => {}) : records.get(key)) };
+  const claim = { rev: 1, runId: 'given up', leaseMs: 10_000 };
+  createLateClaims<Held>({ store, system, storeTimeoutMs: 1_000 }, silentLog, free).forsake('k', claim, 'absent');
+  await records.put('k', claim, 'absent', 'forever');
+  await system.time.advance(30_000);
+  isDown = false;
+  await system.time.advance(12_000);
+  expect((await records.get('k'))?.record.runId).toMatch(/^free /);
+});
