@@ -20,12 +20,14 @@ export const recordId = documentId('c', hash('k'));
 export type RedrivingOptions = Pick<DedupParts, 'effects' | 'fingerprintOf'> & {
   readonly store?: RecordStore<DedupRecord>;
   readonly maxAttempts?: number;
+  /** As fifo tells it after so many replays. */
+  readonly round?: number;
   /** Of what the consumer is given, before it has run. */
   readonly onRun?: (data: string, idempotencyKey?: string) => void;
 };
 
 /** A consumer whose dead letters go to a box, and an operator in front of it. */
-export function redriving({ store: given, maxAttempts = 0, onRun = () => {}, ...consumerParts }: RedrivingOptions = {}) {
+export function redriving({ store: given, maxAttempts = 0, round = 0, onRun = () => {}, ...consumerParts }: RedrivingOptions = {}) {
   const system = manualSystem();
   const store = given ?? memoryRecordStore<DedupRecord>(system.clock);
   const letters = memoryLetters();
@@ -39,7 +41,7 @@ export function redriving({ store: given, maxAttempts = 0, onRun = () => {}, ...
     ran.push(text);
   });
   const deliver = async (message: Message): Promise<string> => {
-    const verdict = await handle(message, context());
+    const verdict = await handle(message, { ...context(), round });
     if (verdict.kind === 'deadLetter') await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
     return verdict.reason;
   };

@@ -1,5 +1,5 @@
 import { askingSignal } from './delivery.ts';
-import { textOf } from './errors.ts';
+import { ToolkitError, textOf } from './errors.ts';
 import type { Log, RecordStore, Revised, Version } from './ports.ts';
 import { type StoreParts, settledGet, settledPut } from './records.ts';
 
@@ -86,6 +86,13 @@ export class Lease<R extends Leased> {
   /** Whether the lease has run out by this process's own clock, as after a freeze: it is to be renewed before anything begins. */
   isOver(): boolean {
     return this.#state === 'held' && this.#parts.system.clock.monotonicMs() >= this.#sentAtMs + this.#record.leaseMs;
+  }
+
+  /** Renews a lease that is over; false when another run has taken over. @throws STORE_UNAVAILABLE, also where it is over again by the answer */
+  async regain(): Promise<boolean> {
+    const isHeld = await this.renew();
+    if (this.isOver()) throw new ToolkitError('STORE_UNAVAILABLE', `the lease of ${this.#record.leaseMs} ms was not renewed in its time`);
+    return isHeld;
   }
 
   /** Writes now; false when another run has taken over. */

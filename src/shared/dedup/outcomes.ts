@@ -134,10 +134,12 @@ export type Evidence = {
   readonly fingerprint: string;
   readonly stored: string;
   readonly firstSeenAt: string;
+  /** Of a stream that was replayed: each round has a record of its own. */
+  readonly round?: number | undefined;
 };
 
-function evidence({ consumer }: OutcomeParts, record: DedupRecord, { keyHash, claim }: Delivery): string {
+function evidence({ consumer }: OutcomeParts, record: DedupRecord, { keyHash, claim, context }: Delivery): string {
   const firstSeenAt = new Date(record.firstSeenAtMs).toISOString();
   const found: Evidence = { consumer, keyHash, fingerprint: keptFingerprint(record, claim), stored: record.fingerprint, firstSeenAt };
-  return JSON.stringify(found);
+  return JSON.stringify({ ...found, round: context.round || undefined });
 }

@@ -34,10 +34,10 @@ export function createClaims(
   { leaseMs, ttlSeconds, maxAttempts }: Pick<Options<typeof dedupOptions>, 'leaseMs' | 'ttlSeconds' | 'maxAttempts'>,
 ): (keyed: KeyedWork, round?: number) => DedupClaim {
   const scope = consumerScope(consumer);
-  return ({ key, fingerprint, formerFingerprints, seqRef = null, messageId = '', originId = messageId }, round = 0) => {
+  return ({ key, fingerprint, formerFingerprints, seqRef = null, messageId = '', originId = messageId }, round) => {
     const keyHash = hash(key);
     return {
-      documentId: round === 0 ? `${scope}~${keyHash}` : `${scope}~${keyHash}~${round}`,
+      documentId: recordIdOf(scope, keyHash, round),
       keyHash,
       claim: {
         runId: system.randomId(),
@@ -56,6 +56,8 @@ export function createClaims(
     };
   };
 }
+
+export const recordIdOf = (scope: string, keyHash: string, round = 0): string => `${scope}~${keyHash}${round === 0 ? '' : `~${round}`}`;
 
 export const unreadableRecord = (documentId: string, found: string): ToolkitError =>
   new ToolkitError('RECORD_UNREADABLE', `the record ${documentId} is of ${found}; this version reads format 1`);
@@ -141,7 +143,7 @@ export function createRunner<Asked extends DedupClaim, T>(
   /** A process that was frozen after its claim may have lost the key before it begins. */
   const renewed = async (lease: Lease<DedupRecord>, { key, version }: ClaimedRecord<DedupRecord>, claim: Claim): Promise<boolean> => {
     try {
-      return await lease.renew();
+      return await lease.regain();
     } catch (error) {
       await lease.drop();
       late.forsake(key, claim, version);

@@ -69,7 +69,7 @@ export const lost = () => new ToolkitError('LEASE_LOST', 'another run took the s
 /** A process that was frozen may have lost the stream before the next handler begins. */
 async function holdOn(lease: Lease<Cursor>): Promise<void> {
   try {
-    if (lease.isOver() && !(await lease.renew())) throw lost();
+    if (lease.isOver() && !(await lease.regain())) throw lost();
   } catch (error) {
     await lease.drop();
     throw error;

@@ -1,6 +1,6 @@
-import { attribute, dedupKeyOf, documentId, type KeyOf, type Message, type SequenceRef, sequenceRefOf } from '../../shared/core/message.ts';
+import { attribute, dedupKeyOf, type KeyOf, type Message, type SequenceRef, sequenceRefOf } from '../../shared/core/message.ts';
 import type { Evidence } from '../../shared/dedup/outcomes.ts';
-import { consumerScope } from '../../shared/dedup/run.ts';
+import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
 import { deadAttempts } from '../../shared/transports/dead-letters.ts';
 import type { Letter } from './letter-box.ts';
 import { endsNumber, isReason, type Reason } from './reasons.ts';
@@ -61,7 +61,7 @@ export function caseOf(letter: Letter): Case {
     isNumberOver: endsNumber(reason),
     attempts: countOf(attributes[deadAttempts] ?? attributes[policy.attempts]),
     evidence,
-    documentId: evidence && documentId(consumerScope(evidence.consumer), evidence.keyHash),
+    documentId: evidence && recordIdOf(consumerScope(evidence.consumer), evidence.keyHash, evidence.round),
   };
 }
 
@@ -125,10 +125,10 @@ function evidenceOf(reason: Reason, detail: string): Evidence | undefined {
   if (!aboutKeys.includes(reason)) return undefined;
   try {
     // What had to be cut of the message is told in front of it.
-    const { consumer, keyHash, fingerprint, stored, firstSeenAt }: Evidence = JSON.parse(detail.slice(detail.indexOf('{')));
+    const { consumer, keyHash, fingerprint, stored, firstSeenAt, round }: Evidence = JSON.parse(detail.slice(detail.indexOf('{')));
     const isWhole = [consumer, fingerprint, stored, firstSeenAt].every((text) => typeof text === 'string') && digest.test(keyHash);
     consumerScope(consumer);
-    return isWhole ? { consumer, keyHash, fingerprint, stored, firstSeenAt } : undefined;
+    return isWhole ? { consumer, keyHash, fingerprint, stored, firstSeenAt, ...(Number.isSafeInteger(round) && { round }) } : undefined;
   } catch {
     // Written by something else: no JSON, or no names in it.
     return undefined;

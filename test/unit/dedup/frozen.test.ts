@@ -41,6 +41,22 @@ test('a process that was frozen between its claim and the answer begins nothing 
   expect([verdicts, charges]).toEqual([[ack('processed'), nack('leaseLost')], ['other']]);
 });
 
+test('a process that is frozen again while it renews its lease begins nothing either', async () => {
+  const { frozen, records, charges, worker, other } = setUp();
+  let writes = 0;
+  const freezing: RecordStore<DedupRecord> = {
+    get: records.get,
+    async put(...args) {
+      const answer = await records.put(...args);
+      if (++writes <= 2) frozen.freeze(3_000);
+      if (writes === 2) await other();
+      return answer;
+    },
+  };
+  const verdict = await worker(freezing, async () => void charges.push('thawed'))(testMessage(), context());
+  expect([verdict.kind, charges]).toEqual(['nack', ['other']]);
+});
+
 test('a handler that was frozen finds its signal aborted before it goes on', async () => {
   const { frozen, records, charges, worker, other } = setUp();
   const answer = gate();

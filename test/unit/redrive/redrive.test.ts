@@ -27,6 +27,12 @@ describe('redrive --as accept-new', () => {
     expect(ran).toEqual(['old', 'new']);
   });
 
+  test('runs a message that died in a stream that was replayed', async () => {
+    const { ask, ran, deliverPublished } = await withConflict({ round: 2 });
+    await ask('accept-new');
+    expect([await deliverPublished(), ran]).toEqual([['processed'], ['old', 'new']]);
+  });
+
   test.each(['before the record is written', 'before it is published', 'once it is published', 'before the ack', 'once it is acked'])(
     'that is killed %s, and run again, runs the message once',
     async (point) => {
