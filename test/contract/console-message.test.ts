@@ -113,6 +113,16 @@ describe('the life of a message', () => {
     expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', now: { kind: 'skipped' } }]);
   });
 
+  test('one that is to be replayed is not done, and then has the record of its new run', async () => {
+    const { consumer, commands, read } = await published('a');
+    const life = async () => (await read(readMessage, 'a')).lives[0];
+    await consumer('billing').deliver('a');
+    await commands('billing').replay('s', 1);
+    expect((await life())?.now.kind).not.toBe('done');
+    await consumer('billing').deliver('a');
+    expect(await life()).toMatchObject({ now: { kind: 'done' }, result: expect.stringMatching(/~1$/) });
+  });
+
   test('a delayed one is found by its id and by its key, until it is cancelled and after', async () => {
     const { delays, read } = open();
     await delays().schedule({ key: 'order 17', data: 'x' }, { id: 'call-17', inMs: minute });

@@ -2,7 +2,7 @@ import type { DocumentSnapshot } from '@google-cloud/firestore';
 import { checkedKey, hash, keyHashOf, type SequenceRef } from '../../shared/core/message.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
-import { consumerScope } from '../../shared/dedup/run.ts';
+import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
 import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
 import type { Parked } from '../../shared/fifo/store.ts';
 import { parkedId } from '../../shared/firestore/fifo.ts';
@@ -55,7 +55,12 @@ export async function readMessage(sources: Sources, key: string, stream?: string
   const [entries, delays, records] = await Promise.all([
     entriesOf(reading, keys, stream),
     delaysOf(reading, keys, byId),
-    recordsOf(sources, reading, keys, consumers),
+    recordsOf(
+      sources,
+      reading,
+      keys,
+      consumers.map((consumer) => ({ consumer, round: 0 })),
+    ),
   ]);
   const isAsked = (place: SequenceRef | null | undefined): place is SequenceRef => !!place && (!stream || place.stream === stream);
   const places = new Map(
@@ -72,9 +77,19 @@ export async function readMessage(sources: Sources, key: string, stream?: string
     const isHere = (other: SequenceRef | null | undefined) => placeKey(other) === placeKey(place);
     const entry = entries.find((one) => isHere(one.place));
     const delay = delays.find(({ seqRef }) => isHere(seqRef));
-    const seen = consumers.flatMap((consumer) => {
-      const record = records.find((one) => one.consumer === consumer && isHere(one.record.seqRef));
-      const position = place && positions.get(`${placeKey(place)} ${consumer}`);
+    const positionOf = (consumer: string) => place && positions.get(`${placeKey(place)} ${consumer}`);
+    const rounds = consumers.map((consumer) => ({ consumer, round: positionOf(consumer)?.cursor?.record.round ?? 0 }));
+    const replayed = await recordsOf(
+      sources,
+      reading,
+      keys,
+      rounds.filter(({ round }) => round > 0),
+    );
+    const seen = rounds.flatMap(({ consumer, round }) => {
+      const position = positionOf(consumer);
+      // The run before a replay says nothing of a number that is to run again.
+      const isAhead = round > 0 && (place?.sequence ?? 0) > (position?.cursor?.record.last ?? 0);
+      const record = [...replayed, ...(isAhead ? [] : records)].find((one) => one.consumer === consumer && isHere(one.record.seqRef));
       return record || position ? [{ consumer, record, ...position }] : [];
     });
     if (!entry && !delay && seen.length === 0) continue;
@@ -158,9 +173,11 @@ async function recordsOf(
   { redis, prefix }: Sources,
   reading: Reading,
   keys: readonly string[],
-  consumers: readonly string[],
+  consumers: readonly { readonly consumer: string; readonly round: number }[],
 ): Promise<readonly FoundRecord[]> {
-  const asked = consumers.flatMap((consumer) => keys.map((key) => ({ consumer, documentId: `${consumerScope(consumer)}~${hash(key)}` })));
+  const asked = consumers.flatMap(({ consumer, round }) =>
+    keys.map((key) => ({ consumer, documentId: recordIdOf(consumerScope(consumer), hash(key), round) })),
+  );
   const inRedis = redis && redisRecordStore<DedupRecord>(redis, `${prefix}ptk:dedup:`);
   const dedup = reading.collection('ptk-dedup');
   const [documents, others] = await Promise.all([
