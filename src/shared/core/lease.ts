@@ -88,11 +88,15 @@ export class Lease<R extends Leased> {
     return this.#state === 'held' && this.#parts.system.clock.monotonicMs() >= this.#sentAtMs + this.#record.leaseMs;
   }
 
-  /** Renews a lease that is over; false when another run has taken over. @throws STORE_UNAVAILABLE, also where it is over again by the answer */
+  /** Renews a lease that is over, and again where it is over by the answer; false when another run has taken over. @throws STORE_UNAVAILABLE */
   async regain(): Promise<boolean> {
-    const isHeld = await this.renew();
-    if (this.isOver()) throw new ToolkitError('STORE_UNAVAILABLE', `the lease of ${this.#record.leaseMs} ms was not renewed in its time`);
-    return isHeld;
+    const untilMs = this.#parts.system.clock.monotonicMs() + this.#parts.storeTimeoutMs;
+    for (let before = this.#version; await this.renew(); before = this.#version) {
+      if (!this.isOver()) return true;
+      if (this.#version === before || this.#sentAtMs >= untilMs)
+        throw new ToolkitError('STORE_UNAVAILABLE', 'the lease was not renewed in time');
+    }
+    return false;
   }
 
   /** Writes now; false when another run has taken over. */
