@@ -26,6 +26,31 @@ describe.concurrent('inboxFifo', () => {
     expect(await cursor()).toMatchObject({ last: 5, rev: 2, runId: '', by: 0 });
   });
 
+  test('numbers that come together read the position once, and their records in few calls', async () => {
+    const { client, process } = inboxFifo(databases);
+    const db = client();
+    let reads = 0;
+    const send = Reflect.get(db, 'requestStream').bind(db);
+    Reflect.set(db, 'requestStream', (...call: unknown[]) => {
+      reads += 1;
+      return send(...call);
+    });
+    expect(await deliverAll(process(writing(db), {}, db), upTo(10))).toEqual(processed(10));
+    // The position, the records of 1, of 2 to 6 and of 7 to 10, and the look behind the run.
+    expect(reads).toBe(5);
+  });
+
+  test('a run is acked though the next one takes the stream as soon as it has committed', async () => {
+    const { db, process } = inboxFifo(databases);
+    const real = firestoreFifoTransactions(db, system.clock);
+    const transact: typeof real.transact = async (...args) => {
+      const answer = await real.transact(...args);
+      await deliverAll(process(writing(db)), [2]);
+      return answer;
+    };
+    expect(await deliverAll(process(writing(db), { transactions: { transact } }), [1])).toEqual(processed(1));
+  });
+
   test('begins another transaction where a number reads what one before it writes, so each sees all before it', async () => {
     const { db, process, cursor } = inboxFifo(databases);
     expect(await deliverAll(process(summing(db)), [3, 2, 4, 1])).toEqual(processed(4));
@@ -221,11 +246,11 @@ describe.concurrent('inboxFifo', () => {
     };
     const slow: InboxHandler = async (message, own) => {
       await summing(over)(message, own);
-      await new Promise((resolve) => system.clock.after(60, () => resolve(undefined)));
+      await new Promise((resolve) => system.clock.after(300, () => resolve(undefined)));
     };
     const lasts: number[] = [];
     const seen = over.doc('ptk-cursors/c~s').onSnapshot((snapshot) => lasts.push(snapshot.get('last') ?? 0));
-    const verdicts = await deliverAll(process(slow, { store: { ...store, put }, options: { leaseMs: 120 } }, over), [5, 4, 3, 2, 1]);
+    const verdicts = await deliverAll(process(slow, { store: { ...store, put }, options: { leaseMs: 600 } }, over), [5, 4, 3, 2, 1]);
     await vi.waitFor(() => expect(lasts.at(-1)).toBe(5), 10_000);
     seen();
     expect(verdicts).toEqual(processed(5));

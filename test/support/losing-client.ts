@@ -9,13 +9,11 @@ export function losing(db: Firestore, times: number, code = 10): Firestore {
   const lossy = (transaction: Transaction) => {
     let reads = 0;
     const lost = () => reads++ > 0 && left-- > 0 && Promise.reject(Object.assign(new Error(`status ${code}`), { code }));
-    return withMember(
-      transaction,
-      'get',
-      (get) =>
-        (...args) =>
-          lost() || get(...args),
-    );
+    const unlessLost =
+      (read: Method): Method =>
+      (...args) =>
+        lost() || read(...args);
+    return withMember(withMember(transaction, 'get', unlessLost), 'getAll', unlessLost);
   };
   return withMember(
     db,

@@ -73,8 +73,9 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
     const untilMs = clock.monotonicMs() + holdMs;
     const leftMs = () => (mayWait(context) ? untilMs - clock.monotonicMs() : 0);
     for (let isWoken = false; ; ) {
-      // While a run of this process goes on in the stream, it may be about to take this delivery: no read of the cursor then.
-      const looks = isWoken || leftMs() <= 0 || !deliveries.isRunning(place.stream);
+      // A run of this process may be about to take this delivery, if one goes on or the number before it is here: no read of the cursor then.
+      const isBehind = deliveries.isRunning(place.stream) || deliveries.messageOf({ ...place, seq: place.seq - 1 });
+      const looks = isWoken || leftMs() <= 0 || !isBehind;
       const taken = looks ? await take(place, message, place.seq) : undefined;
       const waitMs = taken ? waitFor(taken, leftMs(), context) : leftMs();
       if (taken && waitMs <= 0) return taken;

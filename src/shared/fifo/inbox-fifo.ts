@@ -2,6 +2,7 @@ import { type Handler, nack, telemetry, verdictOf, verdictOfError } from '../cor
 import { errorCodeOf, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import type { LeaseLock } from '../core/lease.ts';
+import { dedupKeyOf, hash, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import { isWrite, settledGet } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
@@ -10,7 +11,7 @@ import { claimedBy, type KeyRules } from '../dedup/dedup.ts';
 import { contentionPauseMs, contentionTries, createInbox, type InboxContext, type InboxStore, sendingOf } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
 import { type OutcomeParts, verdictOfOutcome } from '../dedup/outcomes.ts';
-import { createClaims, unreadableRecord } from '../dedup/run.ts';
+import { consumerScope, createClaims, recordIdOf, unreadableRecord } from '../dedup/run.ts';
 import type { Outbox } from '../outbox/outbox.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { type FifoHandler, fifoNeeds, fifoWith } from './fifo.ts';
@@ -52,12 +53,21 @@ export function createInboxFifo<Transaction>(
   const withRun = fifoWith(parts);
   const alone = createInbox({ ...parts, store: parts.inbox, options: parts.dedup ?? {} });
 
+  /** None for a message without a key: that is told when its turn has come. */
+  const recordIdsOf = (message: Message, round: number | undefined): string[] => {
+    try {
+      return [recordIdOf(consumerScope(consumer), hash(dedupKeyOf(message, parts.keyOf)), round)];
+    } catch {
+      return [];
+    }
+  };
+
   const once =
     (handle: Handler<InboxContext<Transaction>>): Once<Transaction> =>
-    (step, failed) =>
+    (step, failed, following) =>
     async (message, context) => {
       const { documentId, keyHash, claim } = claimOf(claimedBy(message, parts), context.round);
-      const marker = await step.marker(documentId);
+      const marker = await step.marker(documentId, () => following().flatMap((one) => recordIdsOf(one, context.round)));
       const decision = decideInbox(marker, claim);
       if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
       // Of this very run it cannot be: that would have moved the cursor too.
@@ -85,7 +95,7 @@ export function createInboxFifo<Transaction>(
 }
 
 /** The user's handler for one number, which runs unless its message is done already. It keeps `step` where it has succeeded, and else `failed`. */
-type Once<Transaction> = (step: Step<Transaction>, failed: Step<Transaction>) => Handler;
+type Once<Transaction> = (step: Step<Transaction>, failed: Step<Transaction>, following: () => readonly Message[]) => Handler;
 
 /** What a handler says by what was not so is void: neither its failure nor its dead letter counts. */
 const unlessStale =
@@ -99,7 +109,7 @@ const unlessStale =
 
 /**
  * One transaction for each group: what its handlers write, the records of their messages and the cursor are committed together or not at all. It is
- * tried again where another transaction won. The answer of a commit may be lost, so the cursor is read after each: it says whether this one is there.
+ * tried again where another transaction won. The answer of a commit may be lost, so the cursor is read after it: it says whether this one is there.
  */
 function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTransactions<Transaction>, once: Once<Transaction>): Commit {
   const perform = createPerform(layer);
@@ -112,9 +122,13 @@ function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTran
     for (let tries = 1; tries <= contentionTries; tries++) {
       let written: { readonly end: GroupEnd; readonly cursor: Cursor; readonly lock: LeaseLock<Cursor> } | undefined;
       const work = async (steps: Steps<Transaction>): Promise<CursorWrite> => {
+        let begun = 0;
         const performed = await performGroup(group, async (item, head) => {
           const step = steps.begin();
-          const handler = unlessStale(step, once(step, steps.begin()));
+          // As many as have run, four times over: where each handler reads what the one before wrote, groups end early and little is read in vain.
+          const length = Math.min(4 * begun, group.size - ++begun);
+          const following = () => Array.from({ length }, (_, n) => group.peek({ ...item.place, seq: item.place.seq + 1 + n }) ?? []).flat();
+          const handler = unlessStale(step, once(step, steps.begin(), following));
           const end = await perform(handler, item, head, group.begin(item));
           return step.isStale() ? undefined : end;
         });
@@ -125,16 +139,19 @@ function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTran
         written = { end: mayPark ? end : notParked(end), cursor, lock };
         return { cursor, expected: lock.version, unpark, ...(mayPark && park && { park }) };
       };
-      const failure = await transactions.transact(key, work).then(
-        () => undefined,
-        (error: unknown) => ({ error }),
-      );
+      const answer = await transactions.transact(key, work).catch((error: unknown) => ({ error }));
+      const failure = typeof answer === 'object' ? answer : undefined;
       if (!written) {
         if (failure) throw failure.error;
         await pauseAfterLoss();
         continue;
       }
       const { end, cursor, lock } = written;
+      // The stream is free, so the next run may have written the cursor already.
+      if (answer === 'committed' && !end.isHeld) {
+        lock.release({ record: cursor, version: lock.version });
+        return end;
+      }
       if (failure && errorCodeOf(failure.error) === 'MESSAGE_TOO_LARGE') {
         lock.release();
         layer.telemetry.count('ptk.fifo.not_parked');

@@ -48,6 +48,7 @@ export type Group = HeadState & {
   readonly guard: Guard;
   /** The first number, the one behind it, …; `undefined` where none is known to follow. */
   item(index: number): Promise<Item | undefined>;
+  peek(place: Place): Message | undefined;
   /** The context for the handler of a number, which begins now. */
   begin(item: Item): Context;
 };
@@ -201,7 +202,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
     try {
       for (;;) {
         begun = 0;
-        const end = await commit({ lease, attempts, blocked, size, guard, item, begin });
+        const end = await commit({ lease, attempts, blocked, size, guard, item, begin, peek: following.peek });
         if (!end) {
           size = 1;
           continue;

@@ -86,8 +86,8 @@ export type Steps<Transaction> = {
 
 export type Step<Transaction> = {
   readonly transaction: Transaction;
-  /** The dedup record of a message, read in the transaction. */
-  marker(documentId: string): Promise<Stored<DedupRecord> | undefined>;
+  /** The dedup record of a message, read in the transaction. Later steps are likely to ask for `following`, which may be read with it. */
+  marker(documentId: string, following?: () => readonly string[]): Promise<Stored<DedupRecord> | undefined>;
   mark(documentId: string, record: DedupRecord, keepMs: number): void;
   /** It has read what an earlier step is to write, or a read was broken off: it went by what is not so, and belongs into the next transaction. */
   isStale(): boolean;

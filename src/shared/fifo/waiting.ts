@@ -142,9 +142,9 @@ export function createLocalDeliveries(clock: Clock) {
       }
       return undefined;
     },
-    /** Whether a delivery of the number is here, so that a run may yet take it. */
-    has: ({ stream, epoch, seq }: Place): boolean =>
-      [...(streams.get(stream)?.deliveries ?? [])].some(({ place }) => place.seq === seq && place.epoch === epoch),
+    /** The message of a number whose delivery is here, so that a run may yet take it. */
+    messageOf: ({ stream, epoch, seq }: Place): Message | undefined =>
+      [...(streams.get(stream)?.deliveries ?? [])].find(({ place }) => place.seq === seq && place.epoch === epoch)?.message,
     /** For a run, in place of what it has read before; fewer than are wanted where they might take more memory than is left. */
     async readAhead(name: string, wanted: number, read: (limit: number) => Promise<readonly Message[]>): Promise<readonly Message[]> {
       const stream = streamOf(name);
@@ -216,8 +216,10 @@ export function createFollowing({ store, deliveries, log }: FifoLayer, mayBePark
     return known[0];
   };
   return {
+    /** The message of a number, where it is in this process already. */
+    peek: (place: Place): Message | undefined => deliveries.messageOf(place) ?? known[place.seq - from],
     prefetch(place: Place): void {
-      if (wanted > 0 && !known[place.seq - from] && !deliveries.has(place)) void read(place);
+      if (wanted > 0 && !known[place.seq - from] && !deliveries.messageOf(place)) void read(place);
     },
     /** The message of a number: from a delivery that waits here, or from the park if the guard may go on; `undefined` where neither has it. */
     async next(place: Place, guard: Guard): Promise<Item | undefined> {

@@ -1,4 +1,4 @@
-import type { Firestore, Transaction } from '@google-cloud/firestore';
+import type { DocumentSnapshot, Firestore, Transaction } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
@@ -80,8 +80,9 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
         await db.runTransaction(
           async (transaction) => {
             const kept: Write[] = [];
+            const markers = new Map<string, DocumentSnapshot>();
             isWorking = true;
-            const write = await work({ begin: () => step(transaction, kept, reads) });
+            const write = await work({ begin: () => step(transaction, kept, reads, markers) });
             // A handler may have caught the error of a read that lost, and gone on by what was not so.
             if (reads.areLost) throw lost;
             for (const { name, args } of kept)
@@ -106,7 +107,7 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
   };
 
   /** @param kept what earlier steps write, which this one cannot see: a step that reads any of it is stale */
-  function step(client: Transaction, kept: Write[], reads: Reads): Step<Transaction> {
+  function step(client: Transaction, kept: Write[], reads: Reads, markers: Map<string, DocumentSnapshot>): Step<Transaction> {
     const own: Write[] = [];
     let stale = false;
     const transaction = watchedTransaction(client, reads, {
@@ -118,10 +119,13 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
     const markerRef = (documentId: string) => db.collection(`${prefix}ptk-dedup`).doc(documentId);
     return {
       transaction,
-      async marker(documentId) {
+      async marker(documentId, following) {
         const ref = markerRef(documentId);
         stale ||= mayFind(ref, kept);
-        return storedOf<DedupRecord>(await heard(client.get(ref), reads));
+        if (!markers.has(documentId))
+          for (const one of await heard(client.getAll(ref, ...(following?.() ?? []).map(markerRef)), reads)) markers.set(one.id, one);
+        const snapshot = markers.get(documentId);
+        return snapshot && storedOf<DedupRecord>(snapshot);
       },
       mark: (documentId, record, keepMs) => void own.push({ name: 'set', args: [markerRef(documentId), fieldsOf(record, clock, keepMs)] }),
       isStale: () => stale || reads.areLost,

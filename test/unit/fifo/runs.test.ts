@@ -35,7 +35,8 @@ describe('a run', () => {
     const deliver = worker(handle);
     const all = [5, 3, 4, 2].map((number) => deliver(numbered(number), context()));
     await system.time.advance(0);
-    expect(calls).toEqual({ get: 4, put: 0 });
+    // Number 4 finds 3 in hand, and reads nothing.
+    expect(calls).toEqual({ get: 3, put: 0 });
     all.push(deliver(numbered(1), context()));
     expect(await settled(system, Promise.all(all))).toEqual(upTo(5).map(() => ack('processed')));
     expect([handle.runs, parked()]).toEqual([[1, 2, 3, 4, 5], []]);
@@ -187,6 +188,7 @@ describe('what waits in hand', () => {
     const deliver = worker(recording());
     expect(await deliver(numbered(2), { ...context(), places: 1 })).toEqual(ack('parked'));
     void deliver(numbered(3), { ...context(), places: 2 });
+    await system.time.advance(0);
     expect(await deliver(numbered(4), { ...context(), places: 2 })).toEqual(ack('parked'));
     await system.time.advance(0);
     expect(parked()).toEqual([2, 4]);
