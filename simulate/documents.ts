@@ -10,6 +10,9 @@ class Instant {
     this.nanoseconds = nanoseconds;
   }
   static of = (us: number) => new Instant(Math.floor(us / 1e6), (us % 1e6) * 1_000);
+  isEqual({ seconds, nanoseconds }: Instant): boolean {
+    return this.seconds === seconds && this.nanoseconds === nanoseconds;
+  }
   toMillis(): number {
     return this.seconds * 1_000 + Math.floor(this.nanoseconds / 1e6);
   }
@@ -70,7 +73,7 @@ export function createDocuments(nowMs: () => number): Documents {
     const there = get(ref.parent, ref.id);
     if (kind === 'create' && there) throw coded(codes.alreadyExists, `${ref.path} already exists`);
     if (kind === 'update' && !there) throw coded(codes.notFound, `${ref.path} is not there`);
-    if (only.lastUpdateTime && Number(only.lastUpdateTime) !== Number(there?.updatedAt))
+    if (only.lastUpdateTime && !there?.updatedAt.isEqual(only.lastUpdateTime))
       throw coded(codes.failedPrecondition, `${ref.path} has changed`);
   };
   const apply = ({ kind, ref, fields }: Write, at: Instant): Instant => {
@@ -94,12 +97,13 @@ export function createDocuments(nowMs: () => number): Documents {
     get,
     find(asked) {
       const { conditions, orders, from, to, most, selected } = asked;
-      const found = [...(collections.get(asked.collection) ?? [])].flatMap(([id, kept]) => {
-        const at = (field: string) => valueAt(id, kept.fields, field);
-        return conditions.every((condition) => fits(at(condition.field), condition)) && orders.every((field) => at(field) !== undefined)
-          ? [{ id, kept, key: [...orders.map(at), id] }]
-          : [];
+      const found: (Found & { readonly key: unknown[] })[] = [];
+      collections.get(asked.collection)?.forEach((kept, id) => {
+        for (const condition of conditions) if (!fits(valueAt(id, kept.fields, condition.field), condition)) return;
+        const key = orders.map((field) => valueAt(id, kept.fields, field));
+        if (!key.includes(undefined)) found.push({ id, kept, key: [...key, id] });
       });
+      if (found.length === 0) return found;
       const inOrder = found.toSorted((a, b) => comparedAll(a.key, b.key));
       const within = inOrder.filter(({ key }) => {
         const begins = from ? comparedAll(key.slice(0, from.values.length), from.values) : 1;
@@ -137,15 +141,20 @@ function stored(value: unknown, at: Instant): unknown {
   if (value instanceof Date) return Instant.of(value.getTime() * 1_000);
   if (Array.isArray(value)) return value.map((one) => stored(one, at));
   if (!isPlain(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, stored(one, at)]));
+  const copy = { ...value };
+  for (const name in copy) copy[name] = stored(copy[name], at);
+  return copy;
 }
 
-const valueAt = (id: string, fields: Fields, field: string): unknown =>
-  field === '__name__' ? id : field.split('.').reduce<unknown>((value, name) => (isPlain(value) ? value[name] : undefined), fields);
+function valueAt(id: string, fields: Fields, field: string): unknown {
+  if (field === '__name__') return id;
+  if (!field.includes('.')) return fields[field];
+  return field.split('.').reduce<unknown>((value, name) => (isPlain(value) ? value[name] : undefined), fields);
+}
 
 /** `undefined`: values of two kinds, which no inequality compares. */
-function compared(left: unknown, right: unknown): number | undefined {
-  const [a, b] = [left, right].map((value) => (value instanceof Date ? Instant.of(value.getTime() * 1_000) : value));
+function compared(a: unknown, asked: unknown): number | undefined {
+  const b = asked instanceof Date ? Instant.of(asked.getTime() * 1_000) : asked;
   if (a instanceof Instant && b instanceof Instant) return Number(a) - Number(b);
   if (typeof a === 'number' && typeof b === 'number') return a - b;
   if (typeof a === 'string' && typeof b === 'string') return a < b ? -1 : a > b ? 1 : 0;

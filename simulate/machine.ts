@@ -23,6 +23,8 @@ export type Machine = {
   isAlive(): boolean;
   /** When it was stopped, for a while or for good. */
   readonly stops: readonly number[];
+  /** How many timers of its program are set: each holds what it is to work on in memory. */
+  timers(): number;
   kill(): void;
   /** Nothing of it happens until then; what came meanwhile happens at once after that. */
   freeze(untilMs: number): void;
@@ -30,8 +32,8 @@ export type Machine = {
   here(run: () => void): void;
   /** Does something at a service, and hears of it; `failure` is what it hears where the service gives no answer. */
   call<T>(what: string, apply: () => T | Promise<T>, failure?: () => Error): Promise<T>;
-  /** A service, each of whose methods is a call of this machine. */
-  reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE'): Port;
+  /** A service, each of whose methods is a call of this machine. Each version of the library knows errors of its own class alone. */
+  reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE', Failure?: typeof ToolkitError): Port;
 };
 
 export type MachineParts = {
@@ -47,7 +49,7 @@ export type MachineParts = {
 };
 
 /** A call that its caller has given up is done after so long at most. */
-const lateMs = 90_000;
+export const lateMs = 90_000;
 const lateInOutage = 0.3;
 const longestFreezeMs = 150_000;
 
@@ -66,6 +68,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
   let isDead = false;
   let frozenUntilMs = 0;
   const stops: number[] = [];
+  const timers = new Set<() => void>();
   let ids = 0;
 
   /** Runs on this machine at an instant, or when it thaws; never, where it is dead by then. */
@@ -80,7 +83,17 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
   const clock: Clock = {
     nowMs: () => time.nowMs() + skewMs,
     monotonicMs: () => time.nowMs() - bootedAtMs,
-    after: (delayMs, run) => at(time.nowMs() + delayMs, run),
+    after(delayMs, run) {
+      const cancel = at(time.nowMs() + delayMs, () => {
+        timers.delete(cancel);
+        run();
+      });
+      timers.add(cancel);
+      return () => {
+        timers.delete(cancel);
+        cancel();
+      };
+    },
   };
 
   const freeze = (untilMs: number) => {
@@ -128,6 +141,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
     system: { clock, randomId: () => `${name}-${++ids}`, random: () => dice.next() },
     isAlive: () => !isDead,
     stops,
+    timers: () => timers.size,
     kill() {
       isDead = true;
       stops.push(time.nowMs());
@@ -135,8 +149,8 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
     freeze,
     here: (run) => void at(time.nowMs() + 1 + dice.below(10), run),
     call,
-    reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE'): Port {
-      const failure = () => new ToolkitError(code, 'no answer');
+    reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE', Failure = ToolkitError): Port {
+      const failure = () => new Failure(code, 'no answer');
       const calls = Object.entries(port).map(([name, member]: [string, unknown]) => [
         name,
         typeof member === 'function'

@@ -1,8 +1,11 @@
+import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { protections } from './protections.ts';
-import type { Done, Job } from './worker.ts';
+import { type Protection, protections } from './protections.ts';
+import { unpackReleased } from './released.ts';
+import recorded from './seeds.json' with { type: 'json' };
+import type { Done, Job, Tested } from './worker.ts';
 
 const usage = `npm run simulate -- [--seeds N] [--minutes M] [--seed S] [--without PROTECTION]
 
@@ -11,12 +14,22 @@ Runs the toolkit's own code in virtual time through disasters, and checks what i
   --seeds N             so many runs, from seed 1 on; 1000 by default. Then each protection is taken out, and must be missed
   --minutes M           runs that nobody has made before, for so long
   --seed S              one run, told as a story; one that breaks a promise is shortened first
+  --record              writes to simulate/seeds.json which run missed each protection: that run is tried first from then on
   --threads N           how many runs at a time; as many as there are cores by default
   --without PROTECTION  without a line that keeps a promise, until a run misses it; an unknown one lists them all`;
 
 /** Of a protection that is missed, the first run that shows it comes within so many. */
 const mostSeeds = 2_000;
-const seedsAtOnce = 500;
+/** A thread is slow until V8 has compiled what it runs. */
+const seedsAtOnce = 2_500;
+
+const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, index) => from + index);
+
+/** A change of the toolkit or the simulator may make another run of a recorded seed; then the search begins at 1. */
+function searchFor(without: Protection, count: number): Job {
+  const seed = (recorded as Readonly<Record<string, number>>)[without.name] ?? 1;
+  return { without, seeds: [...new Set([Math.min(seed, count), ...range(1, count)])] };
+}
 
 const run = (job: Job): Promise<Done> =>
   new Promise((resolve, reject) => {
@@ -45,7 +58,15 @@ function whole(name: string, text: string): number {
 async function main(): Promise<number> {
   const text = { type: 'string' } as const;
   const { values } = parseArgs({
-    options: { seeds: text, minutes: text, seed: text, without: text, threads: text, help: { type: 'boolean' } },
+    options: {
+      seeds: text,
+      minutes: text,
+      seed: text,
+      without: text,
+      threads: text,
+      record: { type: 'boolean' },
+      help: { type: 'boolean' },
+    },
   });
   if (values.help) {
     console.log(usage);
@@ -56,49 +77,58 @@ async function main(): Promise<number> {
     console.error(`there is no protection "${values.without}"; there are:\n${protections.map(({ name }) => `  ${name}`).join('\n')}`);
     return 2;
   }
+  const missing = unpackReleased();
+  if (missing) console.log(`No run mixes versions: ${missing}`);
   const taken = without ? { without } : {};
-  if (values.seed !== undefined) return tell({ ...taken, from: whole('seed', values.seed), count: 1, tells: true });
+  if (values.seed !== undefined) return tell({ ...taken, seeds: [whole('seed', values.seed)], tells: true });
   if (without) {
-    const { broken } = await run({ ...taken, from: 1, count: whole('seeds', values.seeds ?? String(mostSeeds)) });
-    return broken[0] ? tell({ ...taken, from: broken[0].seed, count: 1, tells: true }) : 0;
+    const { broken } = await run(searchFor(without, whole('seeds', values.seeds ?? String(mostSeeds))));
+    if (!broken[0]) console.log(`no run missed it: ${without.name}`);
+    return broken[0] ? tell({ ...taken, seeds: [broken[0].seed], tells: true }) : 0;
   }
   const threads = whole('threads', values.threads ?? String(availableParallelism()));
   return proof(
     whole('seeds', values.seeds ?? '1000'),
     threads,
     values.minutes === undefined ? undefined : whole('minutes', values.minutes),
+    values.record === true,
   );
 }
 
 async function tell(job: Job): Promise<number> {
   const { story, broken } = await run(job);
   for (const line of story) console.log(line);
-  for (const { row, what } of broken) console.log(`seed ${job.from} breaks “${row}”: ${what}`);
+  for (const { seed, row, what } of broken) console.log(`seed ${seed} breaks “${row}”: ${what}`);
   return broken.length > 0 ? 1 : 0;
 }
 
-async function proof(seeds: number, threads: number, minutes: number | undefined): Promise<number> {
+async function proof(seeds: number, threads: number, minutes: number | undefined, records: boolean): Promise<number> {
   const sum = { seeds: 0, messages: 0, kills: 0, faults: 0, promises: 0, broken: 0, planted: 0, found: 0 };
-  const tests = new Map<string, number>();
+  const tests = new Map<string, Tested>();
+  const missedBy = new Map<string, number | undefined>(protections.map(({ name }) => [name, undefined]));
   const untilMs = performance.now() + (minutes ?? 0) * 60_000;
   function* jobs(): Generator<Job> {
     // By the clock, so that no two such runs are the same.
     const first = minutes === undefined ? 1 : Date.now();
     const isLeft = (from: number) => (minutes === undefined ? from < first + seeds : performance.now() < untilMs);
     for (let from = first; isLeft(from); from += seedsAtOnce)
-      yield { from, count: minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce };
-    if (minutes === undefined) for (const without of protections) yield { from: 1, count: mostSeeds, without };
+      yield { seeds: range(from, minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce) };
+    if (minutes === undefined) for (const without of protections) yield searchFor(without, mostSeeds);
   }
   let firstBroken: number | undefined;
   await all(jobs(), threads, (done, { without }) => {
     if (without) {
       sum.planted += 1;
+      missedBy.set(without.name, done.broken[0]?.seed);
       if (done.broken.length > 0) sum.found += 1;
       else console.log(`not missed in ${mostSeeds} runs: ${without.name}`);
       return;
     }
     for (const name of ['seeds', 'messages', 'kills', 'faults'] as const) sum[name] += done[name];
-    for (const [row, count] of Object.entries(done.tests)) tests.set(row, (tests.get(row) ?? 0) + count);
+    for (const [row, more] of Object.entries(done.tests)) {
+      const { runs = 0, times = 0 } = tests.get(row) ?? {};
+      tests.set(row, { runs: runs + more.runs, times: times + more.times });
+    }
     for (const { seed, row, what } of done.broken) {
       sum.broken += 1;
       firstBroken ??= seed;
@@ -106,9 +136,11 @@ async function proof(seeds: number, threads: number, minutes: number | undefined
     }
   });
   if (firstBroken !== undefined) console.log(`npm run simulate -- --seed ${firstBroken} tells why`);
-  console.log('put to the test  promise');
-  for (const [row, count] of tests) console.log(`${String(count).padStart(15)}  ${row}`);
-  sum.promises = [...tests.values()].reduce((all, count) => all + count, 0);
+  if (records && sum.planted > 0)
+    writeFileSync(new URL('./seeds.json', import.meta.url), `${JSON.stringify(Object.fromEntries(missedBy), null, 2)}\n`);
+  console.log('    runs  put to the test  promise');
+  for (const [row, { runs, times }] of tests) console.log(`${String(runs).padStart(8)}  ${String(times).padStart(15)}  ${row}`);
+  sum.promises = [...tests.values()].reduce((all, { times }) => all + times, 0);
   console.log(JSON.stringify({ simulate: sum }));
   return sum.broken > 0 || sum.found < sum.planted ? 1 : 0;
 }

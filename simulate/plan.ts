@@ -15,10 +15,21 @@ export type Sent = {
   readonly dueMs?: number;
   /** Its publisher tries again then, though it was told that the message is published. */
   readonly againMs?: number;
+  /** What it does to its handler. */
+  readonly poison?: 'hangs' | 'kills';
 };
 
 /** What an operator does to a delayed message. */
 export type Act = { readonly kind: 'cancel' | 'move'; readonly key: string; readonly atMs: number; readonly toMs: number };
+
+/** What an operator does to a stream: `reset` goes so many `numbers` on, `replay` so many back. */
+export type Command = {
+  readonly kind: 'skip' | 'resume' | 'reset' | 'replay';
+  readonly stream: string;
+  readonly atMs: number;
+  readonly numbers: number;
+  readonly force: boolean;
+};
 
 /** What happens to a process, or to all of them; after a kill another one takes its place in `forMs`. */
 export type Disaster = {
@@ -44,17 +55,22 @@ export type Setup = {
   readonly onPoison: 'block' | 'deadLetter';
   /** After how many failures a message is given up; 0: never. */
   readonly maxAttempts: number;
+  /** Some processes run version 0.1.0. */
+  readonly mixesVersions: boolean;
 };
 
 /** How likely a run of a handler is to end badly. */
 export type HandlerTrouble = {
   readonly fails: number;
-  /** It takes minutes. */
+  /** It takes up to `slowMs`. */
   readonly slow: number;
+  readonly slowMs: number;
   /** Its process is killed before or after the effect. */
   readonly killed: number;
   /** Its process is frozen there. */
   readonly frozen: number;
+  /** Redis fails over there. */
+  readonly failover: number;
 };
 
 /** Everything that is to happen in a run, so that a run can be repeated and shortened. */
@@ -63,13 +79,17 @@ export type Plan = {
   readonly setup: Setup;
   readonly messages: readonly Sent[];
   readonly acts: readonly Act[];
+  /** In the order of time. */
+  readonly commands: readonly Command[];
+  /** From when on an operator sends dead letters again, for each one that does. */
+  readonly redrivesAtMs: readonly number[];
   readonly disasters: readonly Disaster[];
   /** For so long things go wrong. */
   readonly troubledMs: number;
   readonly broker: BrokerTrouble;
   readonly calls: CallTrouble;
   readonly handler: HandlerTrouble;
-  /** How far the clock of each process is ahead. */
+  /** One for each process that runs at a time: how far its clock is ahead. */
   readonly skewsMs: readonly number[];
   /** What would go wrong by chance, and does not. */
   readonly spared: readonly string[];
@@ -77,8 +97,8 @@ export type Plan = {
 
 /** When each run begins. */
 export const startMs = Date.UTC(2026, 0, 1);
-const minute = 60_000;
-export const places = 3;
+export const minute = 60_000;
+const places = 3;
 
 export function planOf(seed: number): Plan {
   const dice = createDice(seed, 'plan', { spared: new Set(), struck: [] });
@@ -91,6 +111,9 @@ export function planOf(seed: number): Plan {
   const streams = 1 + dice.below(2);
   const stream = () => ({ stream: `s${dice.below(streams)}` });
   const later = (atMs: number) => ({ dueMs: atMs + dice.below(8 * minute) });
+  /** Numbers that come in a burst overtake each other, and are committed in groups. */
+  const burstAtMs = dice.isBelow(0.4) ? when() / 2 : undefined;
+  const numberedAt = () => (burstAtMs === undefined ? when() : Math.floor(burstAtMs) + dice.below(5_000));
   const messages: Sent[] = [
     ...some(4, (index): Sent => {
       const atMs = when();
@@ -99,7 +122,12 @@ export function planOf(seed: number): Plan {
     }),
     ...some(
       8,
-      (index): Sent => ({ key: `number-${index}`, atMs: when(), way: pick('direct', 'direct', 'transaction', 'regretted'), ...stream() }),
+      (index): Sent => ({
+        key: `number-${index}`,
+        atMs: numberedAt(),
+        way: pick('direct', 'direct', 'transaction', 'regretted'),
+        ...stream(),
+      }),
     ),
     ...some(4, (index): Sent => {
       const atMs = when();
@@ -109,8 +137,9 @@ export function planOf(seed: number): Plan {
   ];
   const leaseMs = pick(10_000, 10_000, 60_000);
   const delayed = messages.filter(({ dueMs, way }) => dueMs !== undefined && way !== 'function');
-  return {
-    ...{ seed, messages, troubledMs, spared: [] },
+  const plan: Plan = {
+    ...{ seed, messages, troubledMs, spared: [], commands: [] },
+    redrivesAtMs: dice.isBelow(0.7) ? some(2, when) : [],
     setup: {
       store: pick('firestore', 'redis', 'two-tier'),
       transaction: dice.isBelow(0.4),
@@ -122,6 +151,7 @@ export function planOf(seed: number): Plan {
       commitEvery: pick(1, 1, 5),
       onPoison: pick('block', 'deadLetter'),
       maxAttempts: pick(0, 2, 2, 5),
+      mixesVersions: false,
     },
     acts: delayed.flatMap(({ key, atMs, dueMs }): Act[] => {
       if (dice.isBelow(0.5)) return [];
@@ -138,7 +168,49 @@ export function planOf(seed: number): Plan {
     broker: { duplicate: chance(0.5), detour: chance(0.5), lostAck: chance(0.2) },
     // More than a quarter of all calls for minutes, and a store may not take the end of a run for a whole lease.
     calls: { refused: chance(0.08), lost: chance(0.08), late: chance(0.08), slow: chance(0.12), frozen: chance(0.01) },
-    handler: { fails: chance(0.6), slow: chance(0.4), killed: chance(0.3), frozen: chance(0.4) },
+    handler: {
+      fails: chance(0.6),
+      slow: chance(0.7),
+      slowMs: pick(leaseMs, leaseMs, 200_000),
+      killed: chance(0.3),
+      frozen: chance(0.4),
+      failover: pick(0, 0, 0, 0.1),
+    },
     skewsMs: Array.from({ length: places }, () => (dice.isBelow(0.3) ? dice.below(2 * minute) - minute : 0)),
   };
+
+  // What follows is rare in production too, and one kind at a time keeps a run's story short.
+  const commands = (choose: () => Pick<Command, 'kind' | 'force'>) =>
+    messages
+      .flatMap(({ stream, atMs }): Command[] =>
+        // Mostly while the message is on its way, or its handler runs.
+        stream === undefined || dice.isBelow(0.5)
+          ? []
+          : [{ ...choose(), stream, atMs: atMs + dice.below(pick(200, 3_000, 2 * minute)), numbers: 1 + dice.below(3) }],
+      )
+      .toSorted((a, b) => a.atMs - b.atMs);
+  const poisoned = (poison: 'hangs' | 'kills') => {
+    const chosen = messages[dice.below(messages.length)];
+    return messages.map((sent) => (sent === chosen ? { ...sent, poison } : sent));
+  };
+  const percent = dice.below(100);
+  if (percent < 15) return { ...plan, commands: commands(() => ({ kind: pick('skip', 'reset', 'resume'), force: dice.isBelow(0.5) })) };
+  if (percent < 25)
+    return {
+      ...plan,
+      handler: { ...plan.handler, fails: pick(0, 0.6) },
+      commands: commands(() => ({ kind: pick('replay', 'replay', 'skip', 'reset'), force: false })),
+    };
+  if (percent < 30) return { ...plan, messages: poisoned('hangs') };
+  if (percent < 35 && plan.setup.maxAttempts > 0) return { ...plan, messages: poisoned('kills') };
+  return percent < 90 ? plan : withReleased(plan);
 }
+
+/** 0.1.0 is known to break promises where writes land late and processes freeze (`CHANGELOG.md`), so a run with it has neither. */
+const withReleased = (plan: Plan): Plan => ({
+  ...plan,
+  setup: { ...plan.setup, mixesVersions: true },
+  disasters: plan.disasters.map((disaster) => (disaster.kind === 'failover' ? disaster : { ...disaster, kind: 'kill' })),
+  calls: { ...plan.calls, late: 0, slow: 0, frozen: 0 },
+  handler: { ...plan.handler, frozen: 0 },
+});

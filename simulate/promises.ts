@@ -1,5 +1,6 @@
-import { type Plan, startMs } from './plan.ts';
-import type { Effect, Outcome } from './world.ts';
+import { lateMs } from './machine.ts';
+import { type Bill, bookOf, type Effect, type Outcome } from './outcome.ts';
+import { minute, type Plan, startMs } from './plan.ts';
 
 /** A promise of `docs/guarantees.md`, by the first words of its row. */
 export type SimulatedPromise = {
@@ -12,20 +13,48 @@ export type SimulatedPromise = {
 const recordedMs = 15_000;
 
 /** Whether its process was stopped, or the store was away for longer than a lease, before it could write down what it did. */
-function mayRepeat({ beganAtMs, atMs, machine }: Effect, { disasters, setup }: Plan): boolean {
-  const untilMs = atMs + setup.leaseMs + recordedMs;
-  return (
-    machine.stops.some((stopMs) => stopMs - startMs >= atMs && stopMs - startMs < untilMs) ||
-    // A lease is renewed when a third of it is over.
-    disasters.some(
-      ({ kind, atMs: fromMs, forMs }) =>
-        kind === 'outage' && forMs >= (setup.leaseMs * 2) / 3 && fromMs <= untilMs && fromMs + forMs >= beganAtMs,
-    )
-  );
+function mayRepeat({ beganAtMs, atMs, machine }: Effect, plan: Plan): boolean {
+  const { leaseMs } = plan.setup;
+  const untilMs = atMs + leaseMs + recordedMs;
+  const isStopped = (fromMs: number) => machine.stops.some((stopMs) => stopMs - startMs >= fromMs && stopMs - startMs < untilMs);
+  const awayMs = outageMs(plan, beganAtMs, untilMs);
+  // A lease is renewed when a third of it is over. A freeze before the effect may have used up the rest.
+  return isStopped(atMs) || awayMs >= (leaseMs * 2) / 3 || (awayMs > 0 && isStopped(beganAtMs));
 }
 
-const hasEnded = ({ effects, bills, deadLetters }: Outcome): ReadonlySet<string> =>
-  new Set([...effects.map(({ key }) => key), ...bills.keys(), ...deadLetters.map(({ key }) => key)]);
+/** How long the outages that touch a span of time last together. */
+const outageMs = ({ disasters }: Plan, fromMs: number, untilMs: number): number =>
+  disasters.reduce((sum, { kind, atMs, forMs }) => sum + (kind === 'outage' && atMs <= untilMs && atMs + forMs >= fromMs ? forMs : 0), 0);
+
+/** Whether an operator may have taken the stream by force from the run of this effect, which hears of that when it renews its lease. */
+const wasForced = ({ stream, atMs }: Effect, { commands, plan }: Outcome): boolean =>
+  commands.some((one) => one.force && one.stream === stream && one.atMs <= atMs && atMs <= one.untilMs + lateMs + plan.setup.leaseMs);
+
+/** How many attempts a message may have used up by an instant: its runs, and each stop or long outage that may have come between a claim and its run. */
+function attemptsBy({ key, atMs }: Outcome['givenUp'][number], { runs, machines, plan }: Outcome): number {
+  const fromMs = plan.messages.find((sent) => sent.key === key)?.atMs ?? 0;
+  const stops = machines.flatMap((machine) => machine.stops).filter((stopMs) => stopMs - startMs >= fromMs && stopMs - startMs <= atMs);
+  const outages = plan.disasters.filter(
+    (one) => one.kind === 'outage' && one.atMs + one.forMs >= fromMs && one.forMs >= (plan.setup.leaseMs * 2) / 3,
+  );
+  return runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length + stops.length + outages.length;
+}
+
+/** A process at rest has a timer for its sweep; the one that relays also those of its relay and its making of tasks. */
+const timersAtRest = (name: string): number => (name.startsWith('A') ? 6 : 1);
+/** These hold one document for each stream. */
+const lasting = ['ptk-streams', 'ptk-cursors'];
+
+const keysOf = (all: readonly { readonly key: string }[]): ReadonlySet<string> => new Set(all.map(({ key }) => key));
+const billsOf = ({ effects, bills }: Outcome): readonly Bill[] => [...effects, ...bills];
+const hasEnded = (outcome: Outcome) => keysOf([...billsOf(outcome), ...outcome.deadLetters]);
+/** A replay has a message run again: in each round it is one of its own. */
+const byMessage = <T extends Bill>(all: readonly T[]): T[][] => [...Map.groupBy(all, ({ key, round }) => `${key} ${round}`).values()];
+/** Each of them is one test; `fault` says what is wrong with it. */
+const each = <T>(all: readonly T[], fault: (one: T) => string | false) => ({
+  tests: all.length,
+  broken: all.flatMap((one) => fault(one) || []),
+});
 const cancelledIn = ({ told }: Outcome): ReadonlySet<string> =>
   new Set(told.flatMap(({ kind, key, answer }) => (kind === 'cancel' && answer === 'cancelled' ? [key] : [])));
 
@@ -42,7 +71,7 @@ export const promises: readonly SimulatedPromise[] = [
   {
     row: 'The handler of a finished message has run once',
     check({ effects, failovers, plan, begunAgain }) {
-      const byKey = [...Map.groupBy(effects, ({ key }) => key).values()];
+      const byKey = byMessage(effects);
       const broken = byKey.flatMap((runs) => {
         const unexcused = runs.slice(1).filter((_, index) => {
           const before = runs[index];
@@ -58,24 +87,26 @@ export const promises: readonly SimulatedPromise[] = [
   },
   {
     row: 'With `transaction: true` effect and record commit together, once',
-    check: ({ bills }) => ({
-      tests: bills.size,
-      broken: [...bills].flatMap(([key, { length }]) => (length === 1 ? [] : [`${key} was billed ${length} times`])),
-    }),
+    check: ({ bills }) => each(byMessage(bills), (same) => same.length > 1 && `${same[0]?.key} was billed ${same.length} times`),
   },
   {
     row: 'A copy of a message is not acked while the message is still being handled',
-    check: ({ acks, ackedUndone }) => ({ tests: acks, broken: ackedUndone.map((key) => `${key} was acked, and not billed`) }),
+    check: ({ acked, ackedUndone }) => ({
+      tests: acked.length,
+      broken: ackedUndone.map((key) => `${key} was acked before it was billed and recorded`),
+    }),
   },
   {
     row: 'A delayed message is published once, at its due time or after it, never before',
-    check({ effects, accepted, told }) {
+    check({ runs, accepted, told }) {
+      const moves = told.filter(({ kind }) => kind === 'move');
+      // A move without an answer may have been done, though its second try came too late.
       const moved = new Map(
-        told.flatMap(({ kind, key, answer, toMs }) => (kind === 'move' && answer === 'rescheduled' ? [[key, toMs]] : [])),
+        moves.map(({ key, answer, toMs }) => [key, answer === 'rescheduled' ? toMs : Math.min(toMs, accepted.get(key)?.dueMs ?? 0)]),
       );
-      const delayed = effects.flatMap((effect) => {
-        const dueMs = moved.get(effect.key) ?? accepted.get(effect.key)?.dueMs;
-        return dueMs === undefined ? [] : [{ ...effect, dueMs }];
+      const delayed = runs.flatMap((run) => {
+        const dueMs = moved.get(run.key) ?? accepted.get(run.key)?.dueMs;
+        return dueMs === undefined ? [] : [{ ...run, dueMs }];
       });
       const early = delayed.filter(({ beganAtMs, dueMs }) => beganAtMs < dueMs);
       return { tests: delayed.length, broken: early.map(({ key, beganAtMs, dueMs }) => `${key} came ${dueMs - beganAtMs} ms early`) };
@@ -94,22 +125,25 @@ export const promises: readonly SimulatedPromise[] = [
   },
   {
     row: 'Messages of a stream are handled in the order of their numbers',
-    check({ effects, books, bills, plan }) {
+    check(outcome) {
+      const { effects, books, bills, plan } = outcome;
       const numbered = effects.filter(({ stream }) => stream !== undefined);
-      const streams = Map.groupBy(numbered, ({ stream }) => stream);
+      const streams = Map.groupBy(numbered, bookOf);
       const broken: string[] = [];
       for (const runs of streams.values()) {
         let highest = 0;
-        for (const run of runs) {
-          // What is repeated comes late.
-          if (run.seq < highest && !runs.some((one) => one !== run && one.key === run.key))
+        for (const run of runs.filter((one) => !wasForced(one, outcome))) {
+          // What is repeated comes late: also a dead letter of a group that was not committed, if a redrive has given it new attempts.
+          const isRepeated =
+            runs.some((one) => one !== run && one.key === run.key) || (plan.setup.commitEvery > 1 && keysOf(outcome.givenUp).has(run.key));
+          if (run.seq < highest && !isRepeated)
             broken.push(`${run.key}, number ${run.seq} of ${run.stream}, was billed after number ${highest}`);
           highest = Math.max(highest, run.seq);
         }
       }
-      for (const { key, stream, seq } of plan.setup.reads ? [...bills.values()].flat() : [])
-        if (stream !== undefined && !books.get(stream)?.includes(seq))
-          broken.push(`${key}, number ${seq}, is missing in the book of ${stream}`);
+      for (const bill of plan.setup.reads ? bills : [])
+        if (bill.stream !== undefined && !books.get(bookOf(bill))?.includes(bill.seq))
+          broken.push(`${bill.key}, number ${bill.seq}, is missing in the book of ${bill.stream}`);
       for (const [stream, numbers] of books)
         if (numbers.some((seq, index) => seq <= (numbers[index - 1] ?? 0))) broken.push(`the book of ${stream} has ${numbers.join(', ')}`);
       return { tests: numbered.length + [...books.values()].flat().length, broken };
@@ -117,24 +151,111 @@ export const promises: readonly SimulatedPromise[] = [
   },
   {
     row: 'A message that has failed `FIFO_MAX_ATTEMPTS` times stops its stream',
-    check({ plan: { setup }, givenUp }) {
-      const early = givenUp.filter(({ runs }) => runs < setup.maxAttempts);
-      return {
-        tests: givenUp.length,
-        broken: early.map(({ name, runs }) => `${name} was given up after ${runs} runs of ${setup.maxAttempts}`),
-      };
+    check(outcome) {
+      const { maxAttempts } = outcome.plan.setup;
+      // 0.1.0 counts a call of the store that fails as an attempt.
+      return each(outcome.released.length > 0 ? [] : outcome.givenUp, (one) => {
+        const attempts = attemptsBy(one, outcome);
+        return attempts < maxAttempts && `${one.key} was given up after ${attempts} runs of ${maxAttempts}`;
+      });
+    },
+  },
+  {
+    row: 'A message that takes its process down is given up',
+    check({ deadly, failovers, plan: { setup } }) {
+      const most = setup.maxAttempts * (1 + (setup.store === 'redis' ? failovers.length : 0));
+      // A death within a group of numbers counts for the first of them.
+      const uncounted = deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1;
+      return each(byMessage(deadly), ({ 0: run, length }) => length > most + uncounted && `${run?.key} took ${length} processes down`);
+    },
+  },
+  {
+    row: 'A handler that hangs does not keep its message',
+    check: (outcome) =>
+      each(
+        outcome.hung.filter(({ stream }) => stream === undefined),
+        ({ key }) => !hasEnded(outcome).has(key) && `${key} stays with its handler`,
+      ),
+  },
+  {
+    row: 'A later run of a key has a higher `fence`',
+    check({ runs, released, failovers, plan: { setup } }) {
+      // After Redis has lost a record the fence is the worker's clock, which may be a minute behind; in 0.1.0 it is 1.
+      const isAnew = (fence: number) =>
+        setup.store === 'redis' && failovers.length > 0 && (released.length > 0 || fence >= (startMs - minute) * 1_000);
+      const fenced = byMessage(setup.transaction ? [] : runs.filter(({ fence }) => fence !== undefined));
+      const pairs = fenced.flatMap((same) => same.slice(1).map((run, index) => ({ ...run, before: same[index]?.fence ?? 0 })));
+      return each(
+        pairs,
+        ({ key, fence = 0, before }) => fence <= before && !isAnew(fence) && `${key} ran with the fence ${fence} after ${before}`,
+      );
+    },
+  },
+  {
+    row: 'A message that can never be handled becomes a dead letter with its reason',
+    check({ deadLetters, plan }) {
+      const reasons = ['attempts', ...(plan.commands.length > 0 ? ['skipped', 'beforeStart'] : [])];
+      return each(
+        deadLetters,
+        ({ key, reason }) => !reasons.includes(reason) && `${key} could be handled, and is a dead letter (${reason})`,
+      );
+    },
+  },
+  {
+    row: 'Any dead letter can be listed and sent again, and runs once then',
+    check(outcome) {
+      const billed = keysOf(billsOf(outcome));
+      const redriven = outcome.plan.redrivesAtMs.length > 0 ? [...keysOf(outcome.deadLetters)] : [];
+      return each(redriven, (key) => !billed.has(key) && `${key} was a dead letter, and no redrive had it billed`);
+    },
+  },
+  {
+    row: 'After `fifo replay` and a seek each number runs again',
+    check(outcome) {
+      const bills = billsOf(outcome);
+      const buried = keysOf(outcome.deadLetters);
+      const owed = outcome.replays.flatMap(({ stream, from, round }) =>
+        bills.flatMap((bill) => (bill.stream === stream && bill.seq >= from && bill.round < round ? [{ key: bill.key, round }] : [])),
+      );
+      return each(
+        owed,
+        ({ key, round }) => !buried.has(key) && !bills.some((bill) => bill.key === key && bill.round >= round) && `${key} was not replayed`,
+      );
+    },
+  },
+  {
+    row: 'A stream that stands still while messages wait is told',
+    check: ({ standstills }) =>
+      each(
+        standstills,
+        ({ stream, isLogged, isListed }) =>
+          !(isLogged && isListed) && `${stream} stood still, and was not ${isLogged ? 'listed by fifo blocked' : 'logged'}`,
+      ),
+  },
+  {
+    row: 'What the toolkit keeps of a finished message has an end',
+    check({ stored, machines }) {
+      const documents = each(
+        stored,
+        ({ collection, expires }) => !expires && !lasting.includes(collection) && `a document of ${collection} stays for ever`,
+      );
+      const timers = each(
+        machines.filter((machine) => machine.isAlive()),
+        ({ name, timers }) => timers() > timersAtRest(name) && `${name} has ${timers()} timers at rest`,
+      );
+      return { tests: documents.tests + timers.tests, broken: [...documents.broken, ...timers.broken] };
     },
   },
   {
     row: 'A copy of a message is not acked while the message is still being handled. If a handler outlives its lease',
-    check({ stopped, plan, runs }) {
-      const { calls, disasters } = plan;
+    check({ stopped, plan, runs, failovers }) {
+      const { calls, disasters, commands } = plan;
       const isCalm =
-        Object.values(calls).every((chance) => chance === 0) && !disasters.some(({ kind }) => kind === 'outage' || kind === 'failover');
-      if (!isCalm) return { tests: 0, broken: [] };
+        Object.values(calls).every((chance) => chance === 0) && !disasters.some(({ kind }) => kind === 'outage') && failovers.length === 0;
+      if (!isCalm || commands.some(({ force }) => force)) return { tests: 0, broken: [] };
       const broken = stopped.filter(({ machine }) => machine.stops.length === 0);
       return {
-        tests: plan.messages.reduce((all, { key }) => all + (runs.get(key) ?? 0), 0),
+        tests: runs.length,
         broken: broken.map(({ key }) => `the handler of ${key} was stopped, and nobody had taken over`),
       };
     },

@@ -2,7 +2,7 @@ import type { Plan } from './plan.ts';
 
 type Ran = { readonly isBroken: boolean; readonly misfortunes: readonly string[] };
 
-const lists = ['messages', 'disasters', 'acts'] as const;
+const lists = ['messages', 'disasters', 'acts', 'commands', 'redrivesAtMs'] as const;
 const sizeOf = (plan: Plan): number => lists.reduce((size, name) => size + plan[name].length, 0);
 
 /** Of a list half, then quarters, … then single items are left out. */
@@ -15,7 +15,7 @@ function* cutsOf(length: number): Generator<(index: number) => boolean> {
 const tries = 12;
 
 /**
- * The fewest messages, disasters and misfortunes with which a run still breaks the same promise.
+ * The fewest messages, processes, commands, disasters and misfortunes with which a run still breaks the same promise.
  * @param run tells whether it is broken, and what went wrong by chance
  */
 export async function shortened(plan: Plan, run: (plan: Plan) => Promise<Ran>): Promise<Plan> {
@@ -34,8 +34,9 @@ export async function shortened(plan: Plan, run: (plan: Plan) => Promise<Ran>): 
     for (const name of lists)
       for (const stays of cutsOf(shortest[name].length))
         if (shortest[name].some((_, index) => !stays(index)))
-          await isTaken({ ...shortest, [name]: (shortest[name] as readonly object[]).filter((_, index) => stays(index)) }, tries);
+          await isTaken({ ...shortest, [name]: (shortest[name] as readonly unknown[]).filter((_, index) => stays(index)) }, tries);
   }
+  while (shortest.skewsMs.length > 1) if (!(await isTaken({ ...shortest, skewsMs: shortest.skewsMs.slice(0, -1) }, tries))) break;
   await isTaken({ ...shortest, skewsMs: shortest.skewsMs.map(() => 0) }, 1);
   const { misfortunes } = await run(shortest);
   for (const stays of cutsOf(misfortunes.length))

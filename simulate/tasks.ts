@@ -1,5 +1,6 @@
 import type { Scheduler, Task, TaskName } from '../src/shared/core/ports.ts';
 import type { TaskAnswer, TaskCall } from '../src/shell/task-calls.ts';
+import type { BrokerTrouble } from './broker.ts';
 import type { Dice } from './chance.ts';
 import type { Machine } from './machine.ts';
 import type { VirtualTime } from './time.ts';
@@ -10,8 +11,8 @@ export type QueueParts = {
   readonly time: VirtualTime;
   readonly dice: Dice;
   readonly releasers: () => readonly Releaser[];
-  /** Of a dispatch: that there is a second one at the same time. */
-  readonly doubled: () => number;
+  /** Tasks come twice and late as often as messages do. */
+  readonly trouble: () => BrokerTrouble;
 };
 
 /** A dispatch without an answer is over after so long. */
@@ -21,7 +22,7 @@ const longestPauseMs = 60_000;
 export type Queue = { readonly scheduler: Scheduler; waiting(): number };
 
 /** Queues that dispatch each task at least once, at its time or later, and keep its name taken for ever. */
-export function createQueue({ time, dice, releasers, doubled }: QueueParts): Queue {
+export function createQueue({ time, dice, releasers, trouble }: QueueParts): Queue {
   const waiting = new Map<string, Task>();
   const names = new Set<string>();
   const nameOf = ({ queue, id }: TaskName) => `${queue}/${id}`;
@@ -56,8 +57,8 @@ export function createQueue({ time, dice, releasers, doubled }: QueueParts): Que
         if (names.has(name)) return task.onTaken?.();
         names.add(name);
         waiting.set(name, task);
-        dispatch(task, 0, task.scheduledForMs);
-        if (dice.strikes('dispatched twice', doubled())) dispatch(task, 0, task.scheduledForMs + dice.below(100));
+        dispatch(task, 0, task.scheduledForMs + (dice.strikes('dispatched late', trouble().detour) ? dice.below(longestPauseMs) : 0));
+        if (dice.strikes('dispatched twice', trouble().duplicate)) dispatch(task, 0, task.scheduledForMs + dice.below(100));
       },
       remove: async (name) => void waiting.delete(nameOf(name)),
       exists: async (name) => waiting.has(nameOf(name)),

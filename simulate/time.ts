@@ -5,6 +5,7 @@ export type VirtualTime = {
   nowMs(): number;
   /** @returns cancels it */
   at(atMs: number, run: () => void): () => void;
+  pause(ms: number): Promise<undefined>;
   /** Lets everything happen that is due until then. */
   runUntil(untilMs: number): Promise<void>;
 };
@@ -33,6 +34,7 @@ export function virtualTime(startMs: number): VirtualTime {
       const event = events.add(Math.max(atMs, nowMs), run);
       return () => events.cancel(event);
     },
+    pause: (ms) => new Promise((resolve) => void events.add(nowMs + Math.max(ms, 0), () => resolve(undefined))),
     // Outside of promises: within one, no other goes on.
     runUntil: (untilMs) =>
       new Promise((resolve, reject) =>

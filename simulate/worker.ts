@@ -1,21 +1,25 @@
+import { enableCompileCache } from 'node:module';
 import { parentPort, workerData } from 'node:worker_threads';
 import { type Protection, takeOut } from './protections.ts';
 
 /** What one thread does: it runs seeds, or tells the story of one. Without a protection it ends with the first seed that breaks a promise. */
-export type Job = { readonly from: number; readonly count: number; readonly without?: Protection; readonly tells?: boolean };
+export type Job = { readonly seeds: readonly number[]; readonly without?: Protection; readonly tells?: boolean };
 export type Broken = { readonly seed: number; readonly row: string; readonly what: string };
+export type Tested = { readonly runs: number; readonly times: number };
 export type Done = {
   readonly seeds: number;
   readonly messages: number;
   readonly kills: number;
   readonly faults: number;
-  /** How often each promise was put to the test. */
-  readonly tests: Readonly<Record<string, number>>;
+  /** In how many runs each promise was put to the test, and how often. */
+  readonly tests: Readonly<Record<string, Tested>>;
   readonly broken: readonly Broken[];
   readonly story: readonly string[];
 };
 
-const { from, count, without, tells = false } = workerData as Job;
+const { seeds, without, tells = false } = workerData as Job;
+// Each protection takes a thread of its own, which loads the whole toolkit.
+enableCompileCache();
 if (without) takeOut(without);
 // Thousands of errors are made on purpose, and nobody reads where.
 Error.stackTraceLimit = 0;
@@ -27,18 +31,20 @@ const [{ planOf }, { promises }, { simulate }, { shortened }] = await Promise.al
 ]);
 
 const done = { seeds: 0, messages: 0, kills: 0, faults: 0 };
-const tests: Record<string, number> = {};
+const tests: Record<string, Tested> = {};
 const broken: Broken[] = [];
 let story: readonly string[] = [];
-for (let seed = from; seed < from + count && !(without && broken.length > 0); seed++) {
+for (const seed of seeds) {
+  if (without && broken.length > 0) break;
   const outcome = await simulate(planOf(seed), tells);
   done.seeds += 1;
   done.messages += outcome.accepted.size;
-  done.kills += outcome.counts.kills;
-  done.faults += outcome.counts.faults;
+  done.kills += outcome.machines.filter((machine) => !machine.isAlive()).length;
+  done.faults += outcome.misfortunes.length + outcome.plan.disasters.length;
   for (const { row, check } of promises) {
     const found = check(outcome);
-    tests[row] = (tests[row] ?? 0) + found.tests;
+    const { runs = 0, times = 0 } = tests[row] ?? {};
+    tests[row] = { runs: runs + Math.sign(found.tests), times: times + found.tests };
     for (const what of found.broken) broken.push({ seed, row, what });
   }
   story = outcome.story;
@@ -51,6 +57,6 @@ if (tells && first) {
     return { isBroken: promise !== undefined && promise.check(outcome).broken.length > 0, misfortunes: outcome.misfortunes };
   };
   const shortest = await simulate(await shortened(planOf(first.seed), run), true);
-  story = [...shortest.story, ...(promise?.check(shortest).broken ?? [])];
+  story = [`set up with ${JSON.stringify(shortest.plan.setup)}`, ...shortest.story, ...(promise?.check(shortest).broken ?? [])];
 }
 parentPort?.postMessage({ ...done, tests, broken, story } satisfies Done);

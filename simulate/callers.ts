@@ -1,0 +1,70 @@
+import type { Outgoing } from '../src/connect/connect.ts';
+import { createPublisher } from '../src/shared/core/publishing.ts';
+import { type Act, minute, type Sent, startMs } from './plan.ts';
+import { type Program, topics } from './process.ts';
+import type { World } from './world.ts';
+
+/** Has the shop's processes publish, cancel and move messages, each at its instant of the plan. */
+export function startCallers(world: World): void {
+  const { plan, time } = world;
+  for (const sent of plan.messages)
+    for (const atMs of [sent.atMs, sent.againMs]) if (atMs !== undefined) time.at(startMs + atMs, () => void publish(world, sent));
+  for (const act of plan.acts) time.at(startMs + act.atMs, () => void change(world, act));
+}
+
+/** Asks a process to do something. Where that fails, or gives no answer for a minute, the caller asks again, until it is done. */
+async function untilDone<T>({ diceOf, programs, time }: World, name: string, work: (program: Program) => Promise<T>): Promise<T> {
+  const dice = diceOf(name);
+  for (;;) {
+    const alive = programs.filter(({ machine }) => machine.isAlive());
+    const program = alive[dice.below(alive.length)];
+    const [end] = (program && (await Promise.race([Promise.allSettled([work(program)]), time.pause(minute)]))) ?? [];
+    if (end?.status === 'fulfilled') return end.value;
+    await time.pause(1_000 + dice.below(2_000));
+  }
+}
+
+async function publish(world: World, sent: Sent): Promise<void> {
+  const { plan, seen, services, tell } = world;
+  const { key, way, stream, dueMs } = sent;
+  const text = `order ${key}`;
+  const due = dueMs === undefined ? {} : { deliverAt: new Date(startMs + dueMs) };
+  await untilDone(world, `publisher of ${key}`, async ({ machine, publish: publishAll, firestore }) => {
+    const { system } = machine;
+    // A tracer gives each try attributes of its own, which 0.1.0 took for another message.
+    const traced = !plan.setup.mixesVersions && dueMs === undefined && { attributes: { span: system.randomId() } };
+    const outgoing: Outgoing = { key, data: Buffer.from(text), ...due, ...traced, ...(stream !== undefined && { stream }) };
+    tell(() => `${machine.name}: publishes ${key}`);
+    if (way === 'direct') return publishAll('orders', [outgoing], undefined);
+    if (way === 'function') {
+      const publisher = machine.reach(services.publisher, 'SERVICE_UNAVAILABLE');
+      return createPublisher({ publisher, topic: topics.delayed, system })({ key, data: text, deliverAtMs: startMs + (dueMs ?? 0) });
+    }
+    const order = firestore.doc(`orders/${key}`);
+    const regret = new Error('the order is rolled back');
+    return firestore
+      .runTransaction(async (transaction) => {
+        if ((await transaction.get(order)).exists) return;
+        await publishAll('orders', [outgoing], transaction);
+        transaction.set(order, { text });
+        if (way === 'regretted') throw regret;
+      })
+      .catch((error: unknown) => {
+        if (error !== regret) throw error;
+      });
+  });
+  seen.accepted.set(key, sent);
+  tell(() => `the publisher of ${key} is told that it is ${way === 'regretted' ? 'rolled back' : 'published'}`);
+}
+
+async function change(world: World, act: Act): Promise<void> {
+  const { seen, time, tell } = world;
+  const { key, kind, toMs } = act;
+  while (!seen.accepted.has(key)) await time.pause(minute);
+  const id = `orders/${key}`;
+  const { outcome } = await untilDone(world, `operator of ${key}`, async ({ delays }) =>
+    kind === 'cancel' ? delays.cancel(id) : delays.reschedule(id, startMs + toMs),
+  );
+  seen.told.push({ ...act, answer: outcome });
+  tell(() => `the operator who wants to ${kind} ${key} is told: ${outcome}`);
+}
