@@ -21,6 +21,7 @@ const withLongForm = {
     'demo',
     'doctor',
     'simulate',
+    'soak',
     'start',
     'use-emulator',
   ],
@@ -31,7 +32,7 @@ const withLongForm = {
  * `delay-shutdown` ends a release, `console` and `console-emulator` click and are refused, and the demo's messages go through what
  * `terraform/deployment` deploys; `terraform/bad-input` has plans refused.
  */
-const onlyLong = ['e2e/console-streams', 'e2e/crash-*', 'e2e/demo', 'terraform/changes', 'terraform/existing'].map(
+const onlyLong = ['e2e/console-streams', 'e2e/crash-*', 'e2e/demo', 'e2e/soak', 'terraform/changes', 'terraform/existing'].map(
   (file) => `test/${file}.test.ts`,
 );
 

@@ -4,6 +4,8 @@ export type Inspected = {
   start(): Promise<void>;
   /** What the process did since the start. */
   stop(): Promise<CpuProfile>;
+  /** Heap and buffers once the garbage is collected, in MiB. */
+  heldMb(): Promise<number>;
   close(): void;
 };
 
@@ -37,6 +39,11 @@ export async function inspected(port: number): Promise<Inspected> {
   return {
     start: async () => void (await call('Profiler.start')),
     stop: async () => ((await call('Profiler.stop')) as { readonly profile: CpuProfile }).profile,
+    async heldMb() {
+      await call('HeapProfiler.collectGarbage');
+      const { usedSize, backingStorageSize } = (await call('Runtime.getHeapUsage')) as Record<'usedSize' | 'backingStorageSize', number>;
+      return (usedSize + backingStorageSize) / 2 ** 20;
+    },
     close: () => socket.close(),
   };
 }

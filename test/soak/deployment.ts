@@ -1,0 +1,75 @@
+import { fileURLToPath } from 'node:url';
+import type { PubSub } from '@google-cloud/pubsub';
+import type { CloudTasksClient } from '@google-cloud/tasks';
+import { inspected } from '../../bench/measure/inspected.ts';
+import { freePort } from '../../src/cli/processes.ts';
+import { startAppEngine, startFunction } from '../support/deployables.ts';
+import type { Way } from './decide.ts';
+
+export const deployables = ['fifo', 'dedup', 'delay', 'release'] as const;
+
+export type Deployment = Awaited<ReturnType<typeof deploy>>;
+
+/** The three functions and the release as processes, with topics, subscriptions and a queue of their own. */
+export async function deploy(name: string, pubsub: PubSub, tasks: CloudTasksClient, environment: Readonly<Record<string, string>>) {
+  const parent = `projects/${pubsub.projectId}/locations/local`;
+  const queue = `${parent}/queues/${name}`;
+  const topicOf = (way: Way) => `${name}-${way}`;
+  const releasePort = String(await freePort());
+  const settings = {
+    ...environment,
+    CONSUMER: name,
+    SINK: `module:${fileURLToPath(new URL('./sink.ts', import.meta.url))}`,
+    DEDUP_MODE: 'inbox',
+    FIFO_LEASE_MS: '10000',
+    FIFO_HOLD_MS: '5000',
+    FIFO_HOLD_MESSAGES: '1000',
+    FIFO_COMMIT_EVERY: '50',
+    FIFO_SWEEP_AFTER_MS: '5000',
+    DELAY_LEASE_MS: '20000',
+    FINAL_TOPIC: topicOf('dedup'),
+    TASK_QUEUES: queue,
+    RELEASE_URL: `http://127.0.0.1:${releasePort}`,
+    RELEASE_ACCOUNT: `release@${pubsub.projectId}.iam.gserviceaccount.com`,
+  };
+  await tasks.createQueue({ parent, queue: { name: queue, retryConfig: { maxBackoff: { seconds: 5 } } } });
+
+  const processes = await Promise.all(
+    deployables.map(async (deployable) => {
+      const inspectPort = await freePort();
+      const env = { ...settings, NODE_OPTIONS: `--inspect=${inspectPort}` };
+      if (deployable === 'release') return { ...(await startAppEngine({ ...env, PORT: releasePort })), deployable, inspectPort };
+      const running = await startFunction(deployable, env);
+      const [topic] = await pubsub.createTopic(topicOf(deployable));
+      const retryPolicy = { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 5 } };
+      await topic.createSubscription(topicOf(deployable), {
+        pushConfig: { pushEndpoint: running.url },
+        retryPolicy,
+        ackDeadlineSeconds: 30,
+      });
+      return { ...running, deployable, inspectPort };
+    }),
+  );
+
+  return {
+    name,
+    topicOf,
+    processes,
+    /** As Cloud Scheduler does; a function that is down just now is asked the next time. */
+    async sweep(): Promise<void> {
+      await Promise.allSettled(
+        ['sweep', 'relay'].map(async (path) => (await fetch(`${processes[0]?.url}/${path}`, { method: 'POST' })).text()),
+      );
+    },
+    /** What each process holds once its garbage is collected. */
+    async heapsMb(): Promise<Record<string, number>> {
+      const heaps: Record<string, number> = {};
+      for (const { deployable, inspectPort } of processes) {
+        const inspector = await inspected(inspectPort);
+        heaps[deployable] = Number((await inspector.heldMb()).toFixed(1));
+        inspector.close();
+      }
+      return heaps;
+    },
+  };
+}

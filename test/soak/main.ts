@@ -1,0 +1,126 @@
+/**
+ * `npm run soak`: a million messages through the built deployables, 5 % of them delivered twice and 5 % late, with a `kill -9` each minute.
+ *
+ * A kill would hide a leak, so two deployments take half of the messages each: the processes of one are killed in turn, those of the other are weighed.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { PubSub } from '@google-cloud/pubsub';
+import { environmentOf, projectId } from '../../bench/delay/stack.ts';
+import { startOurs } from '../../bench/emulator/servers.ts';
+import { connect } from '../../src/connect/connect.ts';
+import { createPublisher } from '../../src/shared/core/publishing.ts';
+import { system } from '../../src/shared/core/time.ts';
+import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { type Faults, faultsOf, grown, linesOfOrder, wayOf } from './decide.ts';
+import { type Deployment, deploy, deployables } from './deployment.ts';
+import type { Line } from './sink.ts';
+
+const { values } = parseArgs({
+  options: { messages: { type: 'string', default: '1000000' }, 'kill-every': { type: 'string', default: '60' } },
+});
+/** Each step publishes one order to each deployment. */
+const step = 2 * linesOfOrder;
+const [messages, killEveryMs] = [Number(values.messages), Number(values['kill-every']) * 1_000];
+if (!(messages > 0 && messages % (2 * step) === 0))
+  throw new Error(`--messages is ${values.messages}; it must be a multiple of ${2 * step}`);
+if (!(killEveryMs >= 1_000)) throw new Error(`--kill-every is ${values['kill-every']}; it must be a number of seconds from 1`);
+const firstLook = Math.min(10_000, messages / 2);
+const mostBacklog = 400;
+/** What is not booked when nothing has moved for so long is lost. */
+const patienceMs = 180_000;
+
+process.once('SIGTERM', () => process.exit(1));
+// Its Firestore keeps a record and an outbox entry of each message.
+const emulator = await startOurs(['--max-old-space-size=12000']);
+const environment = { ...environmentOf(emulator), METADATA_SERVER_DETECTION: 'none' };
+Object.assign(process.env, environment);
+const ask = async <T>(path: string, init?: RequestInit) =>
+  (await fetch(`http://${emulator.addresses.pubsub}${path}`, init)).json() as Promise<T>;
+const pubsub = new PubSub({ projectId });
+const tasks = cloudTasksClient(projectId, emulator.addresses.tasks);
+const [killed, weighed] = await Promise.all([deploy('killed', pubsub, tasks, environment), deploy('weighed', pubsub, tasks, environment)]);
+const both = [killed, weighed];
+const ptk = await connect({ projectId, pubsub, relay: false });
+const rules = [
+  { kind: 'duplicate', probability: 0.05 },
+  { kind: 'reorder', probability: 0.05, delayMs: 100 },
+];
+await ask('/faults', { method: 'PUT', body: JSON.stringify(rules) });
+
+const beganAtMs = performance.now();
+const seconds = () => Math.round((performance.now() - beganAtMs) / 1_000);
+let published = 0;
+let kills = 0;
+void every(5_000, () => Promise.all(both.map(({ sweep }) => sweep())));
+void every(killEveryMs, killNext);
+
+await runUntil(firstLook);
+const before = await weighed.heapsMb();
+const faults = await runUntil(messages);
+const after = await weighed.heapsMb();
+const { counts } = await ask<{ counts: Record<string, number> }>('/faults');
+const leaking = grown(before, after);
+for (const name of leaking) console.log(`the heap of ${name} has grown`);
+const heapMb = { [firstLook]: before, [messages]: after };
+console.log(
+  JSON.stringify({
+    soak: { messages, duplicates: counts.duplicate, disordered: counts.reorder, kills, ...faults, heapMb, seconds: seconds() },
+  }),
+);
+// Every process that was started ends with this one.
+process.exit(leaking.length + faults.lost + faults.doubled + faults.outOfOrder > 0 ? 1 : 0);
+
+async function every(ms: number, work: () => Promise<unknown>): Promise<never> {
+  for (await pause(ms); ; ) await Promise.all([work(), pause(ms)]);
+}
+
+async function killNext(): Promise<void> {
+  const victim = killed.processes[kills++ % deployables.length];
+  console.log(`${seconds()} s, ${published} messages: kill -9 of ${victim?.deployable}`);
+  const logged = both.flatMap(({ processes }) => processes.flatMap(({ log }) => log));
+  for (const [line, { length }] of Map.groupBy(logged, ({ message, reason = '' }) => `${message} ${reason}`.replace(/\d+/g, 'N')))
+    console.log(`  logged ${length} times so far: ${line}`);
+  await victim?.kill();
+  await victim?.restart();
+}
+
+/** Publishes until there are so many messages, and waits for their effects. */
+async function runUntil(count: number): Promise<Faults> {
+  for (; published < count; published += step) {
+    await backlogBelow(mostBacklog);
+    await Promise.all(both.map((deployment) => publishOrder(deployment, published / step)));
+  }
+  for (const untilMs = performance.now() + patienceMs; ; await pause(1_000)) {
+    await backlogBelow(1);
+    const found = await audit();
+    if (found.lost === 0 || performance.now() > untilMs) return found;
+  }
+}
+
+async function backlogBelow(limit: number): Promise<void> {
+  for (const untilMs = performance.now() + patienceMs; (await ask<{ messages: number }>('/backlog')).messages >= limit; await pause(50))
+    if (performance.now() > untilMs) throw new Error(`the subscriptions have had ${limit} messages or more for ${patienceMs} ms`);
+}
+
+function publishOrder({ name, topicOf }: Deployment, number: number): Promise<unknown> {
+  const [order, way] = [`${name}-${number}`, wayOf(number)];
+  const lines = Array.from({ length: linesOfOrder }, (_, line) => ({ key: `${order}/${line}`, json: { order, line } satisfies Line }));
+  if (way !== 'delay') return ptk.publish(topicOf(way), way === 'fifo' ? lines.map((line) => ({ ...line, stream: order })) : lines);
+  const publish = createPublisher({ publisher: pubsubPublisher(pubsub), topic: topicOf(way), system });
+  return Promise.all(lines.map((line) => publish({ ...line, delayMs: 2_000 })));
+}
+
+async function audit(): Promise<Faults> {
+  const { docs } = await ptk.firestore.collection('orders').get();
+  const booked = new Map<string, readonly string[]>(docs.map((order) => [order.id, order.get('lines')]));
+  const sum = { lost: 0, doubled: 0, outOfOrder: 0 };
+  for (let number = 0; number < published / step; number++)
+    for (const { name } of both) {
+      const found = faultsOf(wayOf(number), booked.get(`${name}-${number}`)?.map((entry) => Number.parseInt(entry, 10)) ?? []);
+      for (const kind of ['lost', 'doubled', 'outOfOrder'] as const) sum[kind] += found[kind];
+    }
+  return sum;
+}
