@@ -65,7 +65,7 @@ export function createLocalDeliveries(clock: Clock) {
     if (deliveries.size === 0 && runs === 0) streams.delete(name);
   };
   const isLowest = ({ place }: Entered, { deliveries }: Stream): boolean => {
-    for (const other of deliveries) if (other.state === 'waiting' && other.place.seq < place.seq) return false;
+    for (const other of deliveries) if (other.state !== 'taken' && other.place.seq < place.seq) return false;
     return true;
   };
 
