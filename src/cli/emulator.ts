@@ -23,6 +23,7 @@ export async function runEmulator(args: string[]): Promise<void> {
   const dataDir = values['data-dir'];
   const appEngineUrl = values['app-engine-url'];
   const options: EmulatorOptions = {
+    host: bare(values.host),
     ports: {
       pubsub: whole('--pubsub-port', values['pubsub-port'], 65_535),
       firestore: whole('--firestore-port', values['firestore-port'], 65_535),

@@ -61,6 +61,12 @@ export const emulatorFlags = {
   },
   faults: { type: 'string', value: 'FILE', about: 'JSON array of fault rules' },
   seed: { type: 'string', value: 'N', about: 'the same seed gives the same faults; without one it is drawn and printed' },
+  host: {
+    type: 'string',
+    default: '127.0.0.1',
+    value: 'ADDRESS',
+    about: 'where it listens; 0.0.0.0 for other containers. It asks nobody for a password',
+  },
   'allow-host': {
     type: 'string',
     multiple: true,

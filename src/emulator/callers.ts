@@ -32,6 +32,20 @@ export function checkHost(given: string): string {
   return name;
 }
 
+/**
+ * An address to listen on. An empty one would mean every network.
+ * @throws Error for what is neither an address nor a name
+ */
+export function checkAddress(given: string): string {
+  const host = given
+    .trim()
+    .toLowerCase()
+    .replace(/^\[(.*)\]$/, '$1');
+  if (isIP(host) === 0 && !/^[a-z][\w-]*(\.[\w-]+)*$/.test(host))
+    throw new Error(`the host is "${given}"; it must be an address without a port, such as 127.0.0.1, or 0.0.0.0 for every network`);
+  return host;
+}
+
 const originHost = (origin: string): string | undefined => /^https?:\/\/(.+)$/.exec(origin.toLowerCase())?.[1];
 
 const nameIn = (host: string): string =>

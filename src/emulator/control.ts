@@ -10,6 +10,8 @@ type Asked = { readonly emulator: Emulator; readonly body: () => Promise<unknown
 /** What a test in any language may ask over HTTP, on each of the three ports. Texts are answered as such, all else as JSON. */
 const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   'GET /': () => ok('Ok\n'),
+  'GET /ready': () => ok('ready\n'),
+  'GET /healthz': () => ok('ready\n'),
   'POST /shutdown': ({ emulator }) => ({ ...ok('Shutting down\n'), after: emulator.close }),
   'POST /reset': async ({ emulator }) => {
     await emulator.reset();
@@ -71,7 +73,7 @@ export function controlOf(emulator: () => Emulator | undefined): RequestListener
 async function answer(emulator: Emulator | undefined, request: IncomingMessage): Promise<Answer> {
   if (!emulator) return { status: 503, body: 'the emulator is starting' };
   const [path = '/'] = (request.url ?? '/').split('?');
-  const asked = `${request.method} ${path}`;
+  const asked = `${request.method === 'HEAD' ? 'GET' : request.method} ${path}`;
   // As Google's Firestore emulator has it, for tools that empty a database between tests.
   const [, database] = /^DELETE \/emulator\/v1\/(projects\/[^/]+\/databases\/[^/]+)\/documents$/.exec(asked) ?? [];
   if (database !== undefined) {

@@ -139,8 +139,18 @@ function shortened(text: string): string {
   return `${text.slice(0, half)}[… ${text.length} characters …]${text.slice(-half)}`.toWellFormed();
 }
 
+/** Who takes the methods of a service: the gRPC server, and REST. */
+export type Registry = Pick<grpc.Server, 'addService'>;
+
+/** A method of `serviceOf`, with what the protos say of it. */
+export type ProtoMethod = grpc.MethodDefinition<object, object> & {
+  readonly proto: protobuf.Method;
+  readonly requestType: protobuf.Type;
+  readonly responseType: protobuf.Type;
+};
+
 /** Registers a service; a method of the proto without a handler answers UNIMPLEMENTED and names itself. */
-export function addService(server: grpc.Server, definition: grpc.ServiceDefinition, handlers: Record<string, unknown>): void {
+export function addService(server: Registry, definition: grpc.ServiceDefinition, handlers: Record<string, unknown>): void {
   const implementation: Record<string, unknown> = {};
   for (const [name, method] of Object.entries(definition)) {
     const rpc = method.path.slice(method.path.lastIndexOf('.') + 1).replace('/', '.');
@@ -156,6 +166,9 @@ export function addService(server: grpc.Server, definition: grpc.ServiceDefiniti
 
 export type Protos = protobuf.Root;
 
+/** By file: gRPC, REST and every emulator of a process share them, and the code that protobufjs has made for them. */
+const loaded = new Map<string, Protos>();
+
 /** The protos that a Google package ships: `readProtos('@google-cloud/pubsub', 'protos.json')`. */
 export function readProtos(packageName: string, file: string): Protos {
   const require = createRequire(import.meta.url);
@@ -164,7 +177,10 @@ export function readProtos(packageName: string, file: string): Protos {
     if (folder === dirname(folder)) throw new Error(`${packageName} holds no build/protos/${file}`);
     folder = dirname(folder);
   }
-  return protobuf.Root.fromJSON(JSON.parse(readFileSync(join(folder, 'build', 'protos', file), 'utf8')));
+  const path = join(folder, 'build', 'protos', file);
+  const protos = loaded.get(path) ?? protobuf.Root.fromJSON(JSON.parse(readFileSync(path, 'utf8')));
+  loaded.set(path, protos);
+  return protos;
 }
 
 /** int64 as text, enums by name, every field present, and beside a oneof the name of the field that is set. */
@@ -178,13 +194,16 @@ export function serviceOf(protos: Protos, name: string): grpc.ServiceDefinition 
       method.resolve();
       const { resolvedRequestType: request, resolvedResponseType: response } = method;
       if (!request || !response) throw new Error(`the protos do not know the types of ${name}.${method.name}`);
-      const definition: grpc.MethodDefinition<object, object> = {
+      const definition = {
+        proto: method,
+        requestType: request,
+        responseType: response,
         path: `/${name}/${method.name}`,
         requestStream: method.requestStream === true,
         responseStream: method.responseStream === true,
         ...codecOf('request', request),
         ...codecOf('response', response),
-      } as grpc.MethodDefinition<object, object>;
+      } as ProtoMethod;
       return [method.name, definition];
     }),
   );

@@ -2,9 +2,7 @@ import http, { type RequestListener } from 'node:http';
 import net, { type Socket } from 'node:net';
 import grpc from '@grpc/grpc-js';
 import { refusalOf } from './callers.ts';
-
-/** Large enough for a 10 MB request and its frame; grpc-js refuses above 4 MiB by itself, and clients retry that for minutes. */
-const receiveLimitBytes = 32 * 1024 * 1024;
+import { mostRequestBytes } from './json-body.ts';
 
 export type ListeningServer = { readonly address: string; readonly server: grpc.Server; close(): Promise<void> };
 
@@ -12,20 +10,21 @@ export type ListeningServer = { readonly address: string; readonly server: grpc.
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
 /**
- * One port on loopback for gRPC and for plain HTTP, as Google's emulators have; port 0 takes any free one. Web pages are refused, which can
+ * One port for gRPC and for plain HTTP, as Google's emulators have; port 0 takes any free one. Web pages are refused, which can
  * speak plain HTTP alone.
  *
  * @param allowedHosts names by which programs call it, beside those of this machine
- * @throws Error that names a port in use
+ * @throws Error that names a port in use, or a host that is not this machine
  */
 export async function listen(
   register: (server: grpc.Server) => void,
   port: number,
   onRequest: RequestListener = (_, response) => void response.writeHead(404).end(),
   allowedHosts: readonly string[] = [],
+  host = '127.0.0.1',
 ): Promise<ListeningServer> {
   const server = new grpc.Server({
-    'grpc.max_receive_message_length': receiveLimitBytes,
+    'grpc.max_receive_message_length': mostRequestBytes,
     'grpc.max_send_message_length': -1,
     // Statistics of every call and connection that nobody reads.
     'grpc.enable_channelz': 0,
@@ -46,13 +45,17 @@ export async function listen(
   });
   await new Promise<void>((resolve, reject) => {
     front.once('error', (error: NodeJS.ErrnoException) =>
-      reject(error.code === 'EADDRINUSE' ? new Error(`port ${port} is in use`) : error),
+      reject(
+        error.code === 'EADDRINUSE'
+          ? new Error(`port ${port} is in use`)
+          : new Error(`it cannot listen on ${host}:${port}: ${error.message}`),
+      ),
     );
-    front.listen(port, '127.0.0.1', resolve);
+    front.listen(port, host, resolve);
   });
   const address = front.address();
   return {
-    address: `127.0.0.1:${typeof address === 'object' && address ? address.port : port}`,
+    address: `${reachedAt(host)}:${typeof address === 'object' && address ? address.port : port}`,
     server,
     close: () =>
       new Promise((resolve) => {
@@ -63,6 +66,9 @@ export async function listen(
       }),
   };
 }
+
+/** Where a client on this machine finds it. */
+const reachedAt = (host: string): string => (host === '0.0.0.0' || host === '::' ? '127.0.0.1' : net.isIPv6(host) ? `[${host}]` : host);
 
 /** Reads no more than it needs to tell, and gives it back to whoever takes the connection. */
 function handOver(socket: Socket, take: (isHttp2: boolean) => void): void {

@@ -1,5 +1,5 @@
 import type { RequestListener } from 'node:http';
-import { checkHost } from './callers.ts';
+import { checkAddress, checkHost } from './callers.ts';
 import { consoleOf, isConsole } from './console.ts';
 import { controlOf } from './control.ts';
 import { createFaults, type FaultPlan, type Faults } from './faults.ts';
@@ -8,8 +8,8 @@ import type { CallParts } from './grpc.ts';
 import { type Journal, noJournal, sqliteJournal } from './journal.ts';
 import { type ListeningServer, listen } from './listen.ts';
 import { createIdentity, type Identity } from './oidc.ts';
-import { isRest } from './pubsub/rest.ts';
 import { createPubsubEmulator, type PubsubEmulator, type PubsubOptions } from './pubsub/service.ts';
+import { createRest, isRest } from './rest/rest.ts';
 import { createAppEngineFront } from './tasks/app-engine-front.ts';
 import { createTasksEmulator, type TasksEmulator, type TasksOptions } from './tasks/service.ts';
 import { realTime, type Time } from './time.ts';
@@ -29,6 +29,8 @@ export type EmulatorOptions = {
   /** Drives all three services; the machine's own clock when absent. */
   readonly time?: Time;
   readonly faults?: FaultPlan;
+  /** The address to listen on: `127.0.0.1` when absent, `0.0.0.0` for other containers. Whoever reaches it may read and change everything. */
+  readonly host?: string;
   /** Port 0 or none takes any free port. */
   readonly ports?: { readonly pubsub?: number; readonly firestore?: number; readonly tasks?: number };
   /** Where App Engine tasks go, as `http://127.0.0.1:8080`. Without it such a task is kept and tried again. */
@@ -67,12 +69,13 @@ export type Emulator<T extends Time = Time> = {
 };
 
 /**
- * Starts Pub/Sub, Firestore and Cloud Tasks on loopback, in this process.
+ * Starts Pub/Sub, Firestore and Cloud Tasks in this process, on loopback unless `host` says otherwise.
  *
  * @throws Error that names a port in use, a data folder that cannot be used, or a fault rule, a host or a URL that is wrong
  */
 export async function startEmulator<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}): Promise<Emulator<T>> {
-  const allowedHosts = options.allowedHosts?.map(checkHost);
+  const host = checkAddress(options.host ?? '127.0.0.1');
+  const allowedHosts = [host, ...(options.allowedHosts?.map(checkHost) ?? [])];
   const appEngineUrl = options.appEngineUrl?.trim();
   if (appEngineUrl && !/^https?:$/.test(URL.parse(appEngineUrl)?.protocol ?? ''))
     throw new Error(`the URL of the App Engine app is "${appEngineUrl}"; it must be one such as http://127.0.0.1:8080`);
@@ -89,23 +92,20 @@ export async function startEmulator<T extends Time = Time>(options: EmulatorOpti
   const services = orClose(createServices, journal);
   const emulator: { current?: Emulator<T> } = {};
   const running = () => emulator.current;
-  const [console, control] = [consoleOf(running, allowedHosts ?? []), controlOf(running)];
+  const [console, control] = [consoleOf(running, allowedHosts), controlOf(running)];
   const controlled: RequestListener = (request, response) => (isConsole(request) ? console : control)(request, response);
-  const controlledOrRest: RequestListener = (request, response) => (isRest(request) ? services.pubsub.rest : controlled)(request, response);
   const listening: ListeningServer[] = [];
-  const served = async <Service extends { register: TasksEmulator['register'] }>(
-    service: Service,
-    port = 0,
-    onRequest = controlled,
-  ): Promise<Served<Service>> => {
-    const server = await listen(service.register, port, onRequest, allowedHosts);
+  const served = async <Service extends { register: TasksEmulator['register'] }>(service: Service, port = 0): Promise<Served<Service>> => {
+    const rest = createRest(service.register, identity);
+    const onRequest: RequestListener = (request, response) => (isRest(request) ? rest : controlled)(request, response);
+    const server = await listen(service.register, port, onRequest, allowedHosts, host);
     listening.push(server);
     return { ...service, address: server.address };
   };
   const stop = () => closeAll(services, time, listening, journal);
   try {
     const { ports = {} } = options;
-    const pubsub = await served(services.pubsub, ports.pubsub, controlledOrRest);
+    const pubsub = await served(services.pubsub, ports.pubsub);
     const firestore = await served(services.firestore, ports.firestore);
     const tasks = await served(services.tasks, ports.tasks);
     const front = appEngineUrl === undefined ? undefined : await createAppEngineFront({ target: appEngineUrl });

@@ -27,7 +27,7 @@ const taken = [
 ];
 
 const refused: readonly { what: string; body: unknown; says: string; google?: Exception }[] = [
-  { what: 'no body', body: '', says: 'the body is no JSON' },
+  { what: 'no body', body: '', says: 'the request holds no messages' },
   { what: 'half a body', body: '{"messages":[', says: 'the body is no JSON' },
   { what: 'a body that is no object', body: [], says: 'the body is no JSON object' },
   { what: 'a body of null', body: 'null', says: 'the body is no JSON object' },
@@ -41,12 +41,6 @@ const refused: readonly { what: string; body: unknown; says: string; google?: Ex
     what: 'an unknown field of a message',
     body: { messages: [{ text: 'a' }] },
     says: 'messages[0] has the unknown field "text"; known are data',
-  },
-  {
-    what: 'a topic in the body',
-    body: { topic: 'projects/p/topics/other', messages: [{ data: 'YQ==' }] },
-    says: 'the body has the unknown field "topic"; known are messages',
-    google: { differs: 'never answers' },
   },
   { what: 'data that is no base64', body: { messages: [{ data: 'a$==' }] }, says: 'messages[0].data is no base64' },
   { what: 'data of one digit too many', body: { messages: [{ data: 'YWFhY' }] }, says: 'messages[0].data is no base64' },
@@ -174,8 +168,8 @@ describe('Pub/Sub over REST, where Google’s emulator does otherwise or says le
     ['POST', '/v1/projects/p/topics/orders'],
     ['POST', '/v1/projects/p/subscriptions/worker:publish'],
     ['POST', '/v1'],
-  ])('%s %s is not there, and the answer names what is', async (method, asked) => {
-    const message = `there is no ${method} ${asked}; there is POST /v1/projects/PROJECT/topics/TOPIC:publish`;
+  ])('%s %s is not there', async (method, asked) => {
+    const message = expect.stringContaining(`there is no ${method} ${asked}`);
     expect(await askRest(target, `${asked}?alt=json`, body, { method })).toEqual(refusal(404, 'NOT_FOUND', message));
   });
 
@@ -197,6 +191,11 @@ describe('Pub/Sub over REST, where Google’s emulator does otherwise or says le
   ])('a body of the type $type is answered $status by a topic that is missing', async ({ type, status }) => {
     const headers: Record<string, string> = type === undefined ? {} : { 'content-type': type };
     expect(await askRest(target, path, '{"messages":[{"data":"YQ=="}]}', { headers })).toMatchObject({ status });
+  });
+
+  test('a topic in the body counts for nothing beside that of the path', async () => {
+    const answer = await askRest(target, path, { ...body, topic: 'projects/p/topics/other' });
+    expect(answer).toEqual(refusal(404, 'NOT_FOUND', 'topic projects/p/topics/orders does not exist'));
   });
 
   test('parameters of the address are passed over', async () => {

@@ -1,5 +1,4 @@
-import type { Server } from '@grpc/grpc-js';
-import { addService, type CallParts, readProtos, serviceOf } from '../grpc.ts';
+import { addService, type CallParts, type Registry, readProtos, serviceOf } from '../grpc.ts';
 import { createDatabases } from './databases.ts';
 import { checkIndexes } from './index-definitions.ts';
 import { createPlanner } from './indexes.ts';
@@ -10,7 +9,7 @@ import { sweepExpired, type TtlPolicy } from './ttl.ts';
 import { writeMethods } from './write-methods.ts';
 
 export type FirestoreEmulator = Inspection & {
-  register(server: Server): void;
+  register(server: Registry): void;
   /**
    * How many documents were read since the start, as production bills them: one that is not there and an empty result count as one, an
    * aggregation as one for each 1,000 entries of the index.

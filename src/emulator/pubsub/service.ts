@@ -1,13 +1,12 @@
 import type { RequestListener } from 'node:http';
-import type { Server } from '@grpc/grpc-js';
-import { addService, type CallParts, readProtos, serviceOf, unary } from '../grpc.ts';
+import { addService, type CallParts, type Registry, readProtos, serviceOf, unary } from '../grpc.ts';
 import type { Part } from '../listed.ts';
 import { createIdentity, type Identity } from '../oidc.ts';
+import { createRest } from '../rest/rest.ts';
 import type { BacklogMessage } from './backlog.ts';
 import type { StaleAnswer } from './exactly-once.ts';
 import type { HistoryEvent } from './history.ts';
 import { publisherMethods } from './publisher-methods.ts';
-import { createRest } from './rest.ts';
 import type { SubscriptionSettings } from './settings.ts';
 import { snapshotMethods } from './snapshot-methods.ts';
 import { createState, inspected } from './state.ts';
@@ -18,7 +17,7 @@ import type { TopicSettings } from './topics.ts';
 export type { BacklogMessage, HistoryEvent, SubscriptionSettings, TopicSettings };
 
 export type PubsubEmulator = {
-  register(server: Server): void;
+  register(server: Registry): void;
   /** What is asked over plain HTTP under /v1. */
   readonly rest: RequestListener;
   close(): void;
@@ -64,7 +63,7 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
   const served = (service: string, methods: object) =>
     Object.fromEntries(Object.entries(methods).map(([name, method]) => [name, unary(`${service}.${name}`, parts, method)]));
 
-  return {
+  const emulator: PubsubEmulator = {
     register(server) {
       const protos = readProtos('@google-cloud/pubsub', 'protos.json');
       const StreamingPull = (call: PullStream) => openStream(call, { ...parts, find: pullable });
@@ -72,7 +71,7 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
       addService(server, serviceOf(protos, 'google.pubsub.v1.Publisher'), served('Publisher', publisher));
       addService(server, serviceOf(protos, 'google.pubsub.v1.Subscriber'), { ...served('Subscriber', subscriber), StreamingPull });
     },
-    rest: createRest({ ...parts, publish: publisher.Publish }),
+    rest: createRest((server) => emulator.register(server), parts.identity),
     close: state.close,
     topics: () => state.topics.list(),
     subscriptions: () => [...subscriptions.values()].map(({ settings }) => settings()),
@@ -89,4 +88,5 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
     },
     reset: state.reset,
   };
+  return emulator;
 }

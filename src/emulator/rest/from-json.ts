@@ -1,0 +1,154 @@
+/**
+ * Reads messages by the JSON mapping of protobuf, as strictly as Google's services do. Each function throws INVALID_ARGUMENT that names the field, and
+ * never what it holds.
+ */
+
+import protobuf, { type Field, type Type } from 'protobufjs';
+import { invalidArgument } from '../grpc.ts';
+
+export type Fields = Record<string, unknown>;
+
+/** As protobuf's own parsers have it. */
+const deepest = 100;
+
+/** A message as `type.encode` takes it. `path` is where it stands, empty for the whole body. */
+export function messageIn(type: Type, path: string, json: unknown, depth = 0): Fields {
+  if (depth > deepest) throw invalidArgument(`the body is nested deeper than ${deepest} messages`);
+  if (type.fullName.startsWith('.google.protobuf.')) {
+    const known = wellKnownIn(type, path, json, depth);
+    if (known) return known;
+  }
+  return fieldsIn(type, path, json, depth);
+}
+
+function fieldsIn(type: Type, path: string, json: unknown, depth: number): Fields {
+  const message: Fields = {};
+  for (const [name, value] of Object.entries(objectIn(path || 'the body', json))) {
+    const field = fieldOf(type, name, path || 'the body');
+    const at = path ? `${path}.${field.name}` : field.name;
+    if (value === null && !/^\.google\.protobuf\.(Null)?Value$/.test(field.resolvedType?.fullName ?? '')) continue;
+    const rival = (field.partOf?.oneof ?? [field.name]).find((other) => Object.hasOwn(message, other));
+    if (rival) throw invalidArgument(`${at} is set beside ${rival}; only one of them may be`);
+    message[field.name] = fieldIn(field, at, value, depth);
+  }
+  return message;
+}
+
+/** By its name in JSON or in the proto. */
+export function fieldOf(type: Type, name: string, where: string): Field {
+  const spelled = [name, protobuf.util.camelCase(name)];
+  const field = type.fieldsArray.find((one) => spelled.includes(one.name) || one.options?.json_name === name);
+  if (!field) throw invalidArgument(`${where} has the unknown field "${name}"; known are ${Object.keys(type.fields).join(', ')}`);
+  return field.resolve();
+}
+
+function fieldIn(field: Field, path: string, json: unknown, depth: number): unknown {
+  if (field.map)
+    return Object.fromEntries(
+      Object.entries(objectIn(path, json)).map(([key, one]) => [textIn(path, key), valueIn(field, path, one, depth)]),
+    );
+  if (!field.repeated) return valueIn(field, path, json, depth);
+  if (!Array.isArray(json)) throw invalidArgument(`${path} is no array`);
+  return json.map((one, index) => valueIn(field, `${path}[${index}]`, one, depth));
+}
+
+/** One value of a field. Numbers and truth values may be texts, as all are in a query. */
+export function valueIn({ type, resolvedType }: Field, path: string, json: unknown, depth = 0): unknown {
+  if (resolvedType instanceof protobuf.Type) return messageIn(resolvedType, path, json, depth + 1);
+  if (resolvedType?.name === 'NullValue' && json === null) return 0;
+  if (type === 'string') return textIn(path, json);
+  if (type === 'bytes') return bytesIn(path, json);
+  const text = typeof json === 'object' ? '' : String(json);
+  if (resolvedType) return enumIn(resolvedType, path, text);
+  if (type === 'bool') return matched(path, text.toLowerCase(), /^(true|false)$/, 'true or false')[0] === 'true';
+  if (type !== 'double' && type !== 'float') return integerIn(type, path, json);
+  return typeof json === 'number' ? json : Number(matched(path, text, /^(NaN|-?Infinity|-?\d+(\.\d+)?([eE][+-]?\d+)?)$/, 'a number')[0]);
+}
+
+function enumIn({ values, valuesById }: protobuf.Enum, path: string, text: string): number | undefined {
+  if (Object.hasOwn(values, text)) return values[text];
+  if (Object.hasOwn(valuesById, text)) return Number(text);
+  throw invalidArgument(`${path} must be one of ${Object.keys(values).join(', ')}`);
+}
+
+function integerIn(type: string, path: string, json: unknown): number | string {
+  const bits = type.endsWith('64') ? 64n : 32n;
+  const least = /^(uint|fixed)/.test(type) ? 0n : -(2n ** (bits - 1n));
+  const most = least + 2n ** bits - 1n;
+  const value = typeof json !== 'object' && /^-?\d{1,20}$/.test(String(json)) ? BigInt(String(json)) : undefined;
+  if (value === undefined || value < least || value > most)
+    throw invalidArgument(`${path} must be a whole number from ${least} to ${most}`);
+  return bits === 64n ? String(value) : Number(value);
+}
+
+/** Types of `google.protobuf` that have a form of their own. */
+function wellKnownIn(type: Type, path: string, json: unknown, depth: number): Fields | undefined {
+  const as = (field: string) => fieldsIn(type, path, { [field]: json }, depth);
+  switch (type.name) {
+    case 'Timestamp':
+      return instantIn(path, textIn(path, json));
+    case 'Duration': {
+      const [, sign, seconds, fraction] = matched(path, textIn(path, json), /^(-?)(\d{1,12})(?:\.(\d{1,9}))?s$/, 'a duration such as 1.5s');
+      return { seconds: `${sign}${seconds}`, nanos: (sign ? -1 : 1) * nanosOf(fraction) };
+    }
+    case 'FieldMask': {
+      // Clients also give it as the message that it is.
+      const paths = typeof json === 'string' ? json.split(',').filter(Boolean) : (fieldsIn(type, path, json, depth).paths ?? []);
+      return { paths: (paths as string[]).map(protoPath) };
+    }
+    case 'Struct':
+      return as('fields');
+    case 'ListValue':
+      return as('values');
+    case 'Value':
+      return as(json === null ? 'nullValue' : Array.isArray(json) ? 'listValue' : (valueKinds[typeof json] ?? 'numberValue'));
+    default:
+      // A wrapper, as the limit of a query is.
+      return type.name.endsWith('Value') && typeof json !== 'object' ? as('value') : undefined;
+  }
+}
+
+const valueKinds: Readonly<Record<string, string>> = { string: 'stringValue', boolean: 'boolValue', object: 'structValue' };
+const nanosOf = (fraction = ''): number => Number(fraction.padEnd(9, '0'));
+const protoPath = (path: string): string => path.trim().replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+
+function instantIn(path: string, text: string): Fields {
+  const form = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/;
+  const [, local = '', fraction, zone] = matched(path, text.toUpperCase(), form, 'an instant such as 2026-01-31T12:00:00Z');
+  const atMs = Date.parse(`${local}${zone}`);
+  // `Date` takes the 30th of February for a day in March.
+  if (Number.isNaN(atMs) || !new Date(`${local}Z`).toISOString().startsWith(local))
+    throw invalidArgument(`${path} is no day or time that exists`);
+  return { seconds: atMs / 1_000, nanos: nanosOf(fraction) };
+}
+
+function matched(path: string, text: string, form: RegExp, wanted: string): RegExpExecArray {
+  const found = form.exec(text);
+  if (!found) throw invalidArgument(`${path} must be ${wanted}`);
+  return found;
+}
+
+function objectIn(path: string, json: unknown): Fields {
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw invalidArgument(`${path} is no JSON object`);
+  return json as Fields;
+}
+
+/** Half a character would arrive as another one. */
+function textIn(path: string, json: unknown): string {
+  if (typeof json !== 'string') throw invalidArgument(`${path} holds ${json === null ? 'null' : `a ${typeof json}`}; it must be a text`);
+  if (!json.isWellFormed()) throw invalidArgument(`${path} holds a text that is no Unicode`);
+  return json;
+}
+
+/** Base64 of either alphabet, padded or not. */
+function bytesIn(path: string, json: unknown): Buffer {
+  const text = textIn(path, json);
+  if (!/^[A-Za-z0-9+/_-]*={0,2}$/.test(text) || text.replace(/=+$/, '').length % 4 === 1) throw invalidArgument(`${path} is no base64`);
+  return Buffer.from(text, 'base64');
+}
+
+/** As `JSON.parse`, but a whole number that a double would round is a bigint. @throws SyntaxError */
+export const parseExactly = (text: string): unknown =>
+  JSON.parse(text, (_, value: unknown, { source = '' }: { readonly source?: string } = {}) =>
+    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d{16,20}$/.test(source) ? BigInt(source) : value,
+  );

@@ -1,0 +1,38 @@
+import protobuf, { type Type } from 'protobufjs';
+import { invalidArgument } from '../grpc.ts';
+import { type Fields, fieldOf, messageIn, valueIn } from './from-json.ts';
+import type { Route } from './routes.ts';
+
+/** Parameters that every API of Google's takes, and that are no part of a request. */
+const ofEveryApi = /^(\$.*|alt|prettyPrint|key|access_token|oauth_token|quotaUser|fields|callback)$/;
+
+export type Given = { readonly body: unknown; readonly query: URLSearchParams; readonly named: readonly (readonly [string, string])[] };
+
+/** The request that body, query and path make together. @throws INVALID_ARGUMENT */
+export function requestOf(type: Type, route: Route, { body, query, named }: Given): Fields {
+  const request = route.body === undefined ? {} : messageIn(type, '', route.body === '*' ? body : { [route.body]: body });
+  for (const [path, text] of query) {
+    if (ofEveryApi.test(path)) continue;
+    const { holder, field } = placeOf(type, request, path);
+    if (field.map) throw invalidArgument(`${path} is a map, which no query can hold`);
+    const value = valueIn(field, path, text);
+    holder[field.name] = field.repeated ? [holder[field.name] ?? [], value].flat() : value;
+  }
+  // The path says which resource is meant, whatever name the body has.
+  for (const [path, name] of named) {
+    const { holder, field } = placeOf(type, request, path);
+    holder[field.name] = name;
+  }
+  return request;
+}
+
+/** The message that holds a field such as `document.name`; it is made where it is missing. */
+function placeOf(type: Type, holder: Fields, path: string): { readonly holder: Fields; readonly field: protobuf.Field } {
+  const [name = '', ...inner] = path.split('.');
+  const field = fieldOf(type, name, 'the query');
+  if (inner.length === 0) return { holder, field };
+  if (field.repeated || field.map || !(field.resolvedType instanceof protobuf.Type))
+    throw invalidArgument(`the query names ${path}, and ${name} is no single message`);
+  holder[field.name] ??= {};
+  return placeOf(field.resolvedType, holder[field.name] as Fields, inner.join('.'));
+}

@@ -1,0 +1,128 @@
+import { EventEmitter } from 'node:events';
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import grpc from '@grpc/grpc-js';
+import { invalidArgument, type ProtoMethod, type Registry, RpcError, status, unimplemented, wireError } from '../grpc.ts';
+import { jsonOf as bodyOf } from '../json-body.ts';
+import type { Identity } from '../oidc.ts';
+import { parseExactly } from './from-json.ts';
+import { requestOf } from './request.ts';
+import { findRoute, type Route, routesOf } from './routes.ts';
+import { jsonOf } from './to-json.ts';
+
+/** A method as it is given to gRPC, with one answer or a stream of them. */
+type Handler = (call: object, answer: (error: Partial<grpc.StatusObject> | null, response: object) => void) => void;
+type Served = Route & { readonly method: ProtoMethod; readonly handle: Handler };
+
+/** Either lets a token publish. */
+const scopes = ['https://www.googleapis.com/auth/cloud-platform', 'https://www.googleapis.com/auth/pubsub'];
+
+/** Any other code is 500. */
+const httpStatus: Readonly<Record<number, number>> = {
+  [status.INVALID_ARGUMENT]: 400,
+  [status.FAILED_PRECONDITION]: 400,
+  [status.OUT_OF_RANGE]: 400,
+  [status.UNAUTHENTICATED]: 401,
+  [status.PERMISSION_DENIED]: 403,
+  [status.NOT_FOUND]: 404,
+  [status.ALREADY_EXISTS]: 409,
+  [status.ABORTED]: 409,
+  [status.RESOURCE_EXHAUSTED]: 429,
+  [status.CANCELLED]: 499,
+  [status.UNIMPLEMENTED]: 501,
+  [status.UNAVAILABLE]: 503,
+  [status.DEADLINE_EXCEEDED]: 504,
+};
+
+/** Translates each request to the gRPC method whose path it has, so that both have the same checks, faults and answers. */
+export function serveRest(register: (server: Registry) => void, identity: Identity): RequestListener {
+  const routes: Served[] = [];
+  register({
+    addService(definition, handlers) {
+      for (const [name, method] of Object.entries(definition) as [string, ProtoMethod][])
+        for (const route of routesOf(method.proto)) routes.push({ ...route, method, handle: handlers[name] as Handler });
+    },
+  });
+
+  const answer = async (request: IncomingMessage, response: ServerResponse): Promise<unknown> => {
+    const { url = '', headers } = request;
+    const [path = ''] = url.split('?');
+    // Java's HTTP client cannot say PATCH.
+    const override = request.method === 'POST' ? headers['x-http-method-override'] : undefined;
+    const { route, named } = findRoute(routes, String(override ?? request.method), path);
+    const { proto, requestStream, responseStream, requestType, responseType, requestDeserialize, responseSerialize } = route.method;
+    if (requestStream) throw unimplemented(`${proto.name} over REST; it takes a stream of requests, which needs gRPC`);
+    if (proto.name === 'Publish') checkAccess(headers.authorization, identity);
+    const body = await bodyOf(request, parseBody).catch((error: Error) => Promise.reject(invalidArgument(error.message)));
+    if (body !== undefined) checkType(headers['content-type']);
+    const asked = requestOf(requestType, route, {
+      body: body === undefined ? {} : body,
+      named,
+      query: new URLSearchParams(url.slice(path.length)),
+    });
+    // Through the wire format, so that a handler finds its request, and a client its answer, exactly as over gRPC.
+    const answers = await called(route.handle, requestDeserialize(Buffer.from(requestType.encode(asked).finish())), response);
+    const json = answers.map((one) => jsonOf(responseType, responseType.decode(responseSerialize(one))));
+    return responseStream ? json : json[0];
+  };
+
+  return (request, response) => {
+    const send = (code: number, body: unknown) =>
+      response.writeHead(code, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+    answer(request, response).then(
+      (json) => send(200, json),
+      (error: unknown) => {
+        const { code = status.INTERNAL, details: message } = wireError('REST', error);
+        const answered = httpStatus[code] ?? 500;
+        send(answered, { error: { code: answered, message, status: status[code] } });
+      },
+    );
+  };
+}
+
+/** Google's Node clients send an empty text for an empty message. */
+function parseBody(bytes: Buffer): unknown {
+  const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+  return text === '' || text === '""' ? undefined : parseExactly(text);
+}
+
+/** Calls a handler with what it uses of a gRPC call. A client that hangs up cancels it: a pull that waits must not take a message for nobody. */
+function called(handle: Handler, request: object, response: ServerResponse): Promise<readonly object[]> {
+  return new Promise((resolve, reject) => {
+    const answers: object[] = [];
+    const refuse = ({ code = status.INTERNAL, details = '' }: Partial<grpc.StatusObject>) => reject(new RpcError(code, details));
+    const call = Object.assign(new EventEmitter(), {
+      request,
+      metadata: new grpc.Metadata(),
+      getDeadline: () => Number.POSITIVE_INFINITY,
+      sendMetadata() {},
+      write: (one: object) => answers.push(one),
+      end: () => resolve(answers),
+    });
+    call.on('error', refuse);
+    response.once('close', () => call.emit('cancelled'));
+    handle(call, (error, one) => (error ? refuse(error) : resolve([one])));
+  });
+}
+
+/**
+ * Nobody has to say who calls, as in Google's emulator; who does must have a token that production would take. A wrong one in a task would else show
+ * itself in production alone, at the task's time.
+ */
+function checkAccess(authorization: string | undefined, identity: Identity): void {
+  // Firebase's tools say `owner` to every emulator.
+  if (authorization === undefined || authorization === 'Bearer owner') return;
+  const access = identity.accessOf(/^Bearer (.+)$/i.exec(authorization)?.[1] ?? '');
+  if (!access)
+    throw new RpcError(
+      status.UNAUTHENTICATED,
+      'the Authorization is no access token of this emulator, or one that expired; an OIDC token is none',
+    );
+  if (!access.scope.split(' ').some((scope) => scopes.includes(scope)))
+    throw new RpcError(status.PERMISSION_DENIED, `the access token has the scope "${access.scope}"; it needs ${scopes.join(' or ')}`);
+}
+
+/** None is taken, which is what a task sets by itself, and any other is not, as Google's emulator has it (`docs/facts.md` A.11). */
+function checkType(contentType: string | undefined): void {
+  if (contentType !== undefined && !/^application\/json *(;|$)/i.test(contentType))
+    throw invalidArgument(`the Content-Type is "${contentType}"; it must be application/json or absent`);
+}
