@@ -19,6 +19,7 @@ const lookEveryMs = 3 * minute;
 /** Operators give the commands of the plan, let blocked streams go on, and send dead letters again. Each command is a process of its own. */
 export function startOperators(world: World): void {
   void giveCommands(world);
+  for (const stream of new Set(world.plan.commands.map((command) => command.stream))) seekWhenSetBack(world, stream);
   void resumeBlocked(world);
   for (const [index, atMs] of world.plan.redrivesAtMs.entries()) void redriveFrom(world, `redrive ${index + 1}`, atMs);
 }
@@ -90,6 +91,16 @@ async function giveCommands(world: World): Promise<void> {
     const isDone = (await perform(command)) !== undefined;
     seen.commands.push({ ...command, atMs, untilMs: sinceMs(), isDone });
   }
+}
+
+/** A `reset --to` that its stream has overtaken sets the stream back. It then waits for numbers that are acked, which a seek brings again. */
+function seekWhenSetBack({ services, cursorOf, seek }: World, stream: string): void {
+  let before = cursorOf(stream);
+  services.documents.onCommit(() => {
+    const now = cursorOf(stream);
+    if (before && now?.round === before.round && now.last < before.last) seek(subscriptions.billing);
+    before = now;
+  });
 }
 
 async function resumeBlocked(world: World): Promise<never> {

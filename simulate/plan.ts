@@ -203,8 +203,17 @@ export function planOf(seed: number): Plan {
     };
   if (percent < 30) return { ...plan, messages: poisoned('hangs') };
   if (percent < 35 && plan.setup.maxAttempts > 0) return { ...plan, messages: poisoned('kills') };
+  if (percent < 38) return withDeadLetters(plan);
   return percent < 90 ? plan : withReleased(plan);
 }
+
+/** Most messages are given up, and some of their letters are refused. */
+const withDeadLetters = (plan: Plan): Plan => ({
+  ...plan,
+  setup: { ...plan.setup, onPoison: 'deadLetter', maxAttempts: 2 },
+  calls: { ...plan.calls, refused: 0.08 },
+  handler: { ...plan.handler, fails: 0.8 },
+});
 
 /** 0.1.0 is known to break promises where writes land late and processes freeze (`CHANGELOG.md`), so a run with it has neither. */
 const withReleased = (plan: Plan): Plan => ({

@@ -1,17 +1,33 @@
 import { expect, test } from 'vitest';
 import { planOf } from '../../../simulate/plan.ts';
 import { promises } from '../../../simulate/promises.ts';
+import { unpackReleased } from '../../../simulate/released.ts';
+import recorded from '../../../simulate/seeds.json' with { type: 'json' };
 import { simulate } from '../../../simulate/world.ts';
 
 const seeds = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
 
-test('100 runs through disasters break no promise', async () => {
+test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
   const broken: string[] = [];
-  for (const seed of seeds(1, 100)) {
+  for (const seed of new Set(Object.values(recorded))) {
     const outcome = await simulate(planOf(seed));
     for (const { row, check } of promises) for (const what of check(outcome).broken) broken.push(`seed ${seed}: ${row}: ${what}`);
   }
   expect(broken).toEqual([]);
+});
+
+test('processes of 0.1.0 and of today share the messages of a run, and break no promise', async ({ skip }) => {
+  const missing = unpackReleased();
+  skip(missing !== undefined, missing);
+  const ranOld = new Set<boolean>();
+  for (const plan of seeds(1, 80)
+    .map(planOf)
+    .filter(({ setup }) => setup.mixesVersions)) {
+    const outcome = await simulate(plan);
+    expect(promises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
+    for (const { machine } of outcome.runs) ranOld.add(outcome.released.includes(machine));
+  }
+  expect(ranOld.size).toBe(2);
 });
 
 test('a seed is the same run again, to the last event', async () => {
