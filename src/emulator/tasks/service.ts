@@ -13,7 +13,7 @@ export { type AppEngineFront, createAppEngineFront } from './app-engine-front.ts
 export type { InspectedQueue, PendingTask } from './inspection.ts';
 
 export type TasksEmulator = Inspection & {
-  register(server: Server): void;
+  register(server: Registry): void;
   /** A process takes App Engine tasks at this URL from now on; where the emulator was started with `appEngineUrl`, that one goes on to take them. */
   serveAppEngine(url: string): void;
   leaveAppEngine(url: string): void;
