@@ -8,6 +8,14 @@ import type { Way } from './decide.ts';
 
 export const deployables = ['fifo', 'dedup', 'delay', 'release'] as const;
 
+const sink = (file: string) => `module:${fileURLToPath(new URL(file, import.meta.url))}`;
+
+/** The two ways in which an effect is there once though its process is killed: it commits with its record, or `reconcile` looks for it. */
+const ownSettings: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  fifo: { SINK: sink('./firestore-sink.ts'), DEDUP_MODE: 'inbox' },
+  dedup: { SINK: sink('./redis-sink.ts'), STORE: 'redis', DEDUP_EFFECTS: 'external' },
+};
+
 export type Deployment = Awaited<ReturnType<typeof deploy>>;
 
 /** The three functions and the release as processes, with topics, subscriptions and a queue of their own. */
@@ -19,8 +27,7 @@ export async function deploy(name: string, pubsub: PubSub, tasks: CloudTasksClie
   const settings = {
     ...environment,
     CONSUMER: name,
-    SINK: `module:${fileURLToPath(new URL('./sink.ts', import.meta.url))}`,
-    DEDUP_MODE: 'inbox',
+    DEDUP_LEASE_MS: '20000',
     FIFO_LEASE_MS: '10000',
     FIFO_HOLD_MS: '5000',
     FIFO_HOLD_MESSAGES: '1000',
@@ -37,7 +44,7 @@ export async function deploy(name: string, pubsub: PubSub, tasks: CloudTasksClie
   const processes = await Promise.all(
     deployables.map(async (deployable) => {
       const inspectPort = await freePort();
-      const env = { ...settings, NODE_OPTIONS: `--inspect=${inspectPort}` };
+      const env = { ...settings, ...ownSettings[deployable], NODE_OPTIONS: `--inspect=${inspectPort}` };
       if (deployable === 'release') return { ...(await startAppEngine({ ...env, PORT: releasePort })), deployable, inspectPort };
       const running = await startFunction(deployable, env);
       const [topic] = await pubsub.createTopic(topicOf(deployable));

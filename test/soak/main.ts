@@ -7,6 +7,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
+import { createClient } from 'redis';
 import { environmentOf, projectId } from '../../bench/delay/stack.ts';
 import { startOurs } from '../../bench/emulator/servers.ts';
 import { connect } from '../../src/connect/connect.ts';
@@ -14,9 +15,9 @@ import { createPublisher } from '../../src/shared/core/publishing.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
-import { type Faults, faultsOf, grown, linesOfOrder, wayOf } from './decide.ts';
+import { startRedisServer } from '../support/redis-server.ts';
+import { type Faults, faultsOf, grown, type Line, linesOfOrder, wayOf } from './decide.ts';
 import { type Deployment, deploy, deployables } from './deployment.ts';
-import type { Line } from './sink.ts';
 
 const { values } = parseArgs({
   options: { messages: { type: 'string', default: '1000000' }, 'kill-every': { type: 'string', default: '60' } },
@@ -28,14 +29,17 @@ if (!(messages > 0 && messages % (2 * step) === 0))
   throw new Error(`--messages is ${values.messages}; it must be a multiple of ${2 * step}`);
 if (!(killEveryMs >= 1_000)) throw new Error(`--kill-every is ${values['kill-every']}; it must be a number of seconds from 1`);
 const firstLook = Math.min(10_000, messages / 2);
-const mostBacklog = 400;
+const mostBacklog = 800;
 /** What is not booked when nothing has moved for so long is lost. */
 const patienceMs = 180_000;
 
 process.once('SIGTERM', () => process.exit(1));
-// Its Firestore keeps a record and an outbox entry of each message.
-const emulator = await startOurs(['--max-old-space-size=12000']);
-const environment = { ...environmentOf(emulator), METADATA_SERVER_DETECTION: 'none' };
+// Its Firestore keeps a record and an outbox entry of each numbered message.
+const emulator = await startOurs(['--max-old-space-size=4000']);
+const redisServer = await startRedisServer();
+process.once('exit', () => void redisServer.kill());
+const redis = await createClient({ url: redisServer.url }).connect();
+const environment = { ...environmentOf(emulator), REDIS_URL: redisServer.url, METADATA_SERVER_DETECTION: 'none' };
 Object.assign(process.env, environment);
 const ask = async <T>(path: string, init?: RequestInit) =>
   (await fetch(`http://${emulator.addresses.pubsub}${path}`, init)).json() as Promise<T>;
@@ -119,7 +123,11 @@ async function audit(): Promise<Faults> {
   const sum = { lost: 0, doubled: 0, outOfOrder: 0 };
   for (let number = 0; number < published / step; number++)
     for (const { name } of both) {
-      const found = faultsOf(wayOf(number), booked.get(`${name}-${number}`)?.map((entry) => Number.parseInt(entry, 10)) ?? []);
+      const entries = booked.get(`${name}-${number}`) ?? (await redis.lRange(`${name}-${number}`, 0, -1));
+      const found = faultsOf(
+        wayOf(number),
+        entries.map((entry) => Number.parseInt(entry, 10)),
+      );
       for (const kind of ['lost', 'doubled', 'outOfOrder'] as const) sum[kind] += found[kind];
     }
   return sum;

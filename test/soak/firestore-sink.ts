@@ -1,9 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { FieldValue, Firestore, type Transaction } from '@google-cloud/firestore';
 import type { Message } from '../../src/shared/core/message.ts';
-
-/** The body of a message: which line of which order it is. */
-export type Line = { readonly order: string; readonly line: number };
+import type { Line } from './decide.ts';
 
 /** For names of documents alone; it makes no call. */
 const orders = new Firestore({ projectId: process.env.GOOGLE_CLOUD_PROJECT ?? '' }).collection('orders');
