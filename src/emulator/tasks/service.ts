@@ -1,3 +1,4 @@
+import type { ServerUnaryCall } from '@grpc/grpc-js';
 import { addService, type CallParts, invalidArgument, type Registry, readProtos, serviceOf, unary } from '../grpc.ts';
 import { createIdentity, type Identity } from '../oidc.ts';
 import { realTime } from '../time.ts';
