@@ -14,7 +14,7 @@ describe('Firestore mistakes: embedded', () => {
     'an empty request is INVALID_ARGUMENT, whatever the call',
     withRawFirestore(target, async (raw) => {
       const calls = ['Commit', 'BatchWrite', 'BeginTransaction', 'Rollback', 'GetDocument', 'ListDocuments', 'ListCollectionIds'];
-      const streams = ['BatchGetDocuments', 'RunQuery', 'RunAggregationQuery', 'Listen'];
+      const streams = ['BatchGetDocuments', 'RunQuery', 'RunAggregationQuery', 'Listen', 'Write'];
       for (const call of [...calls, 'CreateDocument', 'UpdateDocument', 'DeleteDocument', 'PartitionQuery', ...streams]) {
         expect([call, await codeOf(raw(call))]).toEqual([call, 'INVALID_ARGUMENT']);
       }
@@ -27,9 +27,7 @@ describe('Firestore mistakes: embedded', () => {
       const parent = `${database}/documents`;
       const calls: [string, string, object][] = [
         ['Firestore.ExecutePipeline', 'ExecutePipeline', { database }],
-        ['Firestore.Write', 'Write', { database }],
-        ['explain_options', 'RunQuery', { parent, structuredQuery: { from }, explainOptions: {} }],
-        ['find_nearest', 'RunQuery', { parent, structuredQuery: { from, findNearest: {} } }],
+        ['stream_id', 'Write', { database, streamId: '1' }],
         ['order_by', 'ListDocuments', { parent, collectionId: 'c', orderBy: 'a' }],
       ];
       for (const [missing, method, request] of calls) {
@@ -110,14 +108,14 @@ describe('Firestore mistakes: embedded', () => {
   );
 
   test(
-    'a read time now is answered, one in the future is INVALID_ARGUMENT, one before the last change UNIMPLEMENTED',
+    'a read time now is answered, one in the future is INVALID_ARGUMENT, one before the document finds none',
     withRawFirestore(target, async (raw, database) => {
       const name = `${database}/documents/c/a`;
       const [answer] = await raw('Commit', { database, writes: [{ update: { name } }] });
       const seconds = Number(answer?.commitTime?.seconds);
       expect(await codeOf(raw('GetDocument', { name, readTime: answer?.commitTime }))).toBe('OK');
       expect(await codeOf(raw('GetDocument', { name, readTime: { seconds: seconds + 60 } }))).toBe('INVALID_ARGUMENT');
-      expect(await codeOf(raw('GetDocument', { name, readTime: { seconds: seconds - 1 } }))).toBe('UNIMPLEMENTED');
+      expect(await codeOf(raw('GetDocument', { name, readTime: { seconds: seconds - 1 } }))).toBe('NOT_FOUND');
       await raw('Commit', { database, writes: [{ delete: name }] });
     }),
   );

@@ -24,7 +24,7 @@ test('a limited query finds by its order what a look at every document finds, wh
     filterType: 'fieldFilter',
     fieldFilter: { field: { fieldPath }, op, value: held },
   });
-  const inequalities = ['LESS_THAN', 'LESS_THAN_OR_EQUAL', 'GREATER_THAN', 'GREATER_THAN_OR_EQUAL', 'EQUAL', 'NOT_EQUAL'];
+  const inequalities = ['LESS_THAN', 'LESS_THAN_OR_EQUAL', 'GREATER_THAN', 'GREATER_THAN_OR_EQUAL', 'EQUAL'];
   const query = (): StructuredQuery => {
     const orders = pick([['n'], ['n', 'm'], ['m', 'n'], ['__name__']]);
     const direction = pick(['ASCENDING', 'DESCENDING']);
@@ -32,7 +32,9 @@ test('a limited query finds by its order what a look at every document finds, wh
     const cursor = () => (random() < 0.4 ? { values: [first()], before: random() < 0.5 } : null);
     const filters = [
       fieldFilter('state', 'EQUAL', text('pending')),
-      ...Array.from({ length: below(3) }, () => fieldFilter(orders[0] ?? '', pick(inequalities), first())),
+      ...Array.from({ length: below(3) }, (_, index) =>
+        fieldFilter(orders[0] ?? '', pick(index === 0 ? [...inequalities, 'NOT_EQUAL'] : inequalities), first()),
+      ),
     ];
     return {
       select: null,
@@ -53,7 +55,7 @@ test('a limited query finds by its order what a look at every document finds, wh
     const id = below(5_000);
     const before = documents.get(`${parent}/c/${id}`);
     const after = random() < 0.3 ? undefined : document(id, draw(), step);
-    documents.apply([{ name: `${parent}/c/${id}`, before, after }], step, false);
+    documents.apply([{ name: `${parent}/c/${id}`, before, after }]);
     if (step % 10 !== 0) continue;
     const plan = planQuery(parent, query());
     if (documents.inOrder(plan)) sorted += 1;

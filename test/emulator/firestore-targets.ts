@@ -1,11 +1,12 @@
-import type { Firestore } from '@google-cloud/firestore';
+import type { CollectionReference, Firestore } from '@google-cloud/firestore';
 import grpc from '@grpc/grpc-js';
 import { createFaults, type Faults } from '../../src/emulator/faults.ts';
 import type { Timestamp } from '../../src/emulator/firestore/instants.ts';
+import { firestoreProtos } from '../../src/emulator/firestore/protos.ts';
 import { createFirestoreEmulator, type FirestoreEmulator, type FirestoreOptions } from '../../src/emulator/firestore/service.ts';
 import type { Fields } from '../../src/emulator/firestore/values.ts';
 import type { WriteResult } from '../../src/emulator/firestore/writes.ts';
-import { readProtos, serviceOf } from '../../src/emulator/grpc.ts';
+import { serviceOf } from '../../src/emulator/grpc.ts';
 import { noJournal } from '../../src/emulator/journal.ts';
 import { listen } from '../../src/emulator/listen.ts';
 import { realTime, type Time } from '../../src/emulator/time.ts';
@@ -74,12 +75,13 @@ export type RawAnswer = {
   readonly name?: string;
   readonly fields?: Fields;
   readonly nextPageToken?: string;
+  readonly streamToken?: Buffer;
 };
 
-/** One request on the wire, tried once; a stream's answers are collected. */
-export type RawFirestore = (method: string, request?: object) => Promise<readonly RawAnswer[]>;
+/** One call on the wire, tried once; a stream may take further requests, and its answers are collected. */
+export type RawFirestore = (method: string, request?: object, ...further: object[]) => Promise<readonly RawAnswer[]>;
 
-export const firestoreDefinition = serviceOf(readProtos('@google-cloud/firestore', 'v1.json'), 'google.firestore.v1.Firestore');
+export const firestoreDefinition = serviceOf(firestoreProtos(), 'google.firestore.v1.Firestore');
 const RawClient = grpc.makeGenericClientConstructor(firestoreDefinition, 'Firestore');
 
 /** A test below the client: every field of a request and an answer in the open, nothing tried again. */
@@ -88,7 +90,7 @@ export function withRawFirestore(target: Target, run: (raw: RawFirestore, databa
     const client = new RawClient(target.address, grpc.credentials.createInsecure());
     try {
       await run(
-        (method, request = {}) => callOnce(client, method, request),
+        (method, request = {}, ...further) => callOnce(client, method, request, further),
         `projects/ptk-${process.pid}-${projects++}/databases/(default)`,
       );
     } finally {
@@ -97,21 +99,26 @@ export function withRawFirestore(target: Target, run: (raw: RawFirestore, databa
   };
 }
 
-function callOnce(client: grpc.Client, name: string, request: object): Promise<RawAnswer[]> {
+function callOnce(client: grpc.Client, name: string, request: object, further: readonly object[]): Promise<RawAnswer[]> {
   const method = firestoreDefinition[name];
   if (!method) throw new Error(`the protos hold no method ${name}`);
   const { path, requestSerialize, responseDeserialize } = method;
+  // Google's emulator lists only for the owner, and takes the database of a stream from a header.
+  const metadata = new grpc.Metadata();
+  metadata.set('authorization', 'Bearer owner');
+  if (method.requestStream && 'database' in request) metadata.set('google-cloud-resource-prefix', String(request.database));
   return new Promise((resolve, reject) => {
     if (!method.responseStream) {
-      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, (error, answer) =>
+      client.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, metadata, (error, answer) =>
         error ? reject(error) : resolve([answer]),
       );
       return;
     }
     const answers: RawAnswer[] = [];
-    const both = method.requestStream ? client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize) : undefined;
-    both?.end(request);
-    const stream = both ?? client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request);
+    const both = method.requestStream ? client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata) : undefined;
+    for (const each of [request, ...further]) both?.write(each);
+    both?.end();
+    const stream = both ?? client.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request, metadata);
     stream.on('data', (answer: RawAnswer) => answers.push(answer));
     stream.on('end', () => resolve(answers));
     stream.on('error', reject);
@@ -123,4 +130,20 @@ export function codeOf(promise: Promise<unknown>): Promise<unknown> {
     () => 'OK',
     (error: { code?: unknown }) => (typeof error.code === 'number' ? grpc.status[error.code] : error),
   );
+}
+
+/** The request of a query, for `RawFirestore`: the client would ask Google's emulator three times for each refusal, over seconds. */
+export const onWire = (query: object) => (query as { toProto(): object }).toProto();
+
+/** The collection `c` with documents, given by their paths in it. */
+export async function fill(db: Firestore, documents: Readonly<Record<string, object>>): Promise<CollectionReference> {
+  const c = db.collection('c');
+  await Object.entries(documents)
+    .reduce((batch, [path, fields]) => batch.set(c.doc(path), fields), db.batch())
+    .commit();
+  return c;
+}
+
+export async function idsIn(query: { get(): Promise<{ readonly docs: readonly { readonly id: string }[] }> }): Promise<string[]> {
+  return (await query.get()).docs.map(({ id }) => id);
 }

@@ -45,7 +45,7 @@ describe('a query by the texts of fields', () => {
       const id = Math.floor(random() * 300);
       const before = documents.get(`${parent}/c/${id}`);
       const after = random() < 0.2 ? undefined : document(id, draw(), step);
-      documents.apply([{ name: `${parent}/c/${id}`, before, after }], step, false);
+      documents.apply([{ name: `${parent}/c/${id}`, before, after }]);
       if (step % 20 !== 0) continue;
       for (const query of queries) {
         const plan = planQuery(parent, query);

@@ -1,5 +1,6 @@
 import { invalidArgument } from '../grpc.ts';
 import { type FieldReference, type Operand, operandOf } from './filters.ts';
+import { checkFieldName, nameField } from './paths.ts';
 import type { Row } from './query.ts';
 import { doubleOf, integerOf, isNumber, nullOf, numberOf, type Value } from './values.ts';
 
@@ -18,6 +19,7 @@ export function aggregated(rows: readonly Row[], aggregations: readonly Aggregat
   const results: Record<string, Value> = {};
   for (const [index, aggregation] of aggregations.entries()) {
     const alias = aggregation.alias || `field_${index + 1}`;
+    checkFieldName(alias);
     if (Object.hasOwn(results, alias)) throw invalidArgument(`the alias "${alias}" is used twice`);
     results[alias] = aggregate(counted, aggregation);
   }
@@ -26,8 +28,11 @@ export function aggregated(rows: readonly Row[], aggregations: readonly Aggregat
 
 function aggregate(rows: readonly Row[], aggregation: Aggregation): Value {
   switch (aggregation.operator) {
-    case 'count':
-      return integerOf(Math.min(rows.length, Number(aggregation.count.upTo?.value ?? Number.POSITIVE_INFINITY)));
+    case 'count': {
+      const most = Number(aggregation.count.upTo?.value ?? Number.POSITIVE_INFINITY);
+      if (most < 0) throw invalidArgument(`up_to is ${most}; it must not be negative`);
+      return integerOf(Math.min(rows.length, most));
+    }
     case 'sum':
       return sumOf(numbers(rows, fieldOf(aggregation.sum.field)));
     case 'avg': {
@@ -54,6 +59,7 @@ function operandsOf(aggregation: Aggregation): Operand[] {
 
 function fieldOf(field: FieldReference | null): Operand {
   if (!field) throw invalidArgument('an aggregation needs a field');
+  if (field.fieldPath === nameField) throw invalidArgument(`${nameField} has no sum and no average`);
   return operandOf(field.fieldPath);
 }
 

@@ -1,10 +1,12 @@
-import { aborted, invalidArgument, RpcError, status, unimplemented } from '../grpc.ts';
+import { aborted, invalidArgument, RpcError, status } from '../grpc.ts';
 import type { Time } from '../time.ts';
-import { type Change, createDocuments, type Documents, type StoredDocument } from './documents.ts';
-import { microsOf, type Timestamp, timestampOf } from './instants.ts';
+import { type Change, createDocuments, type Documents } from './documents.ts';
+import { type Timestamp, timestampOf } from './instants.ts';
 import type { DatabaseJournal, KeptDatabase } from './journaled.ts';
-import { type QueryPlan, type QueryResult, queryAmong, runQuery, takesPart } from './query.ts';
+import { createPast } from './past.ts';
+import { runQuery, takesPart } from './query.ts';
 import { createReadLocks } from './read-locks.ts';
+import { readableMicros, type Snapshot, snapshotAt } from './snapshot.ts';
 import { type CommitResponse, createTransactions, type Outcome, type Transaction } from './transactions.ts';
 import { type CommitPlan, planCommit, type Write } from './writes.ts';
 
@@ -20,12 +22,10 @@ export type Consistency = {
 };
 
 /** One read: everything it gets is of the same instant. */
-export type Reader = {
+export type Reader = Snapshot & {
   readonly readTime: Timestamp;
   /** The id of a transaction that this read began; else empty. */
   readonly begun: Buffer;
-  get(name: string): StoredDocument | undefined;
-  query(plan: QueryPlan): QueryResult;
 };
 
 export type Database = {
@@ -72,7 +72,8 @@ const contention = (): RpcError => aborted('Too much contention on these documen
 export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abortsNext }: DatabaseParts): Database {
   /** The latest instant that a commit or a read has named: no later commit may bear it. */
   let namedAtMicros = kept?.committedAtMicros ?? 0;
-  const documents = createDocuments(kept?.documents, namedAtMicros);
+  const documents = createDocuments(kept?.documents);
+  const past = createPast(namedAtMicros);
   const locks = createReadLocks<Transaction>();
   const transactions = createTransactions({
     time,
@@ -80,7 +81,7 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
     kept: kept?.outcomes ?? [],
     whenEnded(transaction) {
       locks.release(transaction);
-      if (transaction.snapshotAtMicros !== undefined) documents.forgetPast(transactions.oldestSnapshotMicros());
+      if (transaction.snapshotAtMicros !== undefined) past.release(transaction.id);
     },
   });
   const watchers = new Set<Watcher>();
@@ -94,7 +95,8 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
 
   const apply = ({ changes, results, commitAtMicros }: CommitPlan): CommitResponse => {
     namedAtMicros = commitAtMicros;
-    documents.apply(changes.values(), commitAtMicros, transactions.oldestSnapshotMicros() !== undefined);
+    documents.apply(changes.values());
+    past.note(changes.values(), commitAtMicros);
     journal.commit(changes.values(), commitAtMicros);
     const doomed = locks.holdersOf(changes.values());
     if (doomed.size > 0) {
@@ -148,29 +150,27 @@ export function createDatabase({ name, time, journal, kept, lockTimeoutMs, abort
     }
   };
 
-  const snapshotMicros = (readTime: Timestamp): number => {
-    const atMicros = microsOf(readTime);
-    if (atMicros > presentMicros()) throw invalidArgument('read_time lies in the future');
-    if (atMicros < documents.knownSinceMicros()) throw unimplemented('a read_time before the last change of the database');
-    return atMicros;
-  };
+  const snapshotMicros = (readTime: Timestamp) => readableMicros(readTime, presentMicros(), past.knownSinceMicros());
   const begin = (options: TransactionOptions | null | undefined): Transaction => {
     if (options?.mode !== 'readOnly') return transactions.begin();
     const { readTime } = options.readOnly;
-    return transactions.begin(readTime ? snapshotMicros(readTime) : presentMicros());
+    const atMicros = readTime ? snapshotMicros(readTime) : presentMicros();
+    const transaction = transactions.begin(atMicros);
+    past.hold(transaction.id, atMicros);
+    return transaction;
   };
 
   const presentReader = (): Reader => ({
     readTime: timestampOf(presentMicros()),
     begun: Buffer.alloc(0),
     get: documents.get,
+    collectionsBelow: documents.collectionsBelow,
     query: (queryPlan) => runQuery(queryPlan, documents),
   });
   const snapshotReader = (atMicros: number): Reader => ({
     readTime: timestampOf(atMicros),
     begun: Buffer.alloc(0),
-    get: (document) => documents.getAt(document, atMicros),
-    query: (queryPlan) => queryAmong(queryPlan, documents.scanAt(queryPlan.scope, atMicros)),
+    ...snapshotAt(atMicros, documents, past),
   });
   const transactionReader = (transaction: Transaction): Reader => {
     if (transaction.snapshotAtMicros !== undefined) return snapshotReader(transaction.snapshotAtMicros);

@@ -1,6 +1,6 @@
 import { invalidArgument } from '../grpc.ts';
 import type { Filter } from './filters.ts';
-import { nameField } from './paths.ts';
+import { canonicalPath, nameField } from './paths.ts';
 
 /** Fields that one way to satisfy a filter compares with a value, or looks for one in. What bounds a range is in the orders. */
 export type Disjunction = { readonly equal: ReadonlySet<string>; readonly contains: ReadonlySet<string> };
@@ -13,7 +13,7 @@ export function disjunctionsOf(filter: Filter | null): readonly Disjunction[] {
   switch (filter?.filterType) {
     case 'compositeFilter': {
       const parts = filter.compositeFilter.filters.map(disjunctionsOf);
-      return filter.compositeFilter.op === 'OR' ? checked(parts.flat()) : parts.reduce(product, [nothing]);
+      return filter.compositeFilter.op === 'OR' ? checkDisjunctions(parts.flat()) : parts.reduce(product, [nothing]);
     }
     case 'fieldFilter':
       return [ofField(filter.fieldFilter.op, filter.fieldFilter.field?.fieldPath)];
@@ -25,9 +25,10 @@ export function disjunctionsOf(filter: Filter | null): readonly Disjunction[] {
 }
 
 const equalities = new Set(['EQUAL', 'IN', 'IS_NULL', 'IS_NAN']);
-const memberships = new Set(['ARRAY_CONTAINS', 'ARRAY_CONTAINS_ANY']);
+export const memberships = new Set(['ARRAY_CONTAINS', 'ARRAY_CONTAINS_ANY']);
 
-function ofField(op: string, fieldPath = nameField): Disjunction {
+function ofField(op: string, spelled = nameField): Disjunction {
+  const fieldPath = canonicalPath(spelled);
   if (fieldPath === nameField) return nothing;
   return { equal: new Set(equalities.has(op) ? [fieldPath] : []), contains: new Set(memberships.has(op) ? [fieldPath] : []) };
 }
@@ -37,10 +38,10 @@ function product(lefts: readonly Disjunction[], rights: readonly Disjunction[]):
     equal: new Set([...left.equal, ...right.equal]),
     contains: new Set([...left.contains, ...right.contains]),
   });
-  return checked(lefts.flatMap((left) => rights.map((right) => both(left, right))));
+  return checkDisjunctions(lefts.flatMap((left) => rights.map((right) => both(left, right))));
 }
 
-function checked(disjunctions: readonly Disjunction[]): readonly Disjunction[] {
+export function checkDisjunctions<One>(disjunctions: readonly One[]): readonly One[] {
   if (disjunctions.length > limit) throw invalidArgument(`the filter has ${disjunctions.length} disjunctions; the limit is ${limit}`);
   return disjunctions;
 }

@@ -38,8 +38,6 @@ type Collection = {
   readonly index: TextIndex;
   /** By the orders of the queries that asked for them. */
   readonly orders: Map<string, OrderIndex>;
-  /** Versions that a snapshot may still see, oldest first, with the instant from which they no longer hold. */
-  past: { readonly document: StoredDocument; readonly untilMicros: number }[];
 };
 
 export type Documents = {
@@ -48,27 +46,16 @@ export type Documents = {
   scan(scope: Scope, equalities?: readonly TextEquality[]): Iterable<StoredDocument>;
   /** Those that may be rows of a query, in its order; `undefined` where `scan` finds them sooner. */
   inOrder(plan: QueryPlan): Iterable<StoredDocument> | undefined;
-  /** `get` and `scan` as of an instant, which must not lie before `knownSinceMicros()`. */
-  getAt(name: string, atMicros: number): StoredDocument | undefined;
-  scanAt(scope: Scope, atMicros: number): Iterable<StoredDocument>;
-  /** From this instant on every version is known. */
-  knownSinceMicros(): number;
-  /** With `keepPast` the versions before stay readable. */
-  apply(changes: Iterable<Change>, commitAtMicros: number, keepPast: boolean): void;
-  /** Drops the versions that no longer held at the instant; all of them without one. */
-  forgetPast(untilMicros?: number): void;
-  /** Ids of the collections right below a parent, those included that hold only documents of documents. */
-  collectionIds(parent: string): string[];
-  /** Names of the documents of a collection, those included that only lie above another one. */
-  namesIn(collection: string): Set<string>;
+  apply(changes: Iterable<Change>): void;
+  /** Whole names of the collections that hold a document, at any depth below a path. */
+  collectionsBelow(path: string): string[];
   all(): Iterable<StoredDocument>;
   count(): number;
 };
 
-/** Those of before, whose earlier versions nobody knows. */
-export function createDocuments(kept: readonly StoredDocument[] = [], keptAtMicros = 0): Documents {
+/** The present version of each document. */
+export function createDocuments(kept: readonly StoredDocument[] = []): Documents {
   const collections = new Map<string, Collection>();
-  let knownSinceMicros = keptAtMicros;
 
   const inCollections = (scope: Scope): Collection[] => {
     if (scope.collectionId !== '' && !scope.allDescendants) {
@@ -77,23 +64,19 @@ export function createDocuments(kept: readonly StoredDocument[] = [], keptAtMicr
     }
     return [...collections].filter(([path]) => inScope(scope, path)).map(([, collection]) => collection);
   };
-  const dropIfEmpty = (path: string, { documents, past }: Collection) => {
-    if (documents.size === 0 && past.length === 0) collections.delete(path);
-  };
-  const applyOne = ({ name, before, after }: Change, commitAtMicros: number, keepPast: boolean) => {
+  const applyOne = ({ name, before, after }: Change) => {
     if (before === after) return;
     const path = parentOf(name);
     const collection = collections.get(path) ?? emptyCollection();
     collections.set(path, collection);
-    if (before && keepPast) collection.past.push({ document: before, untilMicros: commitAtMicros });
     if (after) collection.documents.set(name, after);
     else collection.documents.delete(name);
     collection.index.replace(before, after);
     for (const order of collection.orders.values()) order.replace(before, after);
-    dropIfEmpty(path, collection);
+    if (collection.documents.size === 0) collections.delete(path);
   };
 
-  for (const document of kept) applyOne({ name: document.name, before: undefined, after: document }, keptAtMicros, false);
+  for (const document of kept) applyOne({ name: document.name, before: undefined, after: document });
   return {
     get: (name) => collections.get(parentOf(name))?.documents.get(name),
     *scan(scope, equalities = []) {
@@ -114,49 +97,10 @@ export function createDocuments(kept: readonly StoredDocument[] = [], keptAtMicr
       if (orders.size > mostOrders) orders.delete(oldest);
       return order.within(plan.position);
     },
-    getAt(name, atMicros) {
-      const collection = collections.get(parentOf(name));
-      return collection && versionAt(collection, name, atMicros);
+    apply(changes) {
+      for (const change of changes) applyOne(change);
     },
-    *scanAt(scope, atMicros) {
-      for (const collection of inCollections(scope)) {
-        const names = new Set(collection.documents.keys());
-        for (const { document } of collection.past) names.add(document.name);
-        for (const name of names) {
-          const version = versionAt(collection, name, atMicros);
-          if (version) yield version;
-        }
-      }
-    },
-    knownSinceMicros: () => knownSinceMicros,
-    apply(changes, commitAtMicros, keepPast) {
-      for (const change of changes) applyOne(change, commitAtMicros, keepPast);
-      if (!keepPast) knownSinceMicros = commitAtMicros;
-    },
-    forgetPast(untilMicros = Number.POSITIVE_INFINITY) {
-      for (const [path, collection] of collections) {
-        if (collection.past.length === 0) continue;
-        for (const version of collection.past) {
-          if (version.untilMicros <= untilMicros) knownSinceMicros = Math.max(knownSinceMicros, version.untilMicros);
-        }
-        collection.past = collection.past.filter((version) => version.untilMicros > untilMicros);
-        dropIfEmpty(path, collection);
-      }
-    },
-    collectionIds(parent) {
-      const ids = new Set<string>();
-      for (const path of collections.keys()) {
-        if (path.startsWith(`${parent}/`)) ids.add(path.slice(parent.length + 1).split('/', 1)[0] ?? '');
-      }
-      return [...ids];
-    },
-    namesIn(collection) {
-      const names = new Set(collections.get(collection)?.documents.keys());
-      for (const path of collections.keys()) {
-        if (path.startsWith(`${collection}/`)) names.add(`${collection}/${path.slice(collection.length + 1).split('/', 1)[0]}`);
-      }
-      return names;
-    },
+    collectionsBelow: (path) => [...collections.keys()].filter((name) => name.startsWith(`${path}/`)),
     *all() {
       for (const { documents } of collections.values()) yield* documents.values();
     },
@@ -170,11 +114,5 @@ export function createDocuments(kept: readonly StoredDocument[] = [], keptAtMicr
 
 function emptyCollection(): Collection {
   const documents = new Map<string, StoredDocument>();
-  return { documents, index: createTextIndex(documents), orders: new Map(), past: [] };
-}
-
-function versionAt(collection: Collection, name: string, atMicros: number): StoredDocument | undefined {
-  const replaced = collection.past.find(({ document, untilMicros }) => document.name === name && untilMicros > atMicros);
-  const version = replaced ? replaced.document : collection.documents.get(name);
-  return version && version.updatedAtMicros <= atMicros ? version : undefined;
+  return { documents, index: createTextIndex(documents), orders: new Map() };
 }

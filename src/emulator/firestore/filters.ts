@@ -1,7 +1,7 @@
 import { invalidArgument } from '../grpc.ts';
 import type { StoredDocument } from './documents.ts';
 import { fieldAt } from './fields.ts';
-import { nameField, parseFieldPath } from './paths.ts';
+import { canonicalPath, nameField, parseFieldPath, parseStoredPath } from './paths.ts';
 import type { TextEquality } from './text-index.ts';
 import { compareValues, equalValues, isNaNValue, referenceOf, typeOrder, type Value } from './values.ts';
 
@@ -23,7 +23,7 @@ export type Operand = (document: StoredDocument) => Value | undefined;
 
 export function operandOf(fieldPath: string): Operand {
   if (fieldPath === nameField) return (document) => referenceOf(document.name);
-  const path = parseFieldPath(fieldPath);
+  const path = parseStoredPath(fieldPath);
   return (document) => fieldAt(document.fields, path);
 }
 
@@ -85,13 +85,14 @@ const inequalityOperators = new Set(['LESS_THAN', 'LESS_THAN_OR_EQUAL', 'GREATER
 function compileField(filter: { field: FieldReference | null; op: string; value: Value | null }): CompiledFilter {
   const { field, op, value } = filter;
   if (!field || !value?.valueType) throw invalidArgument('a field filter needs a field and a value');
-  if (field.fieldPath === nameField) checkNames(op, value);
+  const fieldPath = canonicalPath(field.fieldPath);
+  if (fieldPath === nameField) checkNames(op, value);
   const accepts = comparison(op, value);
-  const operand = operandOf(field.fieldPath);
+  const operand = operandOf(fieldPath);
   return {
-    inequalities: inequalityOperators.has(op) ? [field.fieldPath] : [],
-    equalities: op === 'EQUAL' ? textEquality(field.fieldPath, value) : [],
-    bounds: boundsOf(op, field.fieldPath, value),
+    inequalities: inequalityOperators.has(op) ? [fieldPath] : [],
+    equalities: op === 'EQUAL' ? textEquality(fieldPath, value) : [],
+    bounds: boundsOf(op, fieldPath, value),
     // Without the field there is no index entry, so no filter finds the document.
     test: (document) => {
       const held = operand(document);
@@ -121,7 +122,7 @@ function checkNames(op: string, value: Value): void {
 
 /** Only values of the same type lie in a range, and NaN in none; `!=` and `not-in` find every other type, but never null. */
 function comparison(op: string, wanted: Value): (held: Value) => boolean {
-  const order = typeOrder(wanted);
+  const order = isFindable(wanted) ? typeOrder(wanted) : undefined;
   const inRange = (fits: (compared: number) => boolean) => (held: Value) =>
     typeOrder(held) === order && !isNaNValue(held) && fits(compareValues(held, wanted));
   switch (op) {
@@ -138,7 +139,7 @@ function comparison(op: string, wanted: Value): (held: Value) => boolean {
     case 'NOT_EQUAL':
       return (held) => held.valueType !== 'nullValue' && !equalValues(held, wanted);
     case 'ARRAY_CONTAINS':
-      return (held) => itemsOf(held).some((item) => equalValues(item, wanted));
+      return membership('ARRAY_CONTAINS_ANY', [wanted]);
     case 'IN':
     case 'NOT_IN':
     case 'ARRAY_CONTAINS_ANY':
@@ -150,11 +151,15 @@ function comparison(op: string, wanted: Value): (held: Value) => boolean {
 
 function membership(op: 'IN' | 'NOT_IN' | 'ARRAY_CONTAINS_ANY', choices: readonly Value[]): (held: Value) => boolean {
   const chosen = (held: Value) => choices.some((choice) => equalValues(held, choice));
-  if (op === 'IN') return (held) => held.valueType !== 'nullValue' && chosen(held);
-  if (op === 'ARRAY_CONTAINS_ANY') return (held) => itemsOf(held).some(chosen);
+  const found = (held: Value) => isFindable(held) && chosen(held);
+  if (op === 'IN') return found;
+  if (op === 'ARRAY_CONTAINS_ANY') return (held) => itemsOf(held).some(found);
   const neverMatches = choices.some((choice) => choice.valueType === 'nullValue');
   return (held) => !neverMatches && held.valueType !== 'nullValue' && !chosen(held);
 }
+
+/** Null and NaN are found by equality alone: not among choices or items, and they bound no range. */
+const isFindable = (value: Value) => value.valueType !== 'nullValue' && !isNaNValue(value);
 
 function choicesOf(op: string, value: Value): readonly Value[] {
   const choices = itemsOf(value);
@@ -164,6 +169,6 @@ function choicesOf(op: string, value: Value): readonly Value[] {
   return choices;
 }
 
-function itemsOf(value: Value): readonly Value[] {
+export function itemsOf(value: Value): readonly Value[] {
   return value.valueType === 'arrayValue' ? value.arrayValue.values : [];
 }

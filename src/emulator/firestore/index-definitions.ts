@@ -1,6 +1,11 @@
 /** Where the queries that an index serves may look. */
 export type QueryScope = 'COLLECTION' | 'COLLECTION_GROUP';
-export type IndexField = { readonly fieldPath: string; readonly order?: 'ASCENDING' | 'DESCENDING'; readonly arrayConfig?: 'CONTAINS' };
+export type IndexField = {
+  readonly fieldPath: string;
+  readonly order?: 'ASCENDING' | 'DESCENDING';
+  readonly arrayConfig?: 'CONTAINS';
+  readonly vectorConfig?: { readonly dimension: number; readonly flat?: object };
+};
 export type CompositeIndex = { readonly collectionGroup: string; readonly queryScope: QueryScope; readonly fields: readonly IndexField[] };
 
 /** What a field of a collection group has in place of the automatic indexes. */
@@ -63,7 +68,6 @@ const isText = (given: unknown) => typeof given === 'string' && given !== '';
 const isScope = (given: unknown) => given === 'COLLECTION' || given === 'COLLECTION_GROUP';
 const isField = (given: unknown) => isObject(given) && isText(given.fieldPath) && isMode(given);
 
-/** A vector index is a definition too; it serves no query that is supported here. */
 function isMode(given: unknown): boolean {
   if (!isObject(given)) return false;
   const { order, arrayConfig, vectorConfig } = given;

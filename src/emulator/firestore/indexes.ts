@@ -18,6 +18,16 @@ export function createPlanner(definitions: IndexDefinitions | undefined): Planne
   };
 }
 
+/** The indexes that fit a query exactly. Where nothing is sorted, those of single fields are merged. */
+export function indexesFor(plan: QueryPlan, query: StructuredQuery, aggregatedFields: readonly string[] = []): CompositeIndex[] {
+  return disjunctionsOf(query.where).flatMap((disjunction) => {
+    const { compared, sorted, ...within } = needOf(plan, disjunction, aggregatedFields);
+    if (sorted.length > 0) return [{ ...within, fields: [...compared, ...sorted] }];
+    const name: IndexField = { fieldPath: nameField, order: plan.orders.at(-1)?.descending ? 'DESCENDING' : 'ASCENDING' };
+    return compared.length === 0 ? [{ ...within, fields: [name] }] : compared.map((field) => ({ ...within, fields: [field, name] }));
+  });
+}
+
 /** Fields that are compared with a value, in any order, and after them those that are sorted by, in this one. */
 type Need = {
   readonly collectionGroup: string;
@@ -26,7 +36,7 @@ type Need = {
   readonly sorted: readonly IndexField[];
 };
 
-function needOf({ scope, orders }: QueryPlan, { equal, contains }: Disjunction, aggregatedFields: readonly string[]): Need {
+function needOf({ scope, orders, vector }: QueryPlan, { equal, contains }: Disjunction, aggregatedFields: readonly string[]): Need {
   const sorted: IndexField[] = orders
     .filter(({ fieldPath }) => !equal.has(fieldPath))
     .map(({ fieldPath, descending }) => ({ fieldPath, order: descending ? 'DESCENDING' : 'ASCENDING' }));
@@ -39,13 +49,18 @@ function needOf({ scope, orders }: QueryPlan, { equal, contains }: Disjunction, 
       ...[...equal].map((fieldPath): IndexField => ({ fieldPath, order: 'ASCENDING' })),
       ...[...contains].map((fieldPath): IndexField => ({ fieldPath, arrayConfig: 'CONTAINS' })),
     ],
-    sorted: [...withoutName(sorted), ...aggregated.map((fieldPath): IndexField => ({ fieldPath, order: 'ASCENDING' }))],
+    sorted: [
+      ...withoutName(sorted),
+      ...aggregated.map((fieldPath): IndexField => ({ fieldPath, order: 'ASCENDING' })),
+      ...(vector ? [{ fieldPath: vector.fieldPath, vectorConfig: { dimension: vector.dimension, flat: {} } }] : []),
+    ],
   };
 }
 
-/** Every index ends with the name anyhow, in the direction of the field before it. */
+/** Every index ends with the name anyhow, in the direction of the field before it; one of vectors has it in front of them. */
 function withoutName(fields: readonly IndexField[]): readonly IndexField[] {
   const [before, last] = [fields.at(-2), fields.at(-1)];
+  if (last?.vectorConfig) return [...withoutName(fields.slice(0, -1)), last];
   return last?.fieldPath === nameField && (before?.order ?? last.order) === last.order ? fields.slice(0, -1) : fields;
 }
 
@@ -97,7 +112,9 @@ function servedBy(fields: readonly IndexField[], { compared, sorted }: Need): In
   return found.every((field) => field !== undefined) ? found : undefined;
 }
 
-const isSame = (field: IndexField, wanted: IndexField | undefined) => field.fieldPath === wanted?.fieldPath && field.order === wanted.order;
+const isSame = (field: IndexField, wanted: IndexField | undefined) =>
+  field.fieldPath === wanted?.fieldPath && field.order === wanted.order && dimensionOf(field) === dimensionOf(wanted);
+const dimensionOf = ({ vectorConfig }: IndexField) => Number(vectorConfig?.dimension ?? 0);
 
 /** For equality the direction is all the same. */
 function serves(field: IndexField, wanted: IndexField): boolean {
@@ -108,7 +125,7 @@ function serves(field: IndexField, wanted: IndexField): boolean {
 function missing({ collectionGroup, queryScope, compared, sorted }: Need, uncovered: readonly IndexField[]): string {
   const fields = [...compared, ...sorted];
   const [first] = sorted.length === 0 ? uncovered : fields;
-  if (first && (fields.length === 1 || sorted.length === 0)) {
+  if (first && !first.vectorConfig && (fields.length === 1 || sorted.length === 0)) {
     const { fieldPath, ...mode } = first;
     return `in "fieldOverrides": ${JSON.stringify({ collectionGroup, fieldPath, indexes: [{ ...mode, queryScope }] })}`;
   }

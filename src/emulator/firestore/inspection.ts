@@ -2,7 +2,7 @@ import type { Part } from '../listed.ts';
 import type { Database } from './database.ts';
 import type { Databases } from './databases.ts';
 import { everythingIn } from './listing.ts';
-import { checkDocument, checkParent, databaseOf, idOf, parentOf, rootOf } from './paths.ts';
+import { checkDocument, checkParent, databaseOf, idOf, idsBelow, parentOf, rootOf } from './paths.ts';
 import { type PlainFields, plainFields } from './plain.ts';
 import { planQuery, runQuery } from './query.ts';
 import { compareNames } from './text-order.ts';
@@ -54,7 +54,7 @@ export function createInspection({ known }: Databases): Inspection {
       const parents = path === undefined ? [...known().keys()].map(rootOf) : [nameOf(path)];
       return parents.flatMap((parent) => {
         checkParent(databaseOf(parent), parent);
-        const ids = known().get(databaseOf(parent))?.documents.collectionIds(parent) ?? [];
+        const ids = idsBelow(parent, known().get(databaseOf(parent))?.documents.collectionsBelow(parent) ?? []);
         return ids.sort(compareNames).map((id) => `${parent}/${id}`);
       });
     },

@@ -198,6 +198,7 @@ function targetOf(
     return { about: documents.documents.join(', '), view: documentsView(documents.documents, stored), select: undefined };
   }
   if (targetType !== 'query' || !query?.structuredQuery) throw invalidArgument('a target needs documents or a structured query');
+  if (query.structuredQuery.findNearest) throw invalidArgument('a query with find_nearest cannot be listened to');
   checkParent(database, query.parent);
   const plan = planned(query.parent, query.structuredQuery);
   const about = `${query.parent}/${plan.scope.allDescendants ? '**/' : ''}${plan.scope.collectionId}`;

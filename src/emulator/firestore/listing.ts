@@ -1,8 +1,8 @@
 import { invalidArgument, unimplemented } from '../grpc.ts';
 import type { Reader } from './database.ts';
-import type { Documents, StoredDocument } from './documents.ts';
+import type { StoredDocument } from './documents.ts';
 import type { Timestamp } from './instants.ts';
-import { nameField } from './paths.ts';
+import { idsBelow, nameField } from './paths.ts';
 import { planQuery, type StructuredQuery } from './query.ts';
 import { compareNames } from './text-order.ts';
 
@@ -18,20 +18,23 @@ export type ListDocumentsRequest = {
 export type Page<Item> = { readonly items: readonly Item[]; readonly nextPageToken: string };
 
 /** The documents of a collection by name; with `showMissing` also the names that only lie above other documents. */
-export function listDocuments(reader: Reader, documents: Documents, request: ListDocumentsRequest): Page<StoredDocument | string> {
+export function listDocuments(reader: Reader, request: ListDocumentsRequest): Page<StoredDocument | string> {
   if (request.orderBy !== '') throw unimplemented('order_by of ListDocuments');
   const { rows } = reader.query(planQuery(request.parent, everythingIn(request.collectionId)));
   const found: (StoredDocument | string)[] = rows.map(({ document }) => document);
   if (request.showMissing) {
     const present = new Set(rows.map(({ document }) => document.name));
-    for (const name of documents.namesIn(`${request.parent}/${request.collectionId}`)) if (!present.has(name)) found.push(name);
+    const collection = `${request.parent}/${request.collectionId}`;
+    const above = idsBelow(collection, reader.collectionsBelow(collection)).map((id) => `${collection}/${id}`);
+    for (const name of above) if (!present.has(name)) found.push(name);
     found.sort((left, right) => compareNames(nameOf(left), nameOf(right)));
   }
   return pageOf(found, nameOf, request);
 }
 
-export function listCollectionIds(documents: Documents, request: { parent: string; pageSize: number; pageToken: string }): Page<string> {
-  return pageOf(documents.collectionIds(request.parent).sort(compareNames), (id) => id, request);
+/** The collections right below a parent, those included that hold only documents of documents. */
+export function listCollectionIds(reader: Reader, request: { parent: string; pageSize: number; pageToken: string }): Page<string> {
+  return pageOf(idsBelow(request.parent, reader.collectionsBelow(request.parent)).sort(compareNames), (id) => id, request);
 }
 
 export type PartitionRequest = {
@@ -59,9 +62,9 @@ export function partitionPoints(reader: Reader, { parent, structuredQuery, parti
   );
 }
 
-function isWholeGroup({ from, where, orderBy, startAt, endAt, offset, limit }: StructuredQuery): boolean {
+function isWholeGroup({ from, where, orderBy, startAt, endAt, offset, limit, findNearest }: StructuredQuery): boolean {
   const byName = orderBy.every(({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING');
-  return from[0]?.allDescendants === true && byName && !where && !startAt && !endAt && offset === 0 && !limit;
+  return from[0]?.allDescendants === true && byName && !where && !startAt && !endAt && offset === 0 && !limit && !findNearest;
 }
 
 export function nameOf(listed: StoredDocument | string): string {
@@ -71,7 +74,8 @@ export function nameOf(listed: StoredDocument | string): string {
 /** The whole collection, in the order of names. */
 export function everythingIn(collectionId: string): StructuredQuery {
   const from = [{ collectionId, allDescendants: false }];
-  return { from, select: null, where: null, orderBy: [], startAt: null, endAt: null, offset: 0, limit: null, findNearest: null };
+  const orderBy = [{ field: { fieldPath: nameField }, direction: 'ASCENDING' }];
+  return { from, select: null, where: null, orderBy, startAt: null, endAt: null, offset: 0, limit: null, findNearest: null };
 }
 
 /** A token is the key of the last item before it, so that a page stays right when items come and go. */

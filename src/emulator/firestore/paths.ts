@@ -1,4 +1,6 @@
 import { invalidArgument } from '../grpc.ts';
+import { numericIdOf } from './numeric-ids.ts';
+import { compareText } from './text-order.ts';
 
 /** The segments of a field path: `` a.`b.c` `` is `['a', 'b.c']`. */
 export type FieldPath = readonly string[];
@@ -33,7 +35,10 @@ export function checkDocument(database: string, name: string): void {
   if (!name.startsWith(root)) throw invalidArgument(`document name "${name}" is not below "${root}"`);
   const segments = name.slice(root.length).split('/');
   if (segments.length % 2 === 1) throw invalidArgument(`document name "${name}" lacks a document id`);
-  for (const segment of segments) checkId(segment, name);
+  segments.forEach((segment, index) => {
+    const isNumeric = index % 2 === 1 && segment[0] === '_' && numericIdOf(segment) !== undefined;
+    if (!isNumeric) checkId(segment, name);
+  });
 }
 
 /** Refuses what is neither the root of this database nor one of its documents. */
@@ -48,8 +53,13 @@ export function checkId(id: string, within: string): void {
   checkBytes('an id', id);
 }
 
+export function checkFieldName(name: string): void {
+  if (name === '' || reservedPattern.test(name)) throw invalidArgument(`field name "${name}" is empty or reserved`);
+  checkBytes('a field name', name);
+}
+
 /** Ids and the names of fields have the same limit. */
-export function checkBytes(what: string, text: string): void {
+function checkBytes(what: string, text: string): void {
   if (text.length <= nameLimitBytes / 3) return;
   const bytes = Buffer.byteLength(text);
   if (bytes > nameLimitBytes)
@@ -88,4 +98,21 @@ export function parseStoredPath(text: string): FieldPath {
     checkBytes('a field name', segment);
   }
   return path;
+}
+
+/** One spelling for each path: with backticks only where a segment needs them. */
+export function canonicalPath(text: string): string {
+  if (!text.includes('`')) return text;
+  const spelled = (segment: string) => (/^[A-Za-z_]\w*$/.test(segment) ? segment : `\`${segment.replace(/[`\\]/g, '\\$&')}\``);
+  return parseFieldPath(text).map(spelled).join('.');
+}
+
+/** Paths compare segment by segment, whatever their spelling. */
+export function comparePaths(left: string, right: string): number {
+  return compareText(parseFieldPath(left).join('\u0000'), parseFieldPath(right).join('\u0000'));
+}
+
+/** The ids that follow a path in the names below it, each once. */
+export function idsBelow(path: string, names: readonly string[]): string[] {
+  return [...new Set(names.map((name) => name.slice(path.length + 1).split('/', 1)[0] ?? ''))];
 }

@@ -1,8 +1,11 @@
-import { invalidArgument, unimplemented } from '../grpc.ts';
+import { invalidArgument } from '../grpc.ts';
 import { insertSorted } from '../listed.ts';
 import { type Documents, inScope, type Scope, type StoredDocument } from './documents.ts';
 import { type Bound, compileFilter, type FieldReference, type Filter, type Operand, operandOf, type Predicate } from './filters.ts';
-import { checkId, type FieldPath, nameField, parentOf, parseFieldPath } from './paths.ts';
+import { indexed } from './indexed.ts';
+import { type FindNearest, nearestOf } from './nearest.ts';
+import { canonicalPath, checkId, comparePaths, type FieldPath, nameField, parentOf, parseFieldPath } from './paths.ts';
+import { checkLimits } from './query-limits.ts';
 import type { TextEquality } from './text-index.ts';
 import { compareNames } from './text-order.ts';
 import { compareValues, type Value } from './values.ts';
@@ -19,13 +22,13 @@ export type StructuredQuery = {
   readonly endAt: Cursor | null;
   readonly offset: number;
   readonly limit: { readonly value: number } | null;
-  readonly findNearest: unknown;
+  readonly findNearest: FindNearest | null;
 };
 
 export type Order = { readonly fieldPath: string; readonly operand: Operand; readonly descending: boolean };
 
 /** A document with what it is sorted by. */
-export type Row = { readonly document: StoredDocument; readonly keys: readonly Value[] };
+export type Row = { readonly document: StoredDocument; readonly keys: readonly Value[]; readonly distance?: number };
 
 export type QueryPlan = {
   readonly scope: Scope;
@@ -43,25 +46,27 @@ export type QueryPlan = {
   readonly limit: number;
   /** The fields to answer with; all of them when absent. */
   readonly select: readonly FieldPath[] | undefined;
+  /** Set where the rows come by their distance from a vector; `searched` finds all that are measured. */
+  readonly vector?: { readonly fieldPath: string; readonly dimension: number; readonly searched: QueryPlan };
 };
 
 /** A query's rows, and the last document it had to look at: what is sorted after it cannot change the result. */
 export type QueryResult = { readonly rows: readonly Row[]; readonly skipped: number; readonly last: Row | undefined };
 
-/** @throws RpcError for a query that is malformed or not supported */
+/** @throws RpcError for a query that is malformed or beyond the limits */
 export function planQuery(parent: string, query: StructuredQuery): QueryPlan {
-  if (query.findNearest) throw unimplemented('find_nearest (vector search)');
   const scope = scopeOf(parent, query.from);
   const { test, inequalities, equalities, bounds } = compileFilter(query.where);
   const orders = ordersOf(query.orderBy, inequalities);
   const limit = query.limit?.value ?? Number.POSITIVE_INFINITY;
   if (query.offset < 0 || limit < 0) throw invalidArgument(`offset is ${query.offset} and limit ${limit}; neither may be negative`);
+  checkLimits(parent, query, inequalities);
   const toCursors = positionIn(orders, [], query);
   const sortable = (document: StoredDocument): Row | undefined => {
     const keys = keysOf(orders, document);
     return keys && { document, keys };
   };
-  return {
+  const plan: QueryPlan = {
     scope,
     equalities,
     orders,
@@ -73,10 +78,11 @@ export function planQuery(parent: string, query: StructuredQuery): QueryPlan {
     limit,
     select: query.select?.fields.length ? selected(query.select.fields) : undefined,
   };
+  return query.findNearest ? nearestOf(plan, query, query.findNearest) : plan;
 }
 
 export function runQuery(plan: QueryPlan, documents: Documents): QueryResult {
-  const sorted = documents.inOrder(plan);
+  const sorted = plan.vector ? undefined : documents.inOrder(plan);
   return sorted ? resultOf(plan, rowsInOrder(plan, sorted)) : queryAmong(plan, documents.scan(plan.scope, plan.equalities));
 }
 
@@ -135,10 +141,10 @@ function scopeOf(parent: string, from: StructuredQuery['from']): Scope {
 function ordersOf(orderBy: StructuredQuery['orderBy'], inequalities: readonly string[]): Order[] {
   const orders = orderBy.map(({ field, direction }) => {
     if (!field) throw invalidArgument('an order needs a field');
-    return orderOf(field.fieldPath, direction === 'DESCENDING');
+    return orderOf(canonicalPath(field.fieldPath), direction === 'DESCENDING');
   });
   const descending = orders.at(-1)?.descending ?? false;
-  for (const fieldPath of [...new Set(inequalities)].sort()) {
+  for (const fieldPath of [...new Set(inequalities)].sort(comparePaths)) {
     if (fieldPath !== nameField && !orders.some((order) => order.fieldPath === fieldPath)) orders.push(orderOf(fieldPath, descending));
   }
   if (!orders.some((order) => order.fieldPath === nameField)) orders.push(orderOf(nameField, descending));
@@ -156,7 +162,7 @@ function keysOf(orders: readonly Order[], document: StoredDocument): Value[] | u
     if (fieldPath === nameField) break;
     const key = operand(document);
     if (!key) return undefined;
-    keys.push(key);
+    keys.push(indexed(key));
   }
   return keys;
 }
@@ -173,16 +179,12 @@ function compareRows(orders: readonly Order[], left: Row, right: Row): number {
 
 /** A cursor stands just before or just after the rows that begin with its values; the bounds of the first field hold too. */
 function positionIn(orders: readonly Order[], bounds: readonly Bound[], { startAt, endAt }: StructuredQuery): QueryPlan['position'] {
-  for (const cursor of [startAt, endAt]) {
-    if (cursor && cursor.values.length > orders.length) throw invalidArgument('a cursor holds more values than the query has orders');
-    if (cursor?.values.some((value) => !value.valueType)) throw invalidArgument('a cursor holds an empty value');
-  }
   const toCursor = (document: StoredDocument, { values }: Cursor) => {
     for (const [index, value] of values.entries()) {
       const order = orders[index];
       const held = order?.operand(document);
       if (!order || !held) continue;
-      const byOrder = compareValues(held, value);
+      const byOrder = compareValues(indexed(held), indexed(value));
       if (byOrder !== 0) return order.descending ? -byOrder : byOrder;
     }
     return 0;

@@ -1,13 +1,16 @@
 import type { Server } from '@grpc/grpc-js';
-import { addService, type CallParts, readProtos, serviceOf } from '../grpc.ts';
+import { addService, type CallParts, serviceOf } from '../grpc.ts';
 import { createDatabases } from './databases.ts';
 import { checkIndexes } from './index-definitions.ts';
 import { createPlanner } from './indexes.ts';
 import { createInspection, type Inspection } from './inspection.ts';
 import { createListens } from './listen.ts';
+import { firestoreProtos } from './protos.ts';
+import { queryMethods } from './query-methods.ts';
 import { readMethods } from './read-methods.ts';
 import { sweepExpired, type TtlPolicy } from './ttl.ts';
 import { writeMethods } from './write-methods.ts';
+import { createWriteStreams } from './write-stream.ts';
 
 export type FirestoreEmulator = Inspection & {
   register(server: Server): void;
@@ -50,28 +53,36 @@ export function createFirestoreEmulator({ lockTimeoutMs = 20_000, indexes, ...pa
     documentReads += documents;
   };
   const listens = createListens({ databases, calls: parts, planned, counted });
+  const writeStreams = createWriteStreams(databases, parts);
+  const endStreams = () => {
+    listens.end();
+    writeStreams.end();
+  };
   const policiesOfIndexes = (definitions?.fieldOverrides ?? [])
     .filter(({ ttl }) => ttl)
     .map(({ collectionGroup, fieldPath }) => ({ collectionGroup, field: fieldPath }));
   return {
     ...createInspection(databases),
     register: (server) =>
-      addService(server, serviceOf(readProtos('@google-cloud/firestore', 'v1.json'), 'google.firestore.v1.Firestore'), {
-        ...readMethods(databases, parts, planned, counted),
+      addService(server, serviceOf(firestoreProtos(), 'google.firestore.v1.Firestore'), {
+        ...readMethods(databases, parts, counted),
+        ...queryMethods(databases, parts, planned, counted),
         ...writeMethods(databases, parts),
         Listen: listens.open,
+        Write: writeStreams.open,
       }),
     close() {
-      listens.end();
+      endStreams();
       databases.close();
     },
     reset(database) {
       listens.end();
+      writeStreams.end(database);
       databases.reset(database);
     },
     documentReads: () => documentReads,
     openListens: listens.targets,
-    endStreams: listens.end,
+    endStreams,
     async sweep(policies = policiesOfIndexes) {
       let swept = 0;
       for (const [name, database] of databases.known())

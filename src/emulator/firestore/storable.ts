@@ -1,19 +1,21 @@
 import { invalidArgument } from '../grpc.ts';
-import { checkBytes, type FieldPath } from './paths.ts';
+import { checkDocument, checkFieldName, databaseOf, type FieldPath } from './paths.ts';
 import { arrayOf, type Fields, mapOf, timestampValueOf, type Value, vectorItems } from './values.ts';
 
 export const documentLimitBytes = 1_048_576;
 export const requestLimitBytes = 10_485_760;
 const valueLimitBytes = 1_048_487;
 const depthLimit = 20;
-const reservedPattern = /^__.*__$/s;
+const mostDimensions = 2_048;
+/** The years 1 to 9999. */
+const leastSeconds = -62_135_596_800;
+const mostSeconds = 253_402_300_799;
 
 /** The fields as they are stored: names and types checked, instants cut to microseconds. */
 export function storableFields(fields: Fields, depth = 0): Fields {
   const stored: Record<string, Value> = {};
   for (const [name, value] of Object.entries(fields)) {
-    if (name === '' || reservedPattern.test(name)) throw invalidArgument(`field name "${name}" is empty or reserved`);
-    checkBytes('a field name', name);
+    checkFieldName(name);
     stored[name] = storableValue(value, depth);
   }
   return stored;
@@ -25,9 +27,11 @@ export function storableValue(value: Value, depth = 0): Value {
       return arrayOf(value.arrayValue.values.map((item) => storableItem(item, depth + 1)));
     case 'mapValue':
       if (depth >= depthLimit) throw invalidArgument(`maps and arrays are nested more than ${depthLimit} deep`);
-      return vectorItems(value) ? value : mapOf(storableFields(value.mapValue.fields, depth + 1));
+      return vectorItems(value) ? checkVector(value) : mapOf(storableFields(value.mapValue.fields, depth + 1));
     case 'timestampValue': {
       const { seconds, nanos } = value.timestampValue;
+      if (Number(seconds) < leastSeconds || Number(seconds) > mostSeconds || nanos < 0 || nanos > 999_999_999)
+        throw invalidArgument(`a timestamp of ${seconds} seconds and ${nanos} nanos is none of the years 1 to 9999`);
       return nanos % 1_000 === 0 ? value : timestampValueOf({ seconds, nanos: nanos - (nanos % 1_000) });
     }
     case 'stringValue':
@@ -38,12 +42,40 @@ export function storableValue(value: Value, depth = 0): Value {
     case 'booleanValue':
     case 'integerValue':
     case 'doubleValue':
-    case 'referenceValue':
-    case 'geoPointValue':
       return value;
+    case 'referenceValue':
+      checkDocument(databaseOf(value.referenceValue), value.referenceValue);
+      return value;
+    case 'geoPointValue': {
+      const { latitude, longitude } = value.geoPointValue;
+      if (Math.abs(latitude) <= 90 && Math.abs(longitude) <= 180) return value;
+      throw invalidArgument(`a geo point has latitude ${latitude} and longitude ${longitude}; they must lie within ±90 and ±180`);
+    }
     default:
       throw invalidArgument(`a value of type ${(value as { valueType?: string }).valueType ?? 'none'} cannot be stored`);
   }
+}
+
+/** Refuses what a query cannot compare with: what cannot be stored, except that its arrays may hold arrays and vectors. */
+export function checkComparable(value: Value): void {
+  if (value.valueType === 'arrayValue') {
+    for (const item of value.arrayValue.values) checkComparable(item);
+  } else if (value.valueType === 'mapValue' && !vectorItems(value)) {
+    for (const [name, inner] of Object.entries(value.mapValue.fields)) {
+      checkFieldName(name);
+      checkComparable(inner);
+    }
+  } else storableValue(value);
+}
+
+function checkVector(value: Value & { valueType: 'mapValue' }): Value {
+  const items = vectorItems(value) ?? [];
+  if (items.length < 1 || items.length > mostDimensions)
+    throw invalidArgument(`a vector has ${items.length} dimensions; it needs 1 to ${mostDimensions}`);
+  if (items.some((item) => item.valueType !== 'doubleValue' || Number.isNaN(item.doubleValue)))
+    throw invalidArgument('a vector may hold only doubles, and no NaN');
+  if (Object.keys(value.mapValue.fields).length > 2) throw invalidArgument('a vector may have no fields besides __type__ and value');
+  return value;
 }
 
 function checkLength(value: Value, bytes: number): Value {
@@ -51,9 +83,10 @@ function checkLength(value: Value, bytes: number): Value {
   return value;
 }
 
-function storableItem(item: Value, depth: number): Value {
+export function storableItem(item: Value, depth = 0): Value {
   if (depth > depthLimit) throw invalidArgument(`maps and arrays are nested more than ${depthLimit} deep`);
   if (item.valueType === 'arrayValue') throw invalidArgument('an array cannot hold an array');
+  if (vectorItems(item)) throw invalidArgument('an array cannot hold a vector');
   return storableValue(item, depth);
 }
 
@@ -64,11 +97,11 @@ export function documentBytes(name: string, fields: Fields): number {
 
 export function fieldsBytes(fields: Fields): number {
   let bytes = 0;
-  for (const [name, value] of Object.entries(fields)) bytes += textBytes(name) + valueBytes(value);
+  for (const name of Object.keys(fields)) bytes += textBytes(name) + valueBytes(fields[name] as Value);
   return bytes;
 }
 
-function valueBytes(value: Value): number {
+export function valueBytes(value: Value): number {
   switch (value.valueType) {
     case 'nullValue':
     case 'booleanValue':
@@ -87,8 +120,10 @@ function valueBytes(value: Value): number {
       return nameBytes(value.referenceValue);
     case 'arrayValue':
       return value.arrayValue.values.reduce((bytes, item) => bytes + valueBytes(item), 0);
-    case 'mapValue':
-      return fieldsBytes(value.mapValue.fields);
+    case 'mapValue': {
+      const items = vectorItems(value);
+      return items ? 8 * items.length : fieldsBytes(value.mapValue.fields);
+    }
   }
 }
 

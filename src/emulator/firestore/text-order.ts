@@ -1,3 +1,5 @@
+import { numericIdOf } from './numeric-ids.ts';
+
 /** Order of the UTF-8 bytes: as the code units, except that surrogates come after everything else. */
 function rank(codeUnit: number): number {
   if (codeUnit < 0xd800) return codeUnit;
@@ -5,24 +7,37 @@ function rank(codeUnit: number): number {
 }
 
 export function compareText(left: string, right: string): number {
-  return compareBy(rank, left, right);
+  return left === right ? 0 : compareAt(sharedLength(left, right), rank, left, right);
 }
 
-/** Names compare segment by segment, so a segment's end comes before any character. */
+/** Names compare segment by segment, so a segment's end comes before any character. Numeric ids come first, by their numbers. */
 export function compareNames(left: string, right: string): number {
-  return compareBy(nameRank, left, right);
+  if (left === right) return 0;
+  const shared = sharedLength(left, right);
+  let start = shared;
+  while (start > 0 && left.charCodeAt(start - 1) !== slash) start -= 1;
+  const leftId = numericIdAt(left, start);
+  const rightId = numericIdAt(right, start);
+  if (leftId === rightId) return compareAt(shared, nameRank, left, right);
+  return rightId === undefined || (leftId !== undefined && leftId < rightId) ? -1 : 1;
 }
 
 const slash = '/'.charCodeAt(0);
+const underscore = '_'.charCodeAt(0);
 const nameRank = (codeUnit: number) => (codeUnit === slash ? -1 : rank(codeUnit));
 
-function compareBy(order: (codeUnit: number) => number, left: string, right: string): number {
-  if (left === right) return 0;
-  const sharedLength = Math.min(left.length, right.length);
-  for (let index = 0; index < sharedLength; index++) {
-    const leftUnit = left.charCodeAt(index);
-    const rightUnit = right.charCodeAt(index);
-    if (leftUnit !== rightUnit) return order(leftUnit) - order(rightUnit);
-  }
-  return left.length - right.length;
+function numericIdAt(name: string, start: number): bigint | undefined {
+  return name.charCodeAt(start) === underscore ? numericIdOf(name.slice(start).split('/', 1)[0] ?? '') : undefined;
+}
+
+function sharedLength(left: string, right: string): number {
+  const most = Math.min(left.length, right.length);
+  let index = 0;
+  while (index < most && left.charCodeAt(index) === right.charCodeAt(index)) index += 1;
+  return index;
+}
+
+function compareAt(index: number, order: (codeUnit: number) => number, left: string, right: string): number {
+  if (index === left.length || index === right.length) return left.length - right.length;
+  return order(left.charCodeAt(index)) - order(right.charCodeAt(index));
 }

@@ -38,8 +38,6 @@ export type Transactions = {
   end(transaction: Transaction, outcome?: Outcome): void;
   /** The same for an id, if it is that of a live one. */
   endById(id: string): void;
-  /** The earliest instant that a live read-only transaction sees. */
-  oldestSnapshotMicros(): number | undefined;
   /** How many are live. */
   count(): number;
   forgetOutcomes(): void;
@@ -123,14 +121,6 @@ export function createTransactions({ time, journal, kept, whenEnded }: Transacti
     endById(id) {
       const entry = live.get(id);
       if (entry) end(entry.transaction);
-    },
-    oldestSnapshotMicros() {
-      let oldest: number | undefined;
-      for (const { transaction } of live.values()) {
-        const { snapshotAtMicros } = transaction;
-        if (snapshotAtMicros !== undefined) oldest = Math.min(oldest ?? snapshotAtMicros, snapshotAtMicros);
-      }
-      return oldest;
     },
     count: () => live.size,
     forgetOutcomes() {

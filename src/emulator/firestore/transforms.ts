@@ -1,6 +1,6 @@
 import { invalidArgument } from '../grpc.ts';
 import { timestampOf } from './instants.ts';
-import { storableValue } from './storable.ts';
+import { storableItem } from './storable.ts';
 import type { Value } from './values.ts';
 import { arrayOf, compareValues, doubleOf, equalValues, integerOf, isNaNValue, isNumber, nullOf, timestampValueOf } from './values.ts';
 
@@ -35,7 +35,7 @@ export function transformed(current: Value | undefined, transform: FieldTransfor
     case 'appendMissingElements': {
       const items = itemsOf(current);
       for (const item of transform.appendMissingElements.values) {
-        if (!items.some((held) => equalValues(held, item))) items.push(storableValue(item));
+        if (!items.some((held) => equalValues(held, item))) items.push(storableItem(item));
       }
       return { value: arrayOf(items), result: nullOf() };
     }

@@ -17,9 +17,11 @@ export type Precondition =
 /** A `google.firestore.v1.Write` as it arrives. */
 export type Write = {
   /** Absent where the caller forgot it. */
-  readonly operation?: 'update' | 'delete' | 'transform';
+  readonly operation?: 'update' | 'delete' | 'transform' | 'verify';
   readonly update?: { readonly name: string; readonly fields: Fields } | null;
   readonly delete?: string;
+  /** The name of a document that has to meet the precondition, and is left as it is. */
+  readonly verify?: string;
   readonly transform?: { readonly document: string; readonly fieldTransforms: readonly FieldTransform[] } | null;
   /** Present and empty touches no field; absent replaces the document. */
   readonly updateMask: Mask | null;
@@ -67,6 +69,10 @@ export function planCommit(
     const earlier = changes.get(name);
     const current = earlier ? earlier.after : read(name);
     checkPrecondition(name, write.currentDocument, current);
+    if (write.operation === 'verify') {
+      results.push(verified(current));
+      continue;
+    }
     const { after, result } = write.operation === 'delete' ? deleted : written(name, write, current, commitAtMicros);
     changes.set(name, { name, before: earlier ? earlier.before : current, after });
     results.push(result);
@@ -81,6 +87,8 @@ export function targetOf(write: Write): string {
       return write.update?.name ?? '';
     case 'delete':
       return write.delete ?? '';
+    case 'verify':
+      return write.verify ?? '';
     case 'transform':
       return write.transform?.document ?? '';
     default:
@@ -95,6 +103,10 @@ function transformsOf({ operation, transform, updateTransforms }: Write): readon
 type Written = { readonly after: StoredDocument | undefined; readonly result: WriteResult };
 
 const deleted: Written = { after: undefined, result: { updateTime: null, transformResults: [] } };
+
+function verified(current: StoredDocument | undefined): WriteResult {
+  return { updateTime: current ? timestampOf(current.updatedAtMicros) : null, transformResults: [] };
+}
 
 function written(name: string, write: Write, current: StoredDocument | undefined, commitAtMicros: number): Written {
   const before = current?.fields ?? {};

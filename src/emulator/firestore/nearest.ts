@@ -1,0 +1,76 @@
+import { invalidArgument } from '../grpc.ts';
+import { type FieldReference, operandOf } from './filters.ts';
+import { checkFieldName } from './paths.ts';
+import type { QueryPlan, Row, StructuredQuery } from './query.ts';
+import { storableValue } from './storable.ts';
+import { doubleOf, numberOf, type Value, vectorItems } from './values.ts';
+
+/** A `StructuredQuery.FindNearest` as it arrives. */
+export type FindNearest = {
+  readonly vectorField: FieldReference | null;
+  readonly queryVector: Value | null;
+  readonly distanceMeasure: string;
+  readonly limit: { readonly value: number } | null;
+  readonly distanceResultField: string;
+  readonly distanceThreshold: { readonly value: number } | null;
+};
+
+type Vector = readonly number[];
+/** `sign` is -1 where the greater distance is the nearer. */
+type Measure = { readonly sign: 1 | -1; between(left: Vector, right: Vector): number };
+
+const mostNeighbours = 1_000;
+
+const dot = (left: Vector, right: Vector) => left.reduce((sum, item, index) => sum + item * (right[index] ?? 0), 0);
+const lengthOf = (vector: Vector) => Math.sqrt(dot(vector, vector));
+const measures = new Map<string, Measure>([
+  ['EUCLIDEAN', { sign: 1, between: (left, right) => lengthOf(left.map((item, index) => item - (right[index] ?? 0))) }],
+  ['COSINE', { sign: 1, between: (left, right) => 1 - dot(left, right) / (lengthOf(left) * lengthOf(right)) }],
+  ['DOT_PRODUCT', { sign: -1, between: dot }],
+]);
+
+/** The rows of a plan that have a vector of the wanted dimension, the nearest first; the order of the plan decides between equals. */
+export function nearestOf(plan: QueryPlan, query: StructuredQuery, search: FindNearest): QueryPlan {
+  if (query.limit || query.offset > 0 || query.startAt || query.endAt)
+    throw invalidArgument('a query with find_nearest may have no limit, offset or cursor of its own');
+  const { fieldPath, wanted, measure, limit } = checked(search);
+  const { distanceResultField, distanceThreshold } = search;
+  const operand = operandOf(fieldPath);
+  const isNearEnough = (distance: number) => !distanceThreshold || distance * measure.sign <= distanceThreshold.value * measure.sign;
+  // A vector of length 0 has no angle: its cosine distance is NaN, and it comes last.
+  const farness = ({ distance = Number.NaN }: Row) => (Number.isNaN(distance) ? Number.POSITIVE_INFINITY : distance * measure.sign);
+  const hasVector = (value: Value | undefined) => value && vectorItems(value)?.length === wanted.length;
+  const searched: QueryPlan = { ...plan, rowOf: (document) => (hasVector(operand(document)) ? plan.rowOf(document) : undefined) };
+  return {
+    ...plan,
+    vector: { fieldPath, dimension: wanted.length, searched },
+    limit,
+    rowOf(document) {
+      const row = searched.rowOf(document);
+      const held = row && vectorOf(operand(document));
+      if (!row || !held) return undefined;
+      const distance = measure.between(held, wanted);
+      if (!isNearEnough(distance)) return undefined;
+      const fields = distanceResultField === '' ? document.fields : { ...document.fields, [distanceResultField]: doubleOf(distance) };
+      return { document: { ...document, fields }, keys: row.keys, distance };
+    },
+    compare: (left, right) => farness(left) - farness(right) || plan.compare(left, right),
+  };
+}
+
+function checked({ vectorField, queryVector, distanceMeasure, distanceResultField, limit: given }: FindNearest) {
+  if (!vectorField) throw invalidArgument('find_nearest needs a vector_field');
+  const wanted = queryVector && vectorOf(storableValue(queryVector));
+  if (!wanted) throw invalidArgument('find_nearest needs a vector as query_vector');
+  const measure = measures.get(distanceMeasure);
+  if (!measure) throw invalidArgument(`distance_measure is ${distanceMeasure}; it must be one of ${[...measures.keys()].join(', ')}`);
+  const limit = given?.value ?? 0;
+  if (limit < 1 || limit > mostNeighbours)
+    throw invalidArgument(`the limit of find_nearest is ${limit}; it must be 1 to ${mostNeighbours}`);
+  if (distanceResultField !== '') checkFieldName(distanceResultField);
+  return { fieldPath: vectorField.fieldPath, wanted, measure, limit };
+}
+
+function vectorOf(value: Value | undefined): Vector | undefined {
+  return value && vectorItems(value)?.map((item) => Number(numberOf(item)));
+}

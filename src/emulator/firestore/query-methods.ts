@@ -1,0 +1,88 @@
+import { type CallParts, invalidArgument } from '../grpc.ts';
+import { type Aggregation, aggregated, aggregatedFields } from './aggregations.ts';
+import { answering } from './answers.ts';
+import type { Consistency, Reader } from './database.ts';
+import type { Databases } from './databases.ts';
+import { type Cost, executionStatsOf, planSummaryOf } from './explain.ts';
+import { indexesFor, type Planner } from './indexes.ts';
+import type { QueryPlan, StructuredQuery } from './query.ts';
+import { streaming } from './streaming.ts';
+
+type QueryRequest = Consistency & { readonly parent: string; readonly explainOptions: { readonly analyze: boolean } | null };
+type AggregationRequest = QueryRequest & {
+  readonly structuredAggregationQuery: { structuredQuery: StructuredQuery | null; aggregations: Aggregation[] } | null;
+};
+
+type Executed = { readonly answers: readonly object[]; readonly cost: Cost };
+
+/** An aggregation reads no document: so many entries of the index count as one. */
+const indexEntriesOfRead = 1_000;
+/** A search for the nearest looks at every vector that passes its filter: so many count as one document. */
+const vectorsOfRead = 100;
+
+/** @param counted told how many documents each call reads, as production bills them */
+export function queryMethods(databases: Databases, parts: CallParts, planned: Planner, counted: (documents: number) => void) {
+  const answersTo = (request: QueryRequest, query: StructuredQuery, aggregations?: readonly Aggregation[]): readonly object[] => {
+    const queried = databases.above(request.parent);
+    const fields = aggregations && aggregatedFields(aggregations);
+    const plan = planned(request.parent, query, fields);
+    // Refused before the read begins a transaction that nobody would end.
+    if (aggregations) aggregated([], aggregations);
+    const reader = queried.read(request);
+    const execute = () => {
+      const executed = aggregations ? aggregationOf(reader, plan, aggregations) : documentsOf(reader, plan);
+      counted(executed.cost.reads);
+      return executed;
+    };
+    const { explainOptions } = request;
+    const answers = explainOptions
+      ? explained(planSummaryOf(indexesFor(plan, query, fields)), explainOptions.analyze ? execute : undefined)
+      : execute().answers;
+    return reader.begun.length > 0 ? [{ transaction: reader.begun }, ...answers] : answers;
+  };
+
+  /** The metrics go with the last answer. A plan alone has no read time: a client would take that for an empty result. */
+  const explained = (planSummary: object, execute: (() => Executed) | undefined): readonly object[] => {
+    if (!execute) {
+      counted(1);
+      return [{ explainMetrics: { planSummary } }];
+    }
+    const startedAtMs = parts.time.monotonicMs();
+    const { answers, cost } = execute();
+    const executionStats = executionStatsOf(cost, parts.time.monotonicMs() - startedAtMs);
+    return answers.with(-1, { ...answers.at(-1), explainMetrics: { planSummary, executionStats } });
+  };
+
+  return {
+    RunQuery: streaming('Firestore.RunQuery', parts, (request: QueryRequest & { structuredQuery: StructuredQuery | null }) => {
+      if (!request.structuredQuery) throw invalidArgument('RunQuery needs a structured query');
+      return answersTo(request, request.structuredQuery);
+    }),
+
+    RunAggregationQuery: streaming('Firestore.RunAggregationQuery', parts, (request: AggregationRequest) => {
+      const asked = request.structuredAggregationQuery;
+      if (!asked?.structuredQuery) throw invalidArgument('RunAggregationQuery needs a structured query');
+      return answersTo(request, asked.structuredQuery, asked.aggregations);
+    }),
+  };
+}
+
+function documentsOf({ query, readTime }: Reader, plan: QueryPlan): Executed {
+  const { rows, skipped } = query(plan);
+  const answer = answering(plan.select);
+  const answers: object[] = rows.map(({ document }) => ({ document: answer(document), readTime }));
+  // An empty result needs a read time too, or the client waits for one.
+  if (answers.length === 0 || skipped > 0) answers.unshift({ readTime, skippedResults: skipped });
+  const documents = rows.length + skipped;
+  const vectors = plan.vector ? query(plan.vector.searched).rows.length : 0;
+  const reads = Math.max(documents + Math.ceil(vectors / vectorsOfRead), 1);
+  return { answers, cost: { results: rows.length, documents, indexEntries: Math.max(documents, vectors), reads } };
+}
+
+function aggregationOf({ query, readTime }: Reader, plan: QueryPlan, aggregations: readonly Aggregation[]): Executed {
+  const { rows } = query(plan);
+  return {
+    answers: [{ result: { aggregateFields: aggregated(rows, aggregations) }, readTime }],
+    cost: { results: 1, documents: 0, indexEntries: rows.length, reads: Math.max(Math.ceil(rows.length / indexEntriesOfRead), 1) },
+  };
+}

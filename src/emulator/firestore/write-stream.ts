@@ -1,0 +1,85 @@
+import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { answered, type CallParts, invalidArgument, RpcError, status, unimplemented, wireError } from '../grpc.ts';
+import type { Databases } from './databases.ts';
+import { checkDatabase } from './paths.ts';
+import type { Write } from './writes.ts';
+
+type WriteRequest = { readonly database: string; readonly streamId: string; readonly writes: readonly Write[] };
+type WriteCall = ServerDuplexStream<WriteRequest, object>;
+type Fail = (error: unknown) => void;
+
+export type WriteStreams = {
+  open(call: WriteCall): void;
+  /** Ends the streams of a database, or all, with UNAVAILABLE. */
+  end(database?: string): void;
+};
+
+const rpc = 'Firestore.Write';
+const noTransaction = Buffer.alloc(0);
+
+/**
+ * The way that Firebase's SDKs write: a first request names the database, each further one is a commit.
+ *
+ * Clients send ahead and match answers by their order, so one commit follows the other, and none follows one that is refused.
+ */
+export function createWriteStreams(databases: Databases, parts: CallParts): WriteStreams {
+  /** The open ones with their databases; empty before the first request. */
+  const streams = new Map<Fail, string>();
+  let serial = 0;
+
+  const open = (call: WriteCall) => {
+    let position = 0;
+    let requests = Promise.resolve();
+    const fail: Fail = (error) => {
+      if (streams.delete(fail)) call.emit('error', wireError(rpc, error));
+    };
+    const answerTo = ({ writes }: WriteRequest, database: string) => {
+      if (position === 0) return { streamId: String(serial++) };
+      // A slow call may outlast its stream.
+      return writes.length > 0 && streams.has(fail) ? databases.named(database).commit(writes, noTransaction) : {};
+    };
+    const take = async (request: WriteRequest) => {
+      const known = streams.get(fail);
+      if (known === undefined) return;
+      const database = known === '' ? checkFirst(request) : checkFurther(request, known);
+      streams.set(fail, database);
+      const answer = await answered<object>(rpc, parts, { database }, () => answerTo(request, database));
+      if (!streams.has(fail)) return;
+      if (parts.faults.roll('close-stream', { rpc, resource: database }))
+        throw new RpcError(status.UNAVAILABLE, `fault: ${rpc} was closed`);
+      call.write({ ...answer, streamToken: Buffer.from(String(position++)) });
+    };
+    const finish = () => {
+      if (streams.delete(fail)) call.end();
+    };
+
+    streams.set(fail, '');
+    call.on('data', (request: WriteRequest) => {
+      requests = requests.then(() => take(request)).catch(fail);
+    });
+    call.on('end', () => {
+      requests = requests.then(finish);
+    });
+    call.on('cancelled', () => streams.delete(fail));
+  };
+
+  return {
+    open,
+    end(only) {
+      for (const [fail, database] of streams)
+        if (only === undefined || only === database) fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));
+    },
+  };
+}
+
+function checkFirst({ database, streamId, writes }: WriteRequest): string {
+  checkDatabase(database);
+  if (writes.length > 0) throw invalidArgument('the first request of a write stream may hold no writes');
+  if (streamId !== '') throw unimplemented('resuming a write stream by its stream_id');
+  return database;
+}
+
+function checkFurther({ database }: WriteRequest, known: string): string {
+  if (database !== '' && database !== known) throw invalidArgument(`database is "${database}"; this stream writes to "${known}"`);
+  return known;
+}
