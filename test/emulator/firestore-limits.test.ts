@@ -39,7 +39,8 @@ const limitsOf = (c: CollectionReference): Record<string, readonly [refused: Que
   'a long text': [c.where('a', '==', 'ä'.repeat(750)), c.where('a', 'in', ['x'.repeat(1_499), 'y'.repeat(1_499)])],
   'long bytes': [c.where('a', 'in', [Buffer.alloc(1_501)]), c.where('a', '==', Buffer.alloc(1_500))],
   'a long vector': [c.where('a', '==', FieldValue.vector(numbers(188))), c.where('a', '==', FieldValue.vector(numbers(187)))],
-  'a reserved field': [c.where(isOne('__a__'))],
+  'a reserved field': [c.where(isOne('__a__')), c.where(isOne('a.__type__'))],
+  'a reserved id': [c.orderBy(id).startAt('__a__'), c.orderBy(id).startAt('x'.repeat(1_501))],
 });
 
 const vector = (values: object[]) => ({

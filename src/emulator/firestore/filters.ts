@@ -1,7 +1,7 @@
 import { invalidArgument } from '../grpc.ts';
 import type { StoredDocument } from './documents.ts';
 import { fieldAt } from './fields.ts';
-import { canonicalPath, nameField, parseFieldPath, parseStoredPath } from './paths.ts';
+import { canonicalPath, nameField, parseFieldPath, parseQueriedPath } from './paths.ts';
 import type { TextEquality } from './text-index.ts';
 import { compareValues, equalValues, isNaNValue, referenceOf, typeOrder, type Value } from './values.ts';
 
@@ -23,7 +23,7 @@ export type Operand = (document: StoredDocument) => Value | undefined;
 
 export function operandOf(fieldPath: string): Operand {
   if (fieldPath === nameField) return (document) => referenceOf(document.name);
-  const path = parseStoredPath(fieldPath);
+  const path = parseQueriedPath(fieldPath);
   return (document) => fieldAt(document.fields, path);
 }
 

@@ -30,14 +30,14 @@ export function rootOf(database: string): string {
 }
 
 /** Refuses a name that is not one of a document in this database. */
-export function checkDocument(database: string, name: string): void {
+export function checkDocument(database: string, name: string, checkEach = checkId): void {
   const root = `${rootOf(database)}/`;
   if (!name.startsWith(root)) throw invalidArgument(`document name "${name}" is not below "${root}"`);
   const segments = name.slice(root.length).split('/');
   if (segments.length % 2 === 1) throw invalidArgument(`document name "${name}" lacks a document id`);
   segments.forEach((segment, index) => {
     const isNumeric = index % 2 === 1 && segment[0] === '_' && numericIdOf(segment) !== undefined;
-    if (!isNumeric) checkId(segment, name);
+    if (!isNumeric) checkEach(segment, name);
   });
 }
 
@@ -46,11 +46,20 @@ export function checkParent(database: string, parent: string): void {
   if (parent !== rootOf(database)) checkDocument(database, parent);
 }
 
+/** A reference may be longer than any document's name: as a cursor it only marks a place. */
+export function checkReference(name: string): void {
+  checkDocument(databaseOf(name), name, checkSpelling);
+}
+
 export function checkId(id: string, within: string): void {
+  checkSpelling(id, within);
+  checkBytes('an id', id);
+}
+
+function checkSpelling(id: string, within: string): void {
   if (id === '' || id === '.' || id === '..' || id.includes('/') || reservedPattern.test(id)) {
     throw invalidArgument(`"${id}" is not a valid id in "${within}"`);
   }
-  checkBytes('an id', id);
 }
 
 export function checkFieldName(name: string): void {
@@ -97,6 +106,13 @@ export function parseStoredPath(text: string): FieldPath {
     if (reservedPattern.test(segment)) throw invalidArgument(`field name "${segment}" is reserved`);
     checkBytes('a field name', segment);
   }
+  return path;
+}
+
+/** A path that a query may look at: that of a stored field, or the `__type__` that marks a vector. */
+export function parseQueriedPath(text: string): FieldPath {
+  const path = parseFieldPath(text);
+  for (const segment of path) if (segment !== '__type__') checkFieldName(segment);
   return path;
 }
 

@@ -1,5 +1,5 @@
 import { invalidArgument } from '../grpc.ts';
-import { checkDocument, checkFieldName, databaseOf, type FieldPath } from './paths.ts';
+import { checkFieldName, checkReference, type FieldPath } from './paths.ts';
 import { arrayOf, type Fields, mapOf, timestampValueOf, type Value, vectorItems } from './values.ts';
 
 export const documentLimitBytes = 1_048_576;
@@ -44,7 +44,7 @@ export function storableValue(value: Value, depth = 0): Value {
     case 'doubleValue':
       return value;
     case 'referenceValue':
-      checkDocument(databaseOf(value.referenceValue), value.referenceValue);
+      checkReference(value.referenceValue);
       return value;
     case 'geoPointValue': {
       const { latitude, longitude } = value.geoPointValue;
