@@ -94,7 +94,8 @@ for (const target of firestoreTargets(emulator)) {
         await Promise.all([add('one'), add('other')]);
         expect((await db.doc('c/a').get()).data()).toEqual({ one: true, other: true });
         expect(runs).toBe(3);
-        expect(performance.now() - startedAtMs).toBeLessThan(15_000);
+        // Ours waits for no lock, and gets room for a busy machine; no machine brings Google's below its lock timeout.
+        expect(performance.now() - startedAtMs).toBeLessThan(target.name === 'google' ? 2_000 : 15_000);
       }),
       { differs: 'needs three runs too, but lets the commits wait for each other until a lock times out after more than 2 s' },
     );
@@ -109,7 +110,9 @@ for (const target of firestoreTargets(emulator)) {
           const n = (await transaction.get(counter)).get('n') ?? 0;
           transaction.set(counter, { n: n + 1 });
         };
-        await Promise.all(Array.from({ length: 50 }, () => db.runTransaction(increment)));
+        // All end before the client does: one that tries again after that throws outside of the test.
+        const codes = await Promise.all(Array.from({ length: 50 }, () => codeOf(db.runTransaction(increment))));
+        expect(new Set(codes)).toEqual(new Set(['OK']));
         expect((await counter.get()).get('n')).toBe(50);
       }),
       { differs: 'lets the commits wait for each other until their locks time out, so that some fail after five attempts' },
