@@ -1,4 +1,6 @@
 import { invalidArgument } from '../grpc.ts';
+import { numericIdOf } from './numeric-ids.ts';
+import { compareText } from './text-order.ts';
 
 /** The segments of a field path: `` a.`b.c` `` is `['a', 'b.c']`. */
 export type FieldPath = readonly string[];
@@ -28,12 +30,15 @@ export function rootOf(database: string): string {
 }
 
 /** Refuses a name that is not one of a document in this database. */
-export function checkDocument(database: string, name: string): void {
+export function checkDocument(database: string, name: string, checkEach = checkId): void {
   const root = `${rootOf(database)}/`;
   if (!name.startsWith(root)) throw invalidArgument(`document name "${name}" is not below "${root}"`);
   const segments = name.slice(root.length).split('/');
   if (segments.length % 2 === 1) throw invalidArgument(`document name "${name}" lacks a document id`);
-  for (const segment of segments) checkId(segment, name);
+  segments.forEach((segment, index) => {
+    const isNumeric = index % 2 === 1 && segment[0] === '_' && numericIdOf(segment) !== undefined;
+    if (!isNumeric) checkEach(segment, name);
+  });
 }
 
 /** Refuses what is neither the root of this database nor one of its documents. */
@@ -41,15 +46,29 @@ export function checkParent(database: string, parent: string): void {
   if (parent !== rootOf(database)) checkDocument(database, parent);
 }
 
+/** A reference may be longer than any document's name: as a cursor it only marks a place. */
+export function checkReference(name: string): void {
+  checkDocument(databaseOf(name), name, checkSpelling);
+}
+
 export function checkId(id: string, within: string): void {
-  if (id === '' || id === '.' || id === '..' || id.includes('/') || reservedPattern.test(id)) {
-    throw invalidArgument(`"${id}" is not a valid id in "${within}"`);
-  }
+  checkSpelling(id, within);
   checkBytes('an id', id);
 }
 
+function checkSpelling(id: string, within: string): void {
+  if (id === '' || id === '.' || id === '..' || id.includes('/') || reservedPattern.test(id)) {
+    throw invalidArgument(`"${id}" is not a valid id in "${within}"`);
+  }
+}
+
+export function checkFieldName(name: string): void {
+  if (name === '' || reservedPattern.test(name)) throw invalidArgument(`field name "${name}" is empty or reserved`);
+  checkBytes('a field name', name);
+}
+
 /** Ids and the names of fields have the same limit. */
-export function checkBytes(what: string, text: string): void {
+function checkBytes(what: string, text: string): void {
   if (text.length <= nameLimitBytes / 3) return;
   const bytes = Buffer.byteLength(text);
   if (bytes > nameLimitBytes)
@@ -88,4 +107,28 @@ export function parseStoredPath(text: string): FieldPath {
     checkBytes('a field name', segment);
   }
   return path;
+}
+
+/** A path that a query may look at: that of a stored field, or the `__type__` that marks a vector. */
+export function parseQueriedPath(text: string): FieldPath {
+  const path = parseFieldPath(text);
+  for (const segment of path) if (segment !== '__type__') checkFieldName(segment);
+  return path;
+}
+
+/** One spelling for each path: with backticks only where a segment needs them. */
+export function canonicalPath(text: string): string {
+  if (!text.includes('`')) return text;
+  const spelled = (segment: string) => (/^[A-Za-z_]\w*$/.test(segment) ? segment : `\`${segment.replace(/[`\\]/g, '\\$&')}\``);
+  return parseFieldPath(text).map(spelled).join('.');
+}
+
+/** Paths compare segment by segment, whatever their spelling. */
+export function comparePaths(left: string, right: string): number {
+  return compareText(parseFieldPath(left).join('\u0000'), parseFieldPath(right).join('\u0000'));
+}
+
+/** The ids that follow a path in the names below it, each once. */
+export function idsBelow(path: string, names: readonly string[]): string[] {
+  return [...new Set(names.map((name) => name.slice(path.length + 1).split('/', 1)[0] ?? ''))];
 }
