@@ -12,6 +12,7 @@ const withLongForm = {
   emulator: ['*'],
   package: ['package'],
   e2e: [
+    'change-over',
     'command',
     'console',
     'console-command',
@@ -32,9 +33,15 @@ const withLongForm = {
  * `delay-shutdown` ends a release, `console` and `console-emulator` click and are refused, and the demo's messages go through what
  * `terraform/deployment` deploys; `terraform/bad-input` has plans refused.
  */
-const onlyLong = ['e2e/console-streams', 'e2e/crash-*', 'e2e/demo', 'e2e/soak', 'terraform/changes', 'terraform/existing'].map(
-  (file) => `test/${file}.test.ts`,
-);
+const onlyLong = [
+  'e2e/change-over',
+  'e2e/console-streams',
+  'e2e/crash-*',
+  'e2e/demo',
+  'e2e/soak',
+  'terraform/changes',
+  'terraform/existing',
+].map((file) => `test/${file}.test.ts`);
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');

@@ -27,6 +27,9 @@ export const production: Readonly<Record<number, string>> = {
   70: contention,
   74: 'OK, since a rollback may come late or for an id that is gone (B.6: client)',
   78: 'takes up to 10 MiB and answers INVALID_ARGUMENT above (B.5: limit documented, code recalled)',
+  100: 'taken to refuse it as in any other write (B.10: not certain)',
+  102: 'FAILED_PRECONDITION beyond an hour, without point-in-time recovery (B.7: rule proto, code recalled)',
+  104: 'the plan alone, and with `analyze` results and statistics (B.11: proto, client)',
 };
 
 const manualTime = 'it takes place in manual time';

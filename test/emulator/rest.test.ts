@@ -26,7 +26,7 @@ const asking =
 
 for (const target of targetsOf('pubsub')) {
   describe(`Pub/Sub over REST: ${target.name}`, () => {
-    statement(target, 131, 'topics and subscriptions are made, changed, listed, pulled and deleted', async () => {
+    statement(target, 107, 'topics and subscriptions are made, changed, listed, pulled and deleted', async () => {
       const ask = asking(target);
       const project = `projects/${anyProject()}`;
       const [topic, name] = [`${project}/topics/orders`, `${project}/subscriptions/billing`];
@@ -48,7 +48,7 @@ for (const target of targetsOf('pubsub')) {
 
 for (const target of targetsOf('firestore')) {
   describe(`Firestore over REST: ${target.name}`, () => {
-    statement(target, 132, 'a path is a document or a collection by the number of its segments', async () => {
+    statement(target, 108, 'a path is a document or a collection by the number of its segments', async () => {
       const ask = asking(target);
       const root = `projects/${anyProject()}/databases/(default)/documents`;
       const name = `${root}/orders/17/lines/a`;
@@ -63,7 +63,7 @@ for (const target of targetsOf('firestore')) {
       expect([await ask('DELETE', name), await ask('GET', name)]).toMatchObject([{}, { error: { code: 404, status: 'NOT_FOUND' } }]);
     });
 
-    statement(target, 132, 'a client with `preferRest` writes, reads, queries, counts and runs a transaction', async () => {
+    statement(target, 108, 'a client with `preferRest` writes, reads, queries, counts and runs a transaction', async () => {
       const db = firestoreClient(target.address, anyProject(), { preferRest: true, authClient: new PassThroughClient() });
       onTestFinished(() => db.terminate());
       const order = db.doc('orders/17');
@@ -83,7 +83,7 @@ for (const target of targetsOf('firestore')) {
 
 statement(
   embedded('tasks'),
-  133,
+  109,
   'the REST client of Cloud Tasks makes and changes a queue, and makes, lists and deletes a task',
   async () => {
     const [apiEndpoint = '', port] = emulator.tasks.address.split(':');
@@ -158,7 +158,7 @@ describe('REST', () => {
 describe('host', () => {
   statement(
     embedded('pubsub'),
-    134,
+    110,
     'the emulator listens at the address that it is given, and says there that it is ready',
     async () => {
       // Linux has all of 127.0.0.0/8 on loopback.

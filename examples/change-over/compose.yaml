@@ -1,0 +1,16 @@
+services:
+  emulator:
+    image: node:24
+    command: npx --yes pubsub-toolkit emulator --host 0.0.0.0
+    healthcheck:
+      test: curl -fs localhost:8085/ready
+      interval: 1s
+      retries: 120
+  app:
+    build: .
+    depends_on:
+      emulator: { condition: service_healthy }
+    environment:
+      PUBSUB_EMULATOR_HOST: emulator:8085
+      FIRESTORE_EMULATOR_HOST: emulator:8080
+      CLOUD_TASKS_EMULATOR_HOST: emulator:8123
