@@ -1,13 +1,14 @@
 import { invalidArgument } from '../grpc.ts';
 import type { MessageContent } from './messages.ts';
 import { checkProject, deletedTopic, type Mask, type Paging, page } from './names.ts';
+import { connectionOf } from './receipt.ts';
 import type { PubsubState } from './state.ts';
 import type { TopicSettings } from './topics.ts';
 
 export type PublishRequest = { readonly topic: string; readonly messages: readonly MessageContent[] };
 
 /** The methods of google.pubsub.v1.Publisher, named as on the wire. */
-export function publisherMethods({ topics, subscriptions, snapshots, find }: PubsubState) {
+export function publisherMethods({ topics, subscriptions, snapshots, headStart, find }: PubsubState) {
   const attached = (topic: string) => [...subscriptions.values()].filter(({ settings }) => settings().topic === topic);
   return {
     CreateTopic: (asked: TopicSettings) => topics.create(asked),
@@ -46,8 +47,10 @@ export function publisherMethods({ topics, subscriptions, snapshots, find }: Pub
       change({ ...settings(), detached: true });
       return {};
     },
-    Publish: ({ topic, messages }: PublishRequest) => ({
-      messageIds: topics.publish(topic, messages),
-    }),
+    Publish: ({ topic, messages }: PublishRequest, call?: unknown) => {
+      const messageIds = topics.publish(topic, messages);
+      headStart.give(messageIds.length, connectionOf(call));
+      return { messageIds };
+    },
   };
 }

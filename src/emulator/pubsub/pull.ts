@@ -12,7 +12,7 @@ export type PullRequest = {
 
 /** One pull: what is there, or the first that comes. */
 export function pull(source: Source, time: Time, { most, waitMs, cancelled }: PullRequest): Promise<readonly Delivery[]> {
-  const { backlog, calls, keyBatch, settings } = source;
+  const { backlog, calls, headStart, keyBatch, settings } = source;
   return new Promise((resolve, reject) => {
     let over = false;
     const leave = () => {
@@ -24,7 +24,7 @@ export function pull(source: Source, time: Time, { most, waitMs, cancelled }: Pu
     const answer = (deliveries: readonly Delivery[]) => {
       if (over) return;
       leave();
-      resolve(deliveries);
+      resolve(headStart.over()?.then(() => deliveries) ?? deliveries);
     };
     const nothing = () => answer([]);
     const call = {

@@ -3,6 +3,7 @@ import type { Identity } from '../oidc.ts';
 import type { Time } from '../time.ts';
 import type { Backlog } from './backlog.ts';
 import type { Consumer, Delivery } from './delivery.ts';
+import type { HeadStart } from './head-start.ts';
 import type { History } from './history.ts';
 import { pushPace } from './push-pace.ts';
 import { postPush } from './push-request.ts';
@@ -18,6 +19,7 @@ export type PushParts = {
   readonly time: Time;
   readonly faults: Faults;
   readonly history: History;
+  readonly headStart: HeadStart;
   readonly identity: Identity;
   readonly settings: () => SubscriptionSettings;
   /** The endpoint took a message. */
@@ -25,13 +27,16 @@ export type PushParts = {
 };
 
 /** Posts a subscription's messages to its endpoint; returns its end, which leaves what is under way to its deadline. */
-export function startPush(backlog: Backlog, { time, faults, history, identity, settings, acked }: PushParts): () => void {
+export function startPush(backlog: Backlog, { time, faults, history, headStart, identity, settings, acked }: PushParts): () => void {
   let size: number = window.start;
   let underWay = 0;
   const pace = pushPace(time, backlog.wake);
   const stopped = new AbortController();
   const post = async (delivery: Delivery) => {
-    const status = await postPush(delivery, settings(), { time, identity, stopped: stopped.signal });
+    const leasedWith = settings();
+    await headStart.over();
+    if (stopped.signal.aborted) return;
+    const status = await postPush(delivery, leasedWith, { time, identity, stopped: stopped.signal });
     if (stopped.signal.aborted) return;
     const { name } = settings();
     const isLost = faults.roll('lost-push-answer', { resource: name }) !== undefined;

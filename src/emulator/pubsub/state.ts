@@ -1,5 +1,6 @@
 import { type CallParts, notFound } from '../grpc.ts';
 import type { Identity } from '../oidc.ts';
+import { createHeadStart, type HeadStart } from './head-start.ts';
 import { createHistory, type History } from './history.ts';
 import type { PubsubMessage } from './messages.ts';
 import { checkName } from './names.ts';
@@ -16,6 +17,7 @@ export type PubsubState = {
   readonly subscriptions: ReadonlyMap<string, Subscription>;
   readonly snapshots: Snapshots;
   readonly history: History;
+  readonly headStart: HeadStart;
   /** A use, which keeps the subscription from expiring. @throws NOT_FOUND */
   find(subscription: string): Subscription;
   subscribe(settings: SubscriptionSettings): void;
@@ -34,6 +36,7 @@ export function createState(parts: StateParts): PubsubState {
   const subscriptions = new Map<string, Subscription>();
   const serials = createSerials(journal);
   const history = createHistory(time);
+  const headStart = createHeadStart(time, journal);
   const deliver = (topic: string, message: PubsubMessage) => {
     for (const subscription of subscriptions.values()) subscription.offer(topic, message);
     snapshots.offer(topic, message);
@@ -53,6 +56,7 @@ export function createState(parts: StateParts): PubsubState {
     const subscription = createSubscription(initial, {
       ...parts,
       history,
+      headStart,
       serials,
       publishDead: (topic, { message }, attributes) => topics.forward(topic, { ...message, attributes }),
       topicRetention: topics.retention,
@@ -75,6 +79,7 @@ export function createState(parts: StateParts): PubsubState {
     subscriptions,
     snapshots,
     history,
+    headStart,
     find(name) {
       const found = subscriptions.get(checkName('subscriptions', name));
       if (!found) throw noSubscription(name);

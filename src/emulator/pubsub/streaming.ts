@@ -2,6 +2,7 @@ import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { afterCall, beforeCall, type CallParts, invalidArgument, RpcError, status, wireError } from '../grpc.ts';
 import type { Backlog } from './backlog.ts';
 import type { Consumer } from './delivery.ts';
+import { createHeldAnswers } from './head-start.ts';
 import { checkMade } from './serials.ts';
 import type { Source } from './subscription.ts';
 
@@ -13,6 +14,7 @@ export type StreamingPullRequest = {
   readonly streamAckDeadlineSeconds: number;
   readonly maxOutstandingMessages: string;
   readonly maxOutstandingBytes: string;
+  readonly protocolVersion: string;
 };
 
 export type PullStream = ServerDuplexStream<StreamingPullRequest, object>;
@@ -70,6 +72,9 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
   let deadlineSeconds = first.streamAckDeadlineSeconds;
   let outstanding = { messages: 0, bytes: 0 };
   const site = { rpc, resource: first.subscription };
+  const answers = createHeldAnswers(source.headStart, (next) => call.cancelled || call.write(next));
+  // Such a client gives up a stream that stays silent after its keep-alive.
+  const answersKeepAlive = Number(first.protocolVersion) >= 1;
   let isOver = false;
   let detach = () => {};
 
@@ -78,7 +83,7 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
     if (faults.roll('close-stream', site)) return end(new RpcError(status.UNAVAILABLE, 'fault: the stream ends'));
     const { enableExactlyOnceDelivery, enableMessageOrdering } = settings();
     const subscriptionProperties = { exactlyOnceDeliveryEnabled: enableExactlyOnceDelivery, messageOrderingEnabled: enableMessageOrdering };
-    call.write({ subscriptionProperties, ...more });
+    answers.add({ subscriptionProperties, ...more });
   };
   const apply = (request: StreamingPullRequest) => {
     if (!settings().enableExactlyOnceDelivery) {
@@ -123,9 +128,11 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
       checkLater(request);
       if (request.streamAckDeadlineSeconds !== 0) deadlineSeconds = request.streamAckDeadlineSeconds;
       apply(request);
+      if (answersKeepAlive && isKeepAlive(request)) answer({});
     },
     close() {
       isOver = true;
+      answers.flush();
       detach();
       calls.delete(openCall);
       // It was in use until now.
@@ -134,7 +141,10 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
   };
 }
 
-/** A later request; all zero is a keep-alive, and zero means "not set" in each field. */
+/** Some clients repeat the stream's deadline in it. */
+const isKeepAlive = ({ ackIds, modifyDeadlineAckIds }: StreamingPullRequest) => ackIds.length === 0 && modifyDeadlineAckIds.length === 0;
+
+/** A later request; zero means "not set" in each field. */
 function checkLater(request: StreamingPullRequest): void {
   if (request.subscription !== '') throw invalidArgument(`subscription "${request.subscription}" is set again on an open stream`);
   if (Number(request.maxOutstandingMessages) !== 0 || Number(request.maxOutstandingBytes) !== 0) {
@@ -142,6 +152,8 @@ function checkLater(request: StreamingPullRequest): void {
       `max_outstanding_messages is ${request.maxOutstandingMessages} and max_outstanding_bytes ${request.maxOutstandingBytes}; the first request fixes them`,
     );
   }
+  if (Number(request.protocolVersion) !== 0)
+    throw invalidArgument(`protocol_version is ${request.protocolVersion}; the first request fixes it`);
   checkDeadline(request.streamAckDeadlineSeconds);
 }
 

@@ -6,6 +6,7 @@ import type { Time } from '../time.ts';
 import { type Backlog, createBacklog } from './backlog.ts';
 import { deadLetterAttributes } from './dead-letter.ts';
 import { parseFilter } from './filter.ts';
+import type { HeadStart } from './head-start.ts';
 import type { History } from './history.ts';
 import { idleTimer } from './idle.ts';
 import type { Item } from './items.ts';
@@ -23,6 +24,7 @@ export type Source = {
   readonly settings: () => SubscriptionSettings;
   /** How many messages of one ordering key a stream or a pull may have at once. */
   readonly keyBatch: number;
+  readonly headStart: HeadStart;
   readonly calls: Set<OpenCall>;
   /** Somebody uses it, so that it does not expire. */
   touch(): void;
@@ -48,6 +50,7 @@ export type SubscriptionParts = {
   readonly faults: Faults;
   readonly journal: Journal;
   readonly history: History;
+  readonly headStart: HeadStart;
   readonly serials: Serials;
   readonly identity: Identity;
   readonly keyBatch: number;
@@ -99,6 +102,7 @@ export function createSubscription(initial: SubscriptionSettings, parts: Subscri
   return {
     backlog,
     calls,
+    headStart: parts.headStart,
     keyBatch,
     settings,
     offer(topic, message) {
