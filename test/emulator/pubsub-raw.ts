@@ -10,6 +10,7 @@ type SubscriptionProperties = { readonly exactlyOnceDeliveryEnabled: boolean; re
 
 /** What the answers of several calls hold. */
 export type RawAnswer = Partial<SubscriptionSettings> & {
+  readonly revisionId?: string;
   readonly messageIds?: readonly string[];
   readonly receivedMessages?: readonly RawReceived[];
   readonly subscriptionProperties?: SubscriptionProperties | null;
@@ -47,10 +48,12 @@ export type RawPubsub = {
 };
 
 const protos = readProtos('@google-cloud/pubsub', 'protos.json');
-/** The methods of both services, which share no name. */
+/** The methods of all services, which share no name. */
 export const definitions: grpc.ServiceDefinition = {
   ...serviceOf(protos, 'google.pubsub.v1.Publisher'),
   ...serviceOf(protos, 'google.pubsub.v1.Subscriber'),
+  ...serviceOf(protos, 'google.pubsub.v1.SchemaService'),
+  ...serviceOf(readProtos('@google-cloud/tasks', 'protos.json'), 'google.iam.v1.IAMPolicy'),
 };
 const RawClient = grpc.makeGenericClientConstructor(definitions, 'Pubsub');
 

@@ -5,7 +5,8 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { sqliteJournal } from '../../src/emulator/journal.ts';
 import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
 import { type RawPubsub, rawPubsub, textsOf, worker } from './pubsub-raw.ts';
-import { type EmbeddedPubsub, embeddedPubsub } from './pubsub-targets.ts';
+import { orderSchema } from './pubsub-schemas.ts';
+import { codeOf, type EmbeddedPubsub, embeddedPubsub } from './pubsub-targets.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -40,6 +41,24 @@ function restart({ folder, emulator }: Run): Promise<Run> {
 }
 
 describe('Pub/Sub after a kill', () => {
+  test('schemas still check messages and policies are there, until a reset', async () => {
+    const before = await start();
+    const resource = await (await orderSchema(before.raw)).topicWith({});
+    const policy = await before.raw.call('SetIamPolicy', {
+      resource,
+      policy: { bindings: [{ role: 'roles/viewer', members: ['allUsers'] }] },
+    });
+    const after = await restart(before);
+    expect(await after.raw.call('GetIamPolicy', { resource })).toEqual(policy);
+    await after.raw.publish(resource, ['{"count":1}']);
+    expect(await codeOf(after.raw.publish(resource, ['{}']))).toBe('INVALID_ARGUMENT');
+    after.emulator.reset();
+    await after.raw.createTopic('orders');
+    const { raw } = await restart(after);
+    expect(await raw.call('ListSchemas', { parent: raw.project })).toMatchObject({ schemas: [] });
+    expect(await raw.call('GetIamPolicy', { resource })).toMatchObject({ bindings: [] });
+  });
+
   test('topics, subscriptions and what was changed of them are there, and what was deleted is not', async () => {
     const before = await start();
     const { topic, subscription } = await worker(before.raw, { filter: 'attributes:own', labels: { team: 'a' } });

@@ -56,10 +56,9 @@ describe('Cloud Tasks, HTTP requests', () => {
     expect(claimsOf('/audience')).toMatchObject({ isSigned: true, aud: 'https://release.example', email: serviceAccountEmail });
   });
 
-  test('with a token for nobody are refused; IAM is not supported, which is said', async () => {
+  test('with a token for nobody are refused', async () => {
     const queue = await createQueue('tokenless');
     expect(await codeOf(createHttpTask(queue, app.url, { oidcToken: { audience: 'a' } }))).toBe('INVALID_ARGUMENT');
-    expect(await codeOf(client.getIamPolicy({ resource: queue }))).toBe('UNIMPLEMENTED');
   });
 
   test('reach a port that browsers refuse as a failed attempt, and are tried again', async () => {

@@ -24,9 +24,21 @@ describe('Cloud Tasks, requests', () => {
     const codes = await Promise.all(methods.map(async (method) => [method, await codeOf(call(method))]));
     expect(codes).toEqual(methods.map((method) => [method, 'INVALID_ARGUMENT']));
     const iam = ['GetIamPolicy', 'SetIamPolicy', 'TestIamPermissions'];
-    expect(await Promise.all(iam.map((method) => codeOf(call(method))))).toEqual(iam.map(() => 'UNIMPLEMENTED'));
+    expect(await Promise.all(iam.map((method) => codeOf(call(method))))).toEqual(iam.map(() => 'INVALID_ARGUMENT'));
     raw.close();
     expect(await codeOf(createQueue('alive'))).toBe('OK');
+  });
+
+  statement(target, 120, 'the policy of a queue is given back, and goes with it', async () => {
+    const resource = await createQueue('guarded');
+    const bindings = [{ role: 'roles/cloudtasks.enqueuer', members: ['user:ada@example.com'] }];
+    await client.setIamPolicy({ resource, policy: { bindings } });
+    expect((await client.getIamPolicy({ resource }))[0]).toMatchObject({ bindings });
+    await client.deleteQueue({ name: resource });
+    expect(await codeOf(client.getIamPolicy({ resource }))).toBe('NOT_FOUND');
+    await time.advance(8 * 86_400_000);
+    await client.createQueue({ parent: location, queue: { name: resource } });
+    expect((await client.getIamPolicy({ resource }))[0]).toMatchObject({ bindings: [] });
   });
 
   statement(target, 84, 'a malformed task is an invalid argument', async () => {

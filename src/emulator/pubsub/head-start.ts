@@ -44,7 +44,7 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
     });
     latest = own;
     // Manual time moves on only when subscribers could read what was held back.
-    time.track(own.then(twoTurns));
+    void time.track(own.then(twoTurns));
     return round;
   };
   return {
@@ -68,7 +68,7 @@ export function createHeldAnswers(headStart: HeadStart, send: (answer: object) =
     add(answer: object): void {
       held.push(answer);
       const over = headStart.over();
-      if (over) void over.then(sendNext);
+      if (over !== undefined) void over.then(sendNext);
       else sendNext();
     },
     /** The stream ends, and what it has leased would else be stuck until its deadline. */

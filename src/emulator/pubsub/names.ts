@@ -1,9 +1,9 @@
-import { invalidArgument } from '../grpc.ts';
+import { alreadyExists, invalidArgument, notFound, type RpcError } from '../grpc.ts';
 
 const id = /^(?!goog)[A-Za-z][\w.~+%-]{2,254}$/;
 
 /** `projects/P/topics/T` and the like. */
-export function checkName(kind: 'topics' | 'subscriptions' | 'snapshots', name: string): string {
+export function checkName(kind: 'topics' | 'subscriptions' | 'snapshots' | 'schemas', name: string): string {
   const [projects, project, kindGiven, resource, ...rest] = name.split('/');
   if (projects !== 'projects' || !project || kindGiven !== kind || rest.length > 0 || !id.test(resource ?? '')) {
     throw invalidArgument(
@@ -19,6 +19,14 @@ export function checkProject(project: string): string {
 }
 
 export const projectOf = (name: string): string => name.split('/').slice(0, 2).join('/');
+
+const idOf = (name: string) => name.slice(name.lastIndexOf('/') + 1);
+
+/** Both begin with the words of the service, which programs look for. */
+export const missing = (kind: string, name: string): RpcError =>
+  notFound(`Resource not found (resource=${idOf(name)}). The ${kind} ${name} does not exist`);
+export const taken = (kind: string, name: string): RpcError =>
+  alreadyExists(`Resource already exists in the project (resource=${idOf(name)}). The ${kind} ${name} exists`);
 
 export type Paging = { readonly pageSize: number; readonly pageToken: string };
 export type Mask = { readonly updateMask: { readonly paths: readonly string[] } | null };

@@ -3,7 +3,7 @@ import type { MessageContent } from './messages.ts';
 import { checkProject, deletedTopic, type Mask, type Paging, page } from './names.ts';
 import { connectionOf } from './receipt.ts';
 import type { PubsubState } from './state.ts';
-import type { TopicSettings } from './topics.ts';
+import type { TopicSettings } from './topic-settings.ts';
 
 export type PublishRequest = { readonly topic: string; readonly messages: readonly MessageContent[] };
 

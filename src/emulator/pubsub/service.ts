@@ -1,6 +1,7 @@
 import type { RequestListener } from 'node:http';
 import type { Server } from '@grpc/grpc-js';
 import { addService, type CallParts, readProtos, serviceOf, unary } from '../grpc.ts';
+import { iamMethods, tasksAndIamProtos } from '../iam.ts';
 import type { Part } from '../listed.ts';
 import { createIdentity, type Identity } from '../oidc.ts';
 import type { BacklogMessage } from './backlog.ts';
@@ -8,12 +9,13 @@ import type { StaleAnswer } from './exactly-once.ts';
 import type { HistoryEvent } from './history.ts';
 import { publisherMethods } from './publisher-methods.ts';
 import { createRest } from './rest.ts';
+import { schemaMethods } from './schemas/methods.ts';
 import type { SubscriptionSettings } from './settings.ts';
 import { snapshotMethods } from './snapshot-methods.ts';
-import { createState, inspected } from './state.ts';
+import { createState, findResource, inspected } from './state.ts';
 import { openStream, type PullStream, streamsEnded } from './streaming.ts';
 import { subscriberMethods } from './subscriber-methods.ts';
-import type { TopicSettings } from './topics.ts';
+import type { TopicSettings } from './topic-settings.ts';
 
 export type { BacklogMessage, HistoryEvent, SubscriptionSettings, TopicSettings };
 
@@ -50,7 +52,7 @@ export type PubsubOptions = CallParts & {
   readonly identity?: Identity;
 };
 
-/** google.pubsub.v1.Publisher and Subscriber. */
+/** google.pubsub.v1.Publisher, Subscriber and SchemaService, and google.iam.v1.IAMPolicy. */
 export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithful', ...options }: PubsubOptions): PubsubEmulator {
   const parts = { ...options, identity: options.identity ?? createIdentity(options.time) };
   const state = createState({ ...parts, keyBatch: ordering === 'strict' ? 1 : Number.POSITIVE_INFINITY });
@@ -71,6 +73,9 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
       const subscriber = { ...subscriberMethods(state, parts.time, exactlyOnce), ...snapshotMethods(state) };
       addService(server, serviceOf(protos, 'google.pubsub.v1.Publisher'), served('Publisher', publisher));
       addService(server, serviceOf(protos, 'google.pubsub.v1.Subscriber'), { ...served('Subscriber', subscriber), StreamingPull });
+      addService(server, serviceOf(protos, 'google.pubsub.v1.SchemaService'), served('SchemaService', schemaMethods(state, parts.time)));
+      const iam = iamMethods(state.policies, (name) => findResource(state, name));
+      addService(server, serviceOf(tasksAndIamProtos(), 'google.iam.v1.IAMPolicy'), served('IAMPolicy', iam));
     },
     rest: createRest({ ...parts, publish: publisher.Publish }),
     close: state.close,

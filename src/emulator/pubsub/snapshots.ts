@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
-import { alreadyExists, failedPrecondition, invalidArgument, notFound } from '../grpc.ts';
+import { failedPrecondition, invalidArgument } from '../grpc.ts';
+import type { Policies } from '../iam.ts';
 import type { Journal } from '../journal.ts';
 import type { Time } from '../time.ts';
 import { createMessageLog, type MessageLog } from './message-log.ts';
 import { msOf, type PubsubMessage, type Timestamp, timestampOf } from './messages.ts';
-import { checkName, deletedTopic, projectOf } from './names.ts';
+import { checkName, deletedTopic, missing, projectOf, taken } from './names.ts';
 
 /** As it stands on the wire. */
 export type SnapshotSettings = {
@@ -40,13 +41,13 @@ const hourMs = 3_600_000;
 const longestMs = 7 * 24 * hourMs;
 
 /** Reads back what the journal holds. */
-export function createSnapshots(time: Time, journal: Journal): Snapshots {
+export function createSnapshots(time: Time, journal: Journal, policies: Policies): Snapshots {
   const kind = 'pubsub/snapshots';
   const snapshots = new Map<string, Snapshot>();
 
   const find = (name: string): Snapshot => {
     const snapshot = snapshots.get(checkName('snapshots', name));
-    if (!snapshot) throw notFound(`snapshot ${name} does not exist`);
+    if (!snapshot) throw missing('snapshot', name);
     return snapshot;
   };
   const drop = (name: string) => {
@@ -55,6 +56,7 @@ export function createSnapshots(time: Time, journal: Journal): Snapshots {
     log.dropUntil(Number.POSITIVE_INFINITY);
     snapshots.delete(name);
     journal.delete(kind, name);
+    policies.drop(name);
   };
   const store = (settings: SnapshotSettings): Snapshot => {
     const { name, expireTime } = settings;
@@ -73,7 +75,7 @@ export function createSnapshots(time: Time, journal: Journal): Snapshots {
   return {
     create({ name: asked, subscription, labels }, topic, unacked) {
       const name = asked === '' ? `${projectOf(subscription)}/snapshots/snapshot-${randomUUID()}` : checkName('snapshots', asked);
-      if (snapshots.has(name)) throw alreadyExists(`snapshot ${name} exists`);
+      if (snapshots.has(name)) throw taken('snapshot', name);
       const nowMs = time.nowMs();
       const [oldest] = unacked;
       const expiresAtMs = longestMs + (oldest ? msOf(oldest.publishTime) : nowMs);

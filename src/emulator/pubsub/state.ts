@@ -1,9 +1,11 @@
 import { type CallParts, notFound } from '../grpc.ts';
+import { createPolicies, type Policies } from '../iam.ts';
 import type { Identity } from '../oidc.ts';
 import { createHeadStart, type HeadStart } from './head-start.ts';
 import { createHistory, type History } from './history.ts';
 import type { PubsubMessage } from './messages.ts';
 import { checkName } from './names.ts';
+import { createSchemas, type Schemas } from './schemas/store.ts';
 import { createSerials } from './serials.ts';
 import type { SubscriptionSettings } from './settings.ts';
 import { createSnapshots, type Snapshots } from './snapshots.ts';
@@ -16,6 +18,8 @@ export type PubsubState = {
   readonly topics: Topics;
   readonly subscriptions: ReadonlyMap<string, Subscription>;
   readonly snapshots: Snapshots;
+  readonly schemas: Schemas;
+  readonly policies: Policies;
   readonly history: History;
   readonly headStart: HeadStart;
   /** A use, which keeps the subscription from expiring. @throws NOT_FOUND */
@@ -41,8 +45,10 @@ export function createState(parts: StateParts): PubsubState {
     for (const subscription of subscriptions.values()) subscription.offer(topic, message);
     snapshots.offer(topic, message);
   };
-  const topics = createTopics({ time, journal, history, serials, deliver });
-  const snapshots = createSnapshots(time, journal);
+  const policies = createPolicies('pubsub/policies', journal);
+  const schemas = createSchemas(journal, policies);
+  const topics = createTopics({ time, journal, history, serials, schemas, policies, deliver });
+  const snapshots = createSnapshots(time, journal, policies);
 
   const unsubscribe = (name: string) => {
     const subscription = subscriptions.get(name);
@@ -50,6 +56,7 @@ export function createState(parts: StateParts): PubsubState {
     subscription?.backlog.clear();
     subscriptions.delete(name);
     journal.delete(kind, name);
+    policies.drop(name);
   };
   const subscribe = (initial: SubscriptionSettings) => {
     const { name } = initial;
@@ -78,6 +85,8 @@ export function createState(parts: StateParts): PubsubState {
     topics,
     subscriptions,
     snapshots,
+    schemas,
+    policies,
     history,
     headStart,
     find(name) {
@@ -94,6 +103,7 @@ export function createState(parts: StateParts): PubsubState {
         unsubscribe(name);
       }
       for (const { name } of topics.list()) topics.delete(name);
+      for (const { name } of schemas.list()) schemas.delete(name);
       snapshots.clear();
       history.clear();
     },
@@ -103,6 +113,14 @@ export function createState(parts: StateParts): PubsubState {
       snapshots.close();
     },
   };
+}
+
+/** Whatever can have a policy, by its name. @throws NOT_FOUND */
+export function findResource({ topics, snapshots, schemas, find }: PubsubState, name: string): unknown {
+  const [, , kind] = name.split('/');
+  if (kind === 'subscriptions') return find(name);
+  if (kind === 'snapshots') return snapshots.get(name);
+  return kind === 'schemas' ? schemas.get(name) : topics.get(name);
 }
 
 /** @throws NOT_FOUND, for inspection, which is no use of the subscription */

@@ -1,8 +1,8 @@
 import type { ServerUnaryCall } from '@grpc/grpc-js';
-import { alreadyExists, invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../grpc.ts';
 import type { Time } from '../time.ts';
 import { type StaleAnswer, staleAckIds } from './exactly-once.ts';
-import { checkName, checkProject, type Mask, type Paging, page, projectOf } from './names.ts';
+import { checkName, checkProject, type Mask, type Paging, page, projectOf, taken } from './names.ts';
 import { pull } from './pull.ts';
 import { checkMade } from './serials.ts';
 import { normalized, type PushConfig, type SubscriptionSettings, updated } from './settings.ts';
@@ -37,7 +37,7 @@ export function subscriberMethods(
       topics.get(asked.topic);
       const settings = normalized(asked);
       checkDeadLetterTopic(settings);
-      if (subscriptions.has(asked.name)) throw alreadyExists(`subscription ${asked.name} exists`);
+      if (subscriptions.has(asked.name)) throw taken('subscription', asked.name);
       subscribe(settings);
       return shown(settings);
     },

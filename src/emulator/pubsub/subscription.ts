@@ -1,5 +1,5 @@
 import type { Faults } from '../faults.ts';
-import { failedPrecondition, notFound, type RpcError } from '../grpc.ts';
+import { failedPrecondition, type RpcError } from '../grpc.ts';
 import type { Journal } from '../journal.ts';
 import type { Identity } from '../oidc.ts';
 import type { Time } from '../time.ts';
@@ -11,6 +11,7 @@ import type { History } from './history.ts';
 import { idleTimer } from './idle.ts';
 import type { Item } from './items.ts';
 import type { PubsubMessage } from './messages.ts';
+import { missing } from './names.ts';
 import { startPush } from './push.ts';
 import type { Serials } from './serials.ts';
 import { type Duration, msOfDuration, type SubscriptionSettings } from './settings.ts';
@@ -145,4 +146,4 @@ const longestMs = (...durations: readonly (Duration | null)[]) =>
   Math.max(...durations.map((duration) => (duration ? msOfDuration(duration) : 0)));
 
 const detachedError = () => failedPrecondition('the subscription is detached from its topic');
-export const noSubscription = (name: string): RpcError => notFound(`subscription ${name} does not exist`);
+export const noSubscription = (name: string): RpcError => missing('subscription', name);

@@ -1,20 +1,15 @@
-import { alreadyExists, invalidArgument, notFound, unimplemented } from '../grpc.ts';
+import type { Policies } from '../iam.ts';
 import type { Journal } from '../journal.ts';
 import type { Time } from '../time.ts';
 import type { History } from './history.ts';
 import { createMessageLog, type MessageLog } from './message-log.ts';
 import { checkPublish, type MessageContent, type PubsubMessage, timestampOf } from './messages.ts';
-import { checkName, projectOf } from './names.ts';
+import { checkName, missing, projectOf, taken } from './names.ts';
+import type { Schemas } from './schemas/store.ts';
+import { checkSchemaSettings, deletedSchema, validated } from './schemas/topic-schema.ts';
 import type { Serials } from './serials.ts';
-import { checkRetention, type Duration, msOfDuration } from './settings.ts';
-
-/** A topic as it stands on the wire, as far as the emulator keeps it. */
-export type TopicSettings = {
-  readonly name: string;
-  readonly labels: Readonly<Record<string, string>>;
-  readonly messageRetentionDuration: Duration | null;
-  readonly kmsKeyName: string;
-} & Readonly<Record<string, unknown>>;
+import { type Duration, msOfDuration } from './settings.ts';
+import { normalizedTopic, type TopicSettings, updatedTopic } from './topic-settings.ts';
 
 export type Topics = {
   create(asked: TopicSettings): TopicSettings;
@@ -23,6 +18,7 @@ export type Topics = {
   update(asked: TopicSettings, paths: readonly string[]): TopicSettings;
   list(project?: string): TopicSettings[];
   delete(name: string): void;
+  schemaDeleted(schema: string): void;
   /** Gives ids and a publish time and hands each message on. Nothing of a refused request is stored. */
   publish(name: string, messages: readonly MessageContent[]): readonly string[];
   /** A dead letter: it has more attributes than a publisher may give. False where its topic is gone. */
@@ -37,20 +33,22 @@ export type TopicsParts = {
   readonly journal: Journal;
   readonly history: History;
   readonly serials: Serials;
+  readonly schemas: Schemas;
+  readonly policies: Policies;
   readonly deliver: (topic: string, message: PubsubMessage) => void;
 };
 
 type Topic = { readonly settings: TopicSettings; readonly log: MessageLog };
 
 /** Reads back what the journal holds. */
-export function createTopics({ time, journal, history, serials, deliver }: TopicsParts): Topics {
+export function createTopics({ time, journal, history, serials, schemas, policies, deliver }: TopicsParts): Topics {
   const kind = 'pubsub/topics';
   const topics = new Map<string, Topic>();
   let lastPublishMs = 0;
 
   const find = (name: string): Topic => {
     const topic = topics.get(checkName('topics', name));
-    if (!topic) throw notFound(`topic ${name} does not exist`);
+    if (!topic) throw missing('topic', name);
     return topic;
   };
   const keepRetained = ({ settings, log }: Topic) => {
@@ -83,35 +81,37 @@ export function createTopics({ time, journal, history, serials, deliver }: Topic
   return {
     create(asked) {
       checkName('topics', asked.name);
-      refuseUnsupported(asked);
-      checkRetention(asked.messageRetentionDuration);
-      if (topics.has(asked.name)) throw alreadyExists(`topic ${asked.name} exists`);
-      return store({ ...asked, state: 'ACTIVE' });
+      const settings = normalizedTopic(asked);
+      if (settings.schemaSettings) checkSchemaSettings(schemas, settings.schemaSettings);
+      if (topics.has(asked.name)) throw taken('topic', asked.name);
+      return store(settings);
     },
     get: (name) => find(name).settings,
     update(asked, paths) {
       const { settings, log } = find(asked.name);
-      if (paths.length === 0) throw invalidArgument('update_mask is empty');
-      const next: Record<string, unknown> = { ...settings };
-      for (const path of paths) {
-        if (path !== 'labels' && path !== 'message_retention_duration')
-          throw invalidArgument(`update_mask names "${path}", which cannot be changed`);
-        const field = path === 'labels' ? 'labels' : 'messageRetentionDuration';
-        next[field] = asked[field];
-      }
-      checkRetention(asked.messageRetentionDuration);
-      return store(next as TopicSettings, log);
+      const next = updatedTopic(settings, asked, paths);
+      if (next.schemaSettings && next.schemaSettings !== settings.schemaSettings)
+        checkSchemaSettings(schemas, next.schemaSettings, settings.schemaSettings);
+      return store(next, log);
     },
     list: (project) => [...topics.values()].map(({ settings }) => settings).filter(({ name }) => !project || projectOf(name) === project),
     delete(name) {
       find(name).log.dropUntil(Number.POSITIVE_INFINITY);
       topics.delete(name);
       journal.delete(kind, name);
+      policies.drop(name);
+    },
+    schemaDeleted(schema) {
+      for (const { settings, log } of topics.values()) {
+        if (settings.schemaSettings?.schema === schema)
+          store({ ...settings, schemaSettings: { ...settings.schemaSettings, schema: deletedSchema } }, log);
+      }
     },
     publish(name, messages) {
       const topic = find(name);
       checkPublish(messages);
-      return messages.map((message) => publish(topic, message));
+      const { schemaSettings } = topic.settings;
+      return (schemaSettings ? validated(schemas, schemaSettings, messages) : messages).map((message) => publish(topic, message));
     },
     forward(name, message) {
       const topic = topics.get(name);
@@ -125,11 +125,4 @@ export function createTopics({ time, journal, history, serials, deliver }: Topic
       return topic?.log.all() ?? [];
     },
   };
-}
-
-function refuseUnsupported(asked: TopicSettings): void {
-  if (asked.kmsKeyName) throw unimplemented('topics with a KMS key');
-  for (const name of ['schemaSettings', 'ingestionDataSourceSettings', 'messageStoragePolicy'])
-    if (asked[name]) throw unimplemented(`topics with ${name}`);
-  if (Array.isArray(asked.messageTransforms) && asked.messageTransforms.length > 0) throw unimplemented('message transforms');
 }

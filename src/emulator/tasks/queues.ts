@@ -1,4 +1,5 @@
 import { failedPrecondition, notFound } from '../grpc.ts';
+import { createPolicies } from '../iam.ts';
 import { parseQueue } from './names.ts';
 import { createQueue, type Queue, type QueueParts, type QueueState, queueKind, taskKind } from './queue.ts';
 import type { QueueSettings } from './queue-settings.ts';
@@ -16,6 +17,7 @@ export function createQueues({ tombstoneMs, ...parts }: Omit<QueueParts, 'goneTa
   const queues = new Map<string, Queue>();
   const goneQueues = createTombstones('tasks gone queues', queueTombstoneMs, journal);
   const goneTasks = createTombstones('tasks gone tasks', tombstoneMs, journal);
+  const policies = createPolicies('tasks policies', journal);
 
   const open = (name: string, state: QueueState): Queue => {
     const queue = createQueue(parseQueue(name), state, { ...parts, goneTasks });
@@ -34,6 +36,7 @@ export function createQueues({ tombstoneMs, ...parts }: Omit<QueueParts, 'goneTa
   return {
     get,
     find,
+    policies,
     /** Tells a queue deleted of late from one that never was, which only CreateTask does. */
     findForTask(name: string): Queue {
       if (goneQueues.has(name, time.nowMs())) throw failedPrecondition(`The queue no longer exists: ${name}`);
@@ -52,6 +55,7 @@ export function createQueues({ tombstoneMs, ...parts }: Omit<QueueParts, 'goneTa
       find(name).purge();
       queues.delete(name);
       journal.delete(queueKind, name);
+      policies.drop(name);
       goneQueues.add(name, time.nowMs());
     },
     /** No queue, no task, no name that is taken. */
@@ -60,6 +64,7 @@ export function createQueues({ tombstoneMs, ...parts }: Omit<QueueParts, 'goneTa
         queue.stop();
         for (const task of queue.tasks()) journal.delete(taskKind, task.name);
         journal.delete(queueKind, queue.name);
+        policies.drop(queue.name);
       }
       queues.clear();
       goneQueues.clear();

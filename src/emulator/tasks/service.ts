@@ -1,5 +1,6 @@
 import type { Server, ServerUnaryCall } from '@grpc/grpc-js';
-import { addService, type CallParts, invalidArgument, readProtos, serviceOf, unary } from '../grpc.ts';
+import { addService, type CallParts, invalidArgument, serviceOf, unary } from '../grpc.ts';
+import { iamMethods, tasksAndIamProtos } from '../iam.ts';
 import { createIdentity, type Identity } from '../oidc.ts';
 import { realTime } from '../time.ts';
 import { createAppEngine } from './app-engine.ts';
@@ -41,7 +42,11 @@ export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, appEngi
   const sender = createSender({ time, identity: identity ?? createIdentity(time) });
   const queues = createQueues({ ...parts, appEngine, sender, tombstoneMs });
   const ids = createTaskIds(journal);
-  const methods = { ...createQueueMethods(queues), ...createTaskMethods(queues, ids.next, time) };
+  const methods = {
+    ...createQueueMethods(queues),
+    ...createTaskMethods(queues, ids.next, time),
+    ...iamMethods(queues.policies, queues.find),
+  };
   const handlers = Object.entries<(request: never) => unknown>(methods).map(([name, method]) => [
     name,
     unary(`CloudTasks.${name}`, parts, (request: never, call: ServerUnaryCall<never, unknown>) => {
@@ -52,11 +57,7 @@ export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, appEngi
   return {
     ...inspect(queues),
     register: (server) =>
-      addService(
-        server,
-        serviceOf(readProtos('@google-cloud/tasks', 'protos.json'), 'google.cloud.tasks.v2.CloudTasks'),
-        Object.fromEntries(handlers),
-      ),
+      addService(server, serviceOf(tasksAndIamProtos(), 'google.cloud.tasks.v2.CloudTasks'), Object.fromEntries(handlers)),
     serveAppEngine(url) {
       appEngine.serve(url);
       for (const queue of queues.all()) queue.appEngineCame();

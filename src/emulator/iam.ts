@@ -1,0 +1,110 @@
+import { aborted, invalidArgument, type Protos, RpcError, readProtos, status } from './grpc.ts';
+import type { Journal } from './journal.ts';
+
+type Binding = { readonly role: string; readonly members: readonly string[]; readonly condition: { readonly expression: string } | null };
+type Policy = {
+  readonly version: number;
+  readonly bindings: readonly Binding[];
+  readonly auditConfigs: readonly object[];
+  readonly etag: Buffer;
+};
+
+let protos: Protos | undefined;
+
+/** The protos of Cloud Tasks hold google.iam.v1, which those of Pub/Sub lack. Both services share one reading. */
+export function tasksAndIamProtos(): Protos {
+  protos ??= readProtos('@google-cloud/tasks', 'protos.json');
+  return protos;
+}
+
+/** The IAM policies of one service, by the names of their resources. Nothing enforces them. */
+export type Policies = {
+  get(resource: string): Policy;
+  set(resource: string, policy: Policy): void;
+  /** The resource is gone; a new one of its name begins without a policy. */
+  drop(resource: string): void;
+};
+
+const noPolicy: Policy = { version: 0, bindings: [], auditConfigs: [], etag: Buffer.from('0') };
+
+/** Reads back what the journal holds. */
+export function createPolicies(kind: string, journal: Journal): Policies {
+  const policies = new Map(journal.load<Policy>(kind));
+  return {
+    get: (resource) => policies.get(resource) ?? noPolicy,
+    set(resource, policy) {
+      policies.set(resource, policy);
+      journal.put(kind, resource, policy);
+    },
+    drop(resource) {
+      if (policies.delete(resource)) journal.delete(kind, resource);
+    },
+  };
+}
+
+type About = { readonly resource: string };
+
+/**
+ * The methods of google.iam.v1.IAMPolicy, named as on the wire.
+ *
+ * @param find throws INVALID_ARGUMENT for a malformed name and NOT_FOUND for a missing resource
+ */
+export function iamMethods(policies: Policies, find: (resource: string) => unknown) {
+  return {
+    GetIamPolicy({ resource, options }: About & { options: { requestedPolicyVersion: number } | null }) {
+      find(resource);
+      checkVersion(options?.requestedPolicyVersion ?? 0);
+      return policies.get(resource);
+    },
+    SetIamPolicy({ resource, policy, updateMask }: About & { policy: Policy | null; updateMask: { paths: readonly string[] } | null }) {
+      find(resource);
+      if (!policy) throw invalidArgument('policy is missing');
+      const next = replaced(policies.get(resource), policy, updateMask?.paths.length ? updateMask.paths : ['bindings']);
+      policies.set(resource, next);
+      return next;
+    },
+    TestIamPermissions({ resource, permissions }: About & { permissions: readonly string[] }) {
+      const wrong = permissions.find((permission) => !/^\w+\.\w+\.\w+$/.test(permission));
+      if (wrong !== undefined) throw invalidArgument(`"${wrong}" is no permission of the form service.resource.verb`);
+      try {
+        find(resource);
+        return { permissions };
+      } catch (error) {
+        if (error instanceof RpcError && error.code === status.NOT_FOUND) return { permissions: [] };
+        throw error;
+      }
+    },
+  };
+}
+
+/** An etag counts the changes; a policy without one overwrites whatever is there. */
+function replaced(current: Policy, asked: Policy, paths: readonly string[]): Policy {
+  const unknown = paths.find((path) => !['bindings', 'etag', 'version', 'audit_configs'].includes(path));
+  if (unknown !== undefined) throw invalidArgument(`update_mask names "${unknown}", which is no field of a policy`);
+  checkVersion(asked.version);
+  for (const binding of asked.bindings) checkBinding(binding, asked.version);
+  if (asked.etag.length > 0 && !current.etag.equals(asked.etag))
+    throw aborted('the policy has changed since its etag was read; read it again');
+  const bindings = (paths.includes('bindings') ? asked : current).bindings.filter(({ members }) => members.length > 0);
+  return {
+    version: bindings.some(({ condition }) => condition) ? 3 : 1,
+    bindings,
+    auditConfigs: (paths.includes('audit_configs') ? asked : current).auditConfigs,
+    etag: Buffer.from(String(Number(current.etag.toString()) + 1)),
+  };
+}
+
+function checkVersion(version: number): void {
+  if (![0, 1, 3].includes(version)) throw invalidArgument(`the policy version is ${version}; it must be 0, 1 or 3`);
+}
+
+const roleForm = /^((projects|organizations)\/[^/]+\/)?roles\/[\w.-]+$/;
+const memberForm =
+  /^(all(Authenticated)?Users|(deleted:)?(user|serviceAccount|group|domain|principal(Set)?|project(Owner|Editor|Viewer)):.+)$/;
+
+function checkBinding({ role, members, condition }: Binding, version: number): void {
+  if (!roleForm.test(role)) throw invalidArgument(`"${role}" is no role of the form roles/NAME`);
+  const wrong = members.find((member) => !memberForm.test(member));
+  if (wrong !== undefined) throw invalidArgument(`the member "${wrong}" does not begin with its kind, such as user: or serviceAccount:`);
+  if (condition && version !== 3) throw invalidArgument(`the policy version is ${version}; a condition needs 3`);
+}

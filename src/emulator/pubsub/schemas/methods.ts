@@ -1,0 +1,86 @@
+import { invalidArgument } from '../../grpc.ts';
+import type { Time } from '../../time.ts';
+import { checkName, checkProject, type Paging, page, projectOf, taken } from '../names.ts';
+import type { PubsubState } from '../state.ts';
+import { checkCompatible, checkDefinition, checkEncoding, type Definition, firstFitting } from './definition.ts';
+import { type Revision, revisionOf, type Schema, withoutRevision, withRevision } from './revisions.ts';
+
+type Named = { readonly name: string };
+type InProject = { readonly parent: string };
+type Defining = { readonly schema?: Definition | null };
+type Viewing = { readonly view: string };
+
+const basic = (revision: Revision): Revision => ({ ...revision, definition: '' });
+
+function listed(revisions: readonly Revision[], request: Viewing & Paging) {
+  const { items, nextPageToken } = page(revisions, request);
+  return { schemas: request.view === 'FULL' ? items : items.map(basic), nextPageToken };
+}
+
+/** The methods of google.pubsub.v1.SchemaService, named as on the wire. */
+export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
+  /** A name may end in `@REVISION`. */
+  const find = (name: string) => {
+    const at = name.lastIndexOf('@');
+    return at < 0 ? revisionOf(schemas.get(name)) : revisionOf(schemas.get(name.slice(0, at)), name.slice(at + 1));
+  };
+  const add = (schema: Schema, definition: Definition) => {
+    const next = withRevision(schema, definition, time.nowMs());
+    schemas.put(next);
+    return revisionOf(next);
+  };
+  return {
+    CreateSchema({ parent, schemaId, schema }: InProject & Defining & { schemaId: string }) {
+      const name = checkName('schemas', `${checkProject(parent)}/schemas/${schemaId}`);
+      const definition = checkDefinition(schema);
+      if (schemas.has(name)) throw taken('schema', name);
+      return add({ name, revisions: [], ids: [] }, definition);
+    },
+    GetSchema: ({ name, view }: Named & Viewing) => (view === 'BASIC' ? basic(find(name)) : find(name)),
+    ListSchemas(request: InProject & Viewing & Paging) {
+      const project = checkProject(request.parent);
+      const newest = schemas.list().flatMap((schema) => (projectOf(schema.name) === project ? [revisionOf(schema)] : []));
+      return listed(newest, request);
+    },
+    ListSchemaRevisions: (request: Named & Viewing & Paging) => listed(schemas.get(request.name).revisions, request),
+    CommitSchema({ name, schema }: Named & Defining) {
+      const current = schemas.get(name);
+      const definition = checkDefinition(schema);
+      checkCompatible(revisionOf(current), definition);
+      return add(current, definition);
+    },
+    RollbackSchema({ name, revisionId }: Named & { revisionId: string }) {
+      const current = schemas.get(name);
+      if (!revisionId) throw invalidArgument('revision_id is missing');
+      return add(current, revisionOf(current, revisionId));
+    },
+    DeleteSchemaRevision({ name }: Named) {
+      if (!name.includes('@')) throw invalidArgument(`"${name}" names no revision; it must end in @REVISION`);
+      const revision = find(name);
+      schemas.put(withoutRevision(schemas.get(revision.name), revision));
+      return revision;
+    },
+    DeleteSchema({ name }: Named) {
+      schemas.delete(name);
+      topics.schemaDeleted(name);
+      return {};
+    },
+    ValidateSchema({ parent, schema }: InProject & Defining) {
+      checkProject(parent);
+      checkDefinition(schema);
+      return {};
+    },
+    ValidateMessage({
+      parent,
+      name,
+      schema,
+      message,
+      encoding,
+    }: InProject & Partial<Named> & Defining & { message: Buffer; encoding: string }) {
+      checkProject(parent);
+      checkEncoding(encoding);
+      firstFitting([name ? find(name) : checkDefinition(schema)], encoding, message);
+      return {};
+    },
+  };
+}

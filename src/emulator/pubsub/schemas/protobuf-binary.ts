@@ -1,0 +1,46 @@
+import { isUtf8 } from 'node:buffer';
+import protobuf from 'protobufjs';
+
+/** A field of a message, or the key or the value of a map. */
+type Slot = Pick<protobuf.Field, 'name' | 'type' | 'resolvedType' | 'repeated'>;
+
+const wire = { varint: 0, sized: 2, group: 3 } as const;
+const scalarWire: Readonly<Record<string, number>> = protobuf.types.basic;
+
+/** @throws Error where a parser of Protocol Buffers would refuse the bytes */
+export function checkBinary(type: protobuf.Type, data: Uint8Array): void {
+  const present = readFields(type.fieldsById, data);
+  const missing = type.fieldsArray.find(({ id, required }) => required && !present.has(id));
+  if (missing) throw new Error(`the required field ${missing.name} is missing`);
+}
+
+/** Returns the numbers of the known fields. A field of another wire type counts as unknown, and unknown ones are passed over. */
+function readFields(slots: Readonly<Record<number, Slot>>, data: Uint8Array): Set<number> {
+  const present = new Set<number>();
+  for (const reader = protobuf.Reader.create(data); reader.pos < reader.len; ) {
+    const tag = reader.uint32();
+    const [id, wireType] = [tag >>> 3, tag & 7];
+    if (id === 0) throw new Error('a field has the number 0');
+    const slot = slots[id];
+    if (slot && wireType === wireOf(slot)) present.add(id);
+    if (slot && wireType === wire.sized) checkSized(slot, reader.bytes());
+    else reader.skipType(wireType);
+  }
+  return present;
+}
+
+function wireOf(slot: Slot): number {
+  if (slot.resolvedType instanceof protobuf.Enum) return wire.varint;
+  return scalarWire[slot.type] ?? (slot instanceof protobuf.Field && slot.delimited ? wire.group : wire.sized);
+}
+
+function checkSized(slot: Slot, bytes: Uint8Array): void {
+  const { name, type, resolvedType, repeated } = slot;
+  if (slot instanceof protobuf.MapField) {
+    readFields({ 1: { name, type: slot.keyType, resolvedType: null, repeated }, 2: { name, type, resolvedType, repeated } }, bytes);
+  } else if (resolvedType instanceof protobuf.Type) checkBinary(resolvedType, bytes);
+  else if (type === 'string' && !isUtf8(bytes)) throw new Error(`field ${name} is not UTF-8`);
+  else if (repeated && wireOf(slot) !== wire.sized) {
+    for (const packed = protobuf.Reader.create(bytes); packed.pos < packed.len; ) packed.skipType(wireOf(slot));
+  }
+}

@@ -1,0 +1,45 @@
+import { hash } from 'node:crypto';
+import { invalidArgument, RpcError, status } from '../../grpc.ts';
+import { type Timestamp, timestampOf } from '../messages.ts';
+import { missing } from '../names.ts';
+import type { Definition } from './definition.ts';
+
+/** A schema as it stands on the wire. */
+export type Revision = Definition & { readonly name: string; readonly revisionId: string; readonly revisionCreateTime: Timestamp };
+
+export type Schema = {
+  readonly name: string;
+  /** Newest first. */
+  readonly revisions: readonly Revision[];
+  /** Oldest first, with those of deleted revisions, which may still bound the range of a topic. */
+  readonly ids: readonly string[];
+};
+
+const mostRevisions = 20;
+
+/** The newest where no id is given. @throws NOT_FOUND */
+export function revisionOf({ name, revisions }: Schema, id?: string): Revision {
+  const found = revisions.find(({ revisionId }) => id === undefined || revisionId === id);
+  if (!found) throw missing('revision', `${name}@${id}`);
+  return found;
+}
+
+export function withRevision({ name, revisions, ids }: Schema, { type, definition }: Definition, nowMs: number): Schema {
+  if (revisions.length >= mostRevisions)
+    throw new RpcError(status.RESOURCE_EXHAUSTED, `schema ${name} has ${mostRevisions} revisions; delete one first`);
+  const revisionId = hash('sha256', [name, ids.length, nowMs, definition].join()).slice(0, 8);
+  const revision = { name, type, definition, revisionId, revisionCreateTime: timestampOf(nowMs) };
+  return { name, revisions: [revision, ...revisions], ids: [...ids, revisionId] };
+}
+
+export function withoutRevision(schema: Schema, revision: Revision): Schema {
+  if (schema.revisions.length === 1)
+    throw invalidArgument(`${revision.revisionId} is the only revision of ${schema.name}; delete the schema instead`);
+  return { ...schema, revisions: schema.revisions.filter((one) => one !== revision) };
+}
+
+/** Newest first; an empty id leaves its side open. */
+export function revisionsBetween({ revisions, ids }: Schema, first: string, last: string): Revision[] {
+  const within = ids.slice(first ? ids.indexOf(first) : 0, last ? ids.indexOf(last) + 1 : ids.length);
+  return revisions.filter(({ revisionId }) => within.includes(revisionId));
+}

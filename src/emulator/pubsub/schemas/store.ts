@@ -1,0 +1,39 @@
+import type { Policies } from '../../iam.ts';
+import type { Journal } from '../../journal.ts';
+import { checkName, missing } from '../names.ts';
+import type { Schema } from './revisions.ts';
+
+export type Schemas = {
+  has(name: string): boolean;
+  /** @throws NOT_FOUND */
+  get(name: string): Schema;
+  put(schema: Schema): void;
+  list(): Schema[];
+  delete(name: string): void;
+};
+
+/** Reads back what the journal holds. */
+export function createSchemas(journal: Journal, policies: Policies): Schemas {
+  const kind = 'pubsub/schemas';
+  const schemas = new Map(journal.load<Schema>(kind));
+  const get = (name: string) => {
+    const schema = schemas.get(checkName('schemas', name));
+    if (!schema) throw missing('schema', name);
+    return schema;
+  };
+  return {
+    has: (name) => schemas.has(name),
+    get,
+    put(schema) {
+      schemas.set(schema.name, schema);
+      journal.put(kind, schema.name, schema);
+    },
+    list: () => [...schemas.values()],
+    delete(name) {
+      get(name);
+      schemas.delete(name);
+      journal.delete(kind, name);
+      policies.drop(name);
+    },
+  };
+}

@@ -1,0 +1,53 @@
+import { invalidArgument, unimplemented } from '../grpc.ts';
+import { checkedIngestion, type IngestionSettings } from './ingestion.ts';
+import type { SchemaSettings } from './schemas/topic-schema.ts';
+import { checkRetention, type Duration } from './settings.ts';
+
+/** A topic as it stands on the wire, as far as the emulator keeps it. */
+export type TopicSettings = {
+  readonly name: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly messageRetentionDuration: Duration | null;
+  readonly kmsKeyName: string;
+  readonly schemaSettings?: SchemaSettings | null;
+  readonly ingestionDataSourceSettings?: IngestionSettings | null;
+} & Readonly<Record<string, unknown>>;
+
+/** Checks what was asked for, but for the schema, and fills in what the service sets. */
+export function normalizedTopic(asked: TopicSettings): TopicSettings {
+  if (asked.kmsKeyName) throw unimplemented('topics with a KMS key');
+  if (asked.messageStoragePolicy) throw unimplemented('topics with messageStoragePolicy');
+  if (Array.isArray(asked.messageTransforms) && asked.messageTransforms.length > 0) throw unimplemented('message transforms');
+  checkRetention(asked.messageRetentionDuration);
+  const ingestion = asked.ingestionDataSourceSettings;
+  return { ...asked, ingestionDataSourceSettings: ingestion ? checkedIngestion(ingestion) : null, state: 'ACTIVE' };
+}
+
+const changeable = new Map([
+  ['labels', 'labels'],
+  ['message_retention_duration', 'messageRetentionDuration'],
+  ['schema_settings', 'schemaSettings'],
+  ['ingestion_data_source_settings', 'ingestionDataSourceSettings'],
+]);
+const changeableOfSchema = new Map<string, keyof SchemaSettings>([
+  ['schema_settings.schema', 'schema'],
+  ['schema_settings.encoding', 'encoding'],
+  ['schema_settings.first_revision_id', 'firstRevisionId'],
+  ['schema_settings.last_revision_id', 'lastRevisionId'],
+]);
+const noSchema: SchemaSettings = { schema: '', encoding: 'ENCODING_UNSPECIFIED', firstRevisionId: '', lastRevisionId: '' };
+
+/** Changes the masked fields alone. */
+export function updatedTopic(current: TopicSettings, asked: TopicSettings, paths: readonly string[]): TopicSettings {
+  if (paths.length === 0) throw invalidArgument('update_mask is empty');
+  const changed = (topic: TopicSettings, path: string): TopicSettings => {
+    const [field, ofSchema] = [changeable.get(path), changeableOfSchema.get(path)];
+    if (field) return { ...topic, [field]: asked[field] };
+    if (!ofSchema) throw invalidArgument(`update_mask names "${path}", which cannot be changed`);
+    return {
+      ...topic,
+      schemaSettings: { ...(topic.schemaSettings ?? noSchema), [ofSchema]: (asked.schemaSettings ?? noSchema)[ofSchema] },
+    };
+  };
+  return normalizedTopic(paths.reduce(changed, current));
+}

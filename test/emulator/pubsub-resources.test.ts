@@ -1,0 +1,95 @@
+import { afterAll, describe, expect } from 'vitest';
+import { statement } from '../support/targets.ts';
+import { worker } from './pubsub-raw.ts';
+import { orderSchema } from './pubsub-schemas.ts';
+import { codeOf, embeddedPubsub, pubsubTargets, withRawPubsub } from './pubsub-targets.ts';
+
+const embedded = await embeddedPubsub();
+afterAll(embedded.stop);
+
+const viewer = { role: 'roles/pubsub.viewer', members: ['user:ada@example.com'] };
+const noIam = { differs: 'answers UNIMPLEMENTED' };
+
+describe.each(pubsubTargets(embedded))('Pub/Sub resources on $name', (target) => {
+  statement(
+    target,
+    120,
+    'a policy is given back, and goes with its resource',
+    withRawPubsub(target, async (raw) => {
+      const create = async () => {
+        const { topic, subscription } = await worker(raw);
+        const { name: snapshot } = await raw.call('CreateSnapshot', { name: `${raw.project}/snapshots/kept`, subscription });
+        return { topic, subscription, snapshot, name: (await orderSchema(raw)).name };
+      };
+      const names = await create();
+      for (const resource of Object.values(names)) {
+        await raw.call('SetIamPolicy', { resource, policy: { bindings: [viewer] } });
+        expect(await raw.call('GetIamPolicy', { resource })).toMatchObject({ version: 1, bindings: [viewer] });
+      }
+      for (const kind of ['Snapshot', 'Subscription', 'Topic', 'Schema']) await raw.call(`Delete${kind}`, names);
+      for (const resource of Object.values(names)) expect(await codeOf(raw.call('GetIamPolicy', { resource }))).toBe('NOT_FOUND');
+      for (const resource of Object.values(await create()))
+        expect(await raw.call('GetIamPolicy', { resource })).toMatchObject({ version: 0, bindings: [] });
+    }),
+    noIam,
+  );
+
+  statement(
+    target,
+    120,
+    'a stale etag and a malformed policy are refused, and every permission is held',
+    withRawPubsub(target, async (raw) => {
+      const resource = await raw.createTopic('orders');
+      const set = (policy: object) => codeOf(raw.call('SetIamPolicy', { resource, policy }));
+      const changed = { ...(await raw.call('GetIamPolicy', { resource })), bindings: [viewer] };
+      expect([await set(changed), await set(changed)]).toEqual(['OK', 'ABORTED']);
+      const condition = { expression: 'true' };
+      for (const wrong of [{ role: 'viewer' }, { members: ['ada@example.com'] }, { condition }])
+        expect(await set({ bindings: [{ ...viewer, ...wrong }] })).toBe('INVALID_ARGUMENT');
+      expect(await set({ version: 3, bindings: [{ ...viewer, condition }] })).toBe('OK');
+      const permissions = ['pubsub.topics.publish'];
+      expect(await raw.call('TestIamPermissions', { resource, permissions })).toEqual({ permissions });
+      expect(await raw.call('TestIamPermissions', { resource: `${resource}-2`, permissions })).toEqual({ permissions: [] });
+      expect(await codeOf(raw.call('TestIamPermissions', { resource, permissions: ['pubsub.*'] }))).toBe('INVALID_ARGUMENT');
+    }),
+    noIam,
+  );
+
+  statement(
+    target,
+    121,
+    'ingestion settings are checked, kept and changed',
+    withRawPubsub(target, async (raw) => {
+      const name = `${raw.project}/topics/orders`;
+      const from = (ingestionDataSourceSettings: object | null) => ({ name, ingestionDataSourceSettings });
+      const bucket = (id: string) => from({ cloudStorage: { bucket: id, avroFormat: {} } });
+      for (const wrong of [{}, { awsKinesis: { streamArn: 'a' } }])
+        expect(await codeOf(raw.call('CreateTopic', from(wrong)))).toBe('INVALID_ARGUMENT');
+      expect(await raw.call('CreateTopic', bucket('first'))).toMatchObject(bucket('first'));
+      for (const topic of [bucket('second'), from(null)]) {
+        await raw.call('UpdateTopic', { topic, updateMask: { paths: ['ingestion_data_source_settings'] } });
+        expect(await raw.call('GetTopic', { topic: name })).toMatchObject(topic);
+      }
+    }),
+  );
+
+  statement(
+    target,
+    122,
+    'what is missing or there already is told in the words of the service',
+    withRawPubsub(target, async (raw) => {
+      for (const [kind, field] of [
+        ['Topic', 'topic'],
+        ['Subscription', 'subscription'],
+        ['Snapshot', 'snapshot'],
+        ['Schema', 'name'],
+      ] as const) {
+        const request = { [field]: `${raw.project}/${kind.toLowerCase()}s/none` };
+        await expect(raw.call(`Get${kind}`, request)).rejects.toThrow('Resource not found (resource=none).');
+      }
+      await raw.createTopic('orders');
+      await expect(raw.createTopic('orders')).rejects.toThrow('Resource already exists in the project (resource=orders).');
+    }),
+    { differs: 'has words of its own' },
+  );
+});
