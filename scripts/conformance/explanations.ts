@@ -30,6 +30,13 @@ export const production: Readonly<Record<number, string>> = {
   100: 'taken to refuse it as in any other write (B.10: not certain)',
   102: 'FAILED_PRECONDITION beyond an hour, without point-in-time recovery (B.7: rule proto, code recalled)',
   104: 'the plan alone, and with `analyze` results and statistics (B.11: proto, client)',
+  112: 'each keepalive is answered; clients give up a stream that stays silent (A.4: client)',
+  114: 'definitions are listed in the view FULL alone (proto), and the newest revision first (recalled)',
+  115: 'an incompatible revision is refused (documentation on revisions; exact rules and code recalled)',
+  116: 'not known for bytes after the end of a record; they are refused here, since readers such as avsc fail on them',
+  117: 'Protocol Buffers are checked as Avro is (proto), with one top-level message and no import (recalled)',
+  120: 'policies are kept and given back (proto, system tests of googleapis/nodejs-pubsub)',
+  122: 'these words (samples of googleapis/nodejs-pubsub, errors quoted in public repositories)',
 };
 
 const manualTime = 'it takes place in manual time';

@@ -80,7 +80,10 @@ function mistakeIn(rule: unknown): string | undefined {
     return `unknown kind ${JSON.stringify(kind)}; known are ${Object.keys(faultKinds).join(', ')}`;
   const unknown = Object.keys(rule).find((field) => !ruleFields.includes(field));
   if (unknown !== undefined) return `unknown field "${unknown}"; known are ${ruleFields.join(', ')}`;
-  if (rpc !== undefined && !(typeof rpc === 'string' && /^(Publisher|Subscriber|Firestore|CloudTasks)\.\w+$/.test(rpc)))
+  if (
+    rpc !== undefined &&
+    !(typeof rpc === 'string' && /^(Publisher|Subscriber|SchemaService|IAMPolicy|Firestore|CloudTasks)\.\w+$/.test(rpc))
+  )
     return `rpc is ${JSON.stringify(rpc)}; it must be of the form Publisher.Publish`;
   if (rpc !== undefined && !callKinds.includes(kind as FaultKind)) return `"${kind}" happens to messages, not to calls; leave rpc out`;
   if (resource !== undefined && typeof resource !== 'string') return 'resource must be a text';

@@ -40,7 +40,7 @@ export type StreamHandler<Call> = (call: Call) => void;
 /** Where a fault may hit: the name of the resource that a request is about. */
 function resourceOf(request: unknown): string {
   const named = request as Record<string, unknown>;
-  for (const field of ['topic', 'subscription', 'snapshot', 'queue', 'task', 'database', 'parent', 'name']) {
+  for (const field of ['topic', 'subscription', 'snapshot', 'queue', 'task', 'database', 'parent', 'name', 'resource']) {
     const value = named[field];
     if (typeof value === 'string' && value !== '') return value;
     // A resource that is created or updated stands in the request itself.

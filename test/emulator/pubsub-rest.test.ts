@@ -131,7 +131,13 @@ for (const target of pubsubTargets(embedded)) {
       withRawPubsub(target, async (raw) => {
         const topic = `${raw.project}/topics/missing`;
         const answer = await askRest(target, publishPath(topic), { messages: [{ data: 'YQ==' }] });
-        expect(answer).toEqual(refusal(404, 'NOT_FOUND', target.name === 'google' ? 'Topic not found' : `topic ${topic} does not exist`));
+        expect(answer).toEqual(
+          refusal(
+            404,
+            'NOT_FOUND',
+            target.name === 'google' ? 'Topic not found' : expect.stringContaining(`topic ${topic} does not exist`),
+          ),
+        );
       }),
     );
 
@@ -195,7 +201,7 @@ describe('Pub/Sub over REST, where Google’s emulator does otherwise or says le
 
   test('a topic in the body counts for nothing beside that of the path', async () => {
     const answer = await askRest(target, path, { ...body, topic: 'projects/p/topics/other' });
-    expect(answer).toEqual(refusal(404, 'NOT_FOUND', 'topic projects/p/topics/orders does not exist'));
+    expect(answer).toEqual(refusal(404, 'NOT_FOUND', expect.stringContaining('topic projects/p/topics/orders does not exist')));
   });
 
   test('parameters of the address are passed over', async () => {

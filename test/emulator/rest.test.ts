@@ -139,6 +139,17 @@ describe('REST', () => {
     expect(body).toMatchObject({ error: { code, message: expect.stringContaining(says) } });
   });
 
+  test('has schemas, and policies by GET as Pub/Sub has them', async () => {
+    const ask = asking(embedded('pubsub'));
+    const schema = { type: 'PROTOCOL_BUFFER', definition: 'syntax = "proto3"; message Order { int32 total = 1; }' };
+    const name = 'projects/p/schemas/order';
+    expect(await ask('POST', 'projects/p/schemas?schemaId=order', schema)).toMatchObject({ name, ...schema });
+    expect(await ask('GET', `${name}:listRevisions?view=FULL`)).toMatchObject({ schemas: [schema] });
+    const policy = { bindings: [{ role: 'roles/pubsub.viewer', members: ['allUsers'] }] };
+    await ask('POST', `${name}:setIamPolicy`, { policy });
+    expect(await ask('GET', `${name}:getIamPolicy`)).toMatchObject(policy);
+  });
+
   test('takes a packed body with a byte order mark, PATCH by its header, and a colon in a name', async () => {
     const fields = { a: { stringValue: 'é' } };
     const answer = await fetch(`http://${emulator.firestore.address}${documents}/orders/urn:17`, {

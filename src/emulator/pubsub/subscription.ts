@@ -1,15 +1,17 @@
 import type { Faults } from '../faults.ts';
-import { failedPrecondition, notFound, type RpcError } from '../grpc.ts';
+import { failedPrecondition, type RpcError } from '../grpc.ts';
 import type { Journal } from '../journal.ts';
 import type { Identity } from '../oidc.ts';
 import type { Time } from '../time.ts';
 import { type Backlog, createBacklog } from './backlog.ts';
 import { deadLetterAttributes } from './dead-letter.ts';
 import { parseFilter } from './filter.ts';
+import type { HeadStart } from './head-start.ts';
 import type { History } from './history.ts';
 import { idleTimer } from './idle.ts';
 import type { Item } from './items.ts';
 import type { PubsubMessage } from './messages.ts';
+import { missing } from './names.ts';
 import { startPush } from './push.ts';
 import type { Serials } from './serials.ts';
 import { type Duration, msOfDuration, type SubscriptionSettings } from './settings.ts';
@@ -23,6 +25,7 @@ export type Source = {
   readonly settings: () => SubscriptionSettings;
   /** How many messages of one ordering key a stream or a pull may have at once. */
   readonly keyBatch: number;
+  readonly headStart: HeadStart;
   readonly calls: Set<OpenCall>;
   /** Somebody uses it, so that it does not expire. */
   touch(): void;
@@ -48,6 +51,7 @@ export type SubscriptionParts = {
   readonly faults: Faults;
   readonly journal: Journal;
   readonly history: History;
+  readonly headStart: HeadStart;
   readonly serials: Serials;
   readonly identity: Identity;
   readonly keyBatch: number;
@@ -99,6 +103,7 @@ export function createSubscription(initial: SubscriptionSettings, parts: Subscri
   return {
     backlog,
     calls,
+    headStart: parts.headStart,
     keyBatch,
     settings,
     offer(topic, message) {
@@ -141,4 +146,4 @@ const longestMs = (...durations: readonly (Duration | null)[]) =>
   Math.max(...durations.map((duration) => (duration ? msOfDuration(duration) : 0)));
 
 const detachedError = () => failedPrecondition('the subscription is detached from its topic');
-export const noSubscription = (name: string): RpcError => notFound(`subscription ${name} does not exist`);
+export const noSubscription = (name: string): RpcError => missing('subscription', name);
