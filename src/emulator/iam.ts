@@ -9,13 +9,8 @@ type Policy = {
   readonly etag: Buffer;
 };
 
-let protos: Protos | undefined;
-
-/** The protos of Cloud Tasks hold google.iam.v1, which those of Pub/Sub lack. Both services share one reading. */
-export function tasksAndIamProtos(): Protos {
-  protos ??= readProtos('@google-cloud/tasks', 'protos.json');
-  return protos;
-}
+/** The protos of Cloud Tasks hold google.iam.v1, which those of Pub/Sub lack. */
+export const tasksAndIamProtos = (): Protos => readProtos('@google-cloud/tasks', 'protos.json');
 
 /** The IAM policies of one service, by the names of their resources. Nothing enforces them. */
 export type Policies = {

@@ -4,7 +4,7 @@ import grpc from '@grpc/grpc-js';
 import { invalidArgument, type ProtoMethod, type Registry, RpcError, status, unimplemented, wireError } from '../grpc.ts';
 import { jsonOf as bodyOf } from '../json-body.ts';
 import type { Identity } from '../oidc.ts';
-import { parseExactly } from './from-json.ts';
+import { parseExactly } from '../proto-json.ts';
 import { requestOf } from './request.ts';
 import { findRoute, type Route, routesOf } from './routes.ts';
 import { jsonOf } from './to-json.ts';

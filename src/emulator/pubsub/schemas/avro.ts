@@ -14,7 +14,7 @@ export const avro: Language<Type> = {
     const typeHook = (schema: unknown) => ((isObject(schema) ? schema.type : schema) === 'long' ? long : undefined);
     return avsc.Type.forSchema(JSON.parse(definition), { noAnonymousTypes: true, wrapUnions: true, typeHook });
   },
-  checkJson: (type, value) => checkJson(type, value, 'message'),
+  checkJson: (type, text) => checkJson(type, JSON.parse(text), 'message'),
   checkBinary,
   checkRevision(before, next) {
     next.createResolver(before);

@@ -51,7 +51,7 @@ function reasonsOf<Parsed>(language: Language<Parsed>) {
     definition: (schema: Definition) => thrownBy(() => parsed(schema)),
     revision: (before: Definition, next: Definition) => thrownBy(() => language.checkRevision(parsed(before), parsed(next))),
     message: (schema: Definition, encoding: string, data: Buffer) =>
-      thrownBy(() => (encoding === 'JSON' ? language.checkJson(parsed(schema), jsonIn(data)) : language.checkBinary(parsed(schema), data))),
+      thrownBy(() => (encoding === 'JSON' ? language.checkJson(parsed(schema), textIn(data)) : language.checkBinary(parsed(schema), data))),
   };
 }
 
@@ -66,9 +66,9 @@ function reasonsFor({ type }: Definition) {
   return reasons;
 }
 
-function jsonIn(data: Buffer): unknown {
+function textIn(data: Buffer): string {
   if (!isUtf8(data)) throw new Error('the data is not UTF-8');
-  return JSON.parse(data.toString());
+  return data.toString();
 }
 
 function thrownBy(check: () => unknown): string | undefined {

@@ -1,7 +1,7 @@
 /** A language of schemas. Each function throws an Error that says what is wrong. */
 export type Language<Parsed> = {
   parse(definition: string): Parsed;
-  checkJson(schema: Parsed, value: unknown): void;
+  checkJson(schema: Parsed, text: string): void;
   checkBinary(schema: Parsed, data: Buffer): void;
   checkRevision(before: Parsed, next: Parsed): void;
 };

@@ -1,7 +1,7 @@
 import protobuf from 'protobufjs';
+import { messageIn, parseExactly } from '../../proto-json.ts';
 import type { Language } from './language.ts';
 import { checkBinary } from './protobuf-binary.ts';
-import { checkJson } from './protobuf-json.ts';
 
 /** protobufjs reads definitions and the wire. Its conversions take nearly anything, so messages are held against their fields here. */
 export const protocolBuffers: Language<protobuf.Type> = {
@@ -15,7 +15,7 @@ export const protocolBuffers: Language<protobuf.Type> = {
     checkNumbers(type);
     return type;
   },
-  checkJson: (type, value) => checkJson(type, value, 'message'),
+  checkJson: (type, text) => void messageIn(type, 'message', parseExactly(text)),
   checkBinary,
   checkRevision: (before, next) => checkRevision(before, next, new Set()),
 };

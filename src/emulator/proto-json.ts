@@ -1,10 +1,10 @@
 /**
- * Reads messages by the JSON mapping of protobuf, as strictly as Google's services do. Each function throws INVALID_ARGUMENT that names the field, and
- * never what it holds.
+ * Reads messages by the JSON mapping of protobuf, as strictly as Google's services do: requests over REST, and messages of a topic with a schema. Each
+ * function throws INVALID_ARGUMENT that names the field, and never what it holds.
  */
 
 import protobuf, { type Field, type Type } from 'protobufjs';
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from './grpc.ts';
 
 export type Fields = Record<string, unknown>;
 
@@ -31,21 +31,29 @@ function fieldsIn(type: Type, path: string, json: unknown, depth: number): Field
     if (rival) throw invalidArgument(`${at} is set beside ${rival}; only one of them may be`);
     message[field.name] = fieldIn(field, at, value, depth);
   }
+  const missing = type.fieldsArray.find(({ name, required }) => required && !Object.hasOwn(message, name));
+  if (missing) throw invalidArgument(`the required field ${path}.${missing.name} is missing`);
   return message;
 }
+
+const jsonName = ({ name, options }: Field): string =>
+  options?.json_name ?? name.replace(/_+(.?)/g, (_, next: string) => next.toUpperCase());
 
 /** By its name in JSON or in the proto. */
 export function fieldOf(type: Type, name: string, where: string): Field {
   const spelled = [name, protobuf.util.camelCase(name)];
-  const field = type.fieldsArray.find((one) => spelled.includes(one.name) || one.options?.json_name === name);
+  const field = type.fieldsArray.find((one) => spelled.includes(one.name) || jsonName(one) === name);
   if (!field) throw invalidArgument(`${where} has the unknown field "${name}"; known are ${Object.keys(type.fields).join(', ')}`);
   return field.resolve();
 }
 
 function fieldIn(field: Field, path: string, json: unknown, depth: number): unknown {
-  if (field.map)
+  if (field instanceof protobuf.MapField)
     return Object.fromEntries(
-      Object.entries(objectIn(path, json)).map(([key, one]) => [textIn(path, key), valueIn(field, path, one, depth)]),
+      Object.entries(objectIn(path, json)).map(([key, one]) => [
+        valueIn({ type: field.keyType, resolvedType: null }, `a key of ${path}`, key),
+        valueIn(field, path, one, depth),
+      ]),
     );
   if (!field.repeated) return valueIn(field, path, json, depth);
   if (!Array.isArray(json)) throw invalidArgument(`${path} is no array`);
@@ -53,7 +61,7 @@ function fieldIn(field: Field, path: string, json: unknown, depth: number): unkn
 }
 
 /** One value of a field. Numbers and truth values may be texts, as all are in a query. */
-export function valueIn({ type, resolvedType }: Field, path: string, json: unknown, depth = 0): unknown {
+export function valueIn({ type, resolvedType }: Pick<Field, 'type' | 'resolvedType'>, path: string, json: unknown, depth = 0): unknown {
   if (resolvedType instanceof protobuf.Type) return messageIn(resolvedType, path, json, depth + 1);
   if (resolvedType?.name === 'NullValue' && json === null) return 0;
   if (type === 'string') return textIn(path, json);
@@ -62,12 +70,17 @@ export function valueIn({ type, resolvedType }: Field, path: string, json: unkno
   if (resolvedType) return enumIn(resolvedType, path, text);
   if (type === 'bool') return matched(path, text.toLowerCase(), /^(true|false)$/, 'true or false')[0] === 'true';
   if (type !== 'double' && type !== 'float') return integerIn(type, path, json);
-  return typeof json === 'number' ? json : Number(matched(path, text, /^(NaN|-?Infinity|-?\d+(\.\d+)?([eE][+-]?\d+)?)$/, 'a number')[0]);
+  const number =
+    typeof json === 'number' ? json : Number(matched(path, text, /^(NaN|-?Infinity|-?\d+(\.\d+)?([eE][+-]?\d+)?)$/, 'a number')[0]);
+  if (type === 'float' && Number.isFinite(number) && !Number.isFinite(Math.fround(number)))
+    throw invalidArgument(`${path} is too large for a float`);
+  return number;
 }
 
-function enumIn({ values, valuesById }: protobuf.Enum, path: string, text: string): number | undefined {
+function enumIn({ values }: protobuf.Enum, path: string, text: string): number | undefined {
   if (Object.hasOwn(values, text)) return values[text];
-  if (Object.hasOwn(valuesById, text)) return Number(text);
+  // A number may be one that a later definition has a name for.
+  if (/^-?\d{1,9}$/.test(text)) return Number(text);
   throw invalidArgument(`${path} must be one of ${Object.keys(values).join(', ')}`);
 }
 
