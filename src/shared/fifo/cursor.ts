@@ -122,7 +122,7 @@ function remembered(before: readonly Recent[], done: readonly Recent[]): readonl
     latestMs = Math.max(latestMs, one.originMs);
     return one.originMs === latestMs ? one : { ...one, originMs: latestMs };
   });
-  return [...before, ...later];
+  return [...before, ...later.filter(({ originMs }) => originMs > 0)];
 }
 
 /** Moved behind a number that is done, with those of the numbers up to it that are to be remembered. */

@@ -38,7 +38,8 @@ export function arrivalOf({ attributes }: Pick<Message, 'attributes'>, { epoch, 
     epoch,
     sequence: seq,
     key: key === undefined ? '' : keyHashOf(key),
-    originMs: Number.isNaN(originMs) ? undefined : originMs,
+    // A message that was replaced during its release may follow its tombstone, so that is remembered: with the instant of the number before.
+    originMs: Number.isNaN(originMs) ? (attributes[attribute.tombstone] === 'replaced' ? 0 : undefined) : originMs,
     isTombstone: attributes[attribute.tombstone] !== undefined,
   };
 }

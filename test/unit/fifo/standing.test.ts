@@ -137,3 +137,12 @@ describe('what the operator is shown', () => {
     expect([handle.runs, (await cursor())?.last]).toEqual([[1, 1, 2], 2]);
   });
 });
+
+test('a delayed message that was replaced during its release, and comes after its tombstone, is no dead letter', async () => {
+  const worker = fifoProcesses('park').process()(recording());
+  const message = (seq: number, key: string) => numbered(seq, { 'ptk-key': key, 'ptk-origin-time': `2026-01-01T00:00:0${seq}Z` });
+  await worker(message(1, 'a'), context());
+  await worker(numbered(2, { 'ptk-key': 'b', 'ptk-tombstone': 'replaced' }), context());
+  expect(await worker(message(2, 'b'), context())).toEqual(ack('old'));
+  expect(await worker(message(2, 'c'), context())).toMatchObject({ kind: 'deadLetter', reason: 'sequenceReused' });
+});

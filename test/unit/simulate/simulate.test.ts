@@ -7,9 +7,12 @@ import { simulate } from '../../../simulate/world.ts';
 
 const seeds = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
 
+/** Runs that showed a fault, and lie beyond the first 2,000. 9171: a message that follows its own tombstone. */
+const rare = [9_171];
+
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
   const broken: string[] = [];
-  for (const seed of new Set(Object.values(recorded))) {
+  for (const seed of new Set([...Object.values(recorded), ...rare])) {
     const outcome = await simulate(planOf(seed));
     for (const { row, check } of promises) for (const what of check(outcome).broken) broken.push(`seed ${seed}: ${row}: ${what}`);
   }
