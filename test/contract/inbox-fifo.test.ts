@@ -129,7 +129,7 @@ describe.concurrent('inboxFifo', () => {
   test('a number whose write is refused at the commit fails alone', async () => {
     const { db, process, cursor, effects } = inboxFifo(databases);
     await db.doc('effects/2').create({ seq: 0 });
-    const verdicts = await deliverAll(process(writing(db), { options: { maxAttempts: 2, holdMs: 500 } }), [2, 3, 1]);
+    const verdicts = await deliverAll(process(writing(db), { options: { maxAttempts: 2 } }), [2, 3, 1]);
     expect(verdicts.slice(0, 1).concat(verdicts.slice(2))).toEqual([nack('failed'), ack('processed')]);
     expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 1, attempts: 1, runId: '' }, 2]);
   });
@@ -139,7 +139,7 @@ describe.concurrent('inboxFifo', () => {
     const handle: InboxHandler = async ({ attributes }, { transaction }) => {
       transaction.set(db.doc(`effects/${attributes['ptk-seq']}`), { text: attributes['ptk-seq'] === '2' ? 'x'.repeat(1_100_000) : '' });
     };
-    const verdicts = await deliverAll(process(handle, { options: { maxAttempts: 2, holdMs: 500 } }), [2, 1]);
+    const verdicts = await deliverAll(process(handle, { options: { maxAttempts: 2 } }), [2, 1]);
     expect(verdicts).toEqual([nack('failed'), ack('processed')]);
     expect(await cursor()).toMatchObject({ last: 1, attempts: 1, runId: '' });
   });
@@ -150,7 +150,7 @@ describe.concurrent('inboxFifo', () => {
       if (message.attributes['ptk-seq'] === '2') throw new Error('poison');
       await writing(db)(message, own);
     };
-    const handle = process(poisoned, { options: { maxAttempts: 1, holdMs: 500 } });
+    const handle = process(poisoned, { options: { maxAttempts: 1 } });
     expect((await deliverAll(handle, [2, 1])).map(({ kind }) => kind)).toEqual(['ack', 'ack']);
     expect([await cursor(), await count('ptk-parked')]).toMatchObject([{ last: 1, blocked: { seq: 2, reason: 'attempts' } }, 1]);
   });

@@ -34,7 +34,7 @@ async function throughClient(pubsub: PubSub): Promise<void> {
   await subscription.close();
 }
 
-describe.each(pubsubTargets(embedded))('Pub/Sub answers on $name', (target) => {
+for (const target of pubsubTargets(embedded)) {
   statement(target, 111, 'a publisher has its id before a stream has the message', withPubsub(target, throughClient), {
     notApplicable: 'the order is left to chance there',
   });
@@ -57,7 +57,7 @@ describe.each(pubsubTargets(embedded))('Pub/Sub answers on $name', (target) => {
     }),
     { differs: 'answers no keepalive' },
   );
-});
+}
 
 describe('Pub/Sub answers', () => {
   test('G111: the id comes first with a data folder too', async () => {
