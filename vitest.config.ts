@@ -19,6 +19,7 @@ const withLongForm = {
     'console-streams',
     'crash-*',
     'dedup-settings',
+    'delay-bad-input',
     'demo',
     'doctor',
     'simulate',
@@ -29,7 +30,7 @@ const withLongForm = {
 } as const;
 
 /**
- * What `npm test` leaves out whole. There `crash` kills functions of fifo, `dedup-settings` one of dedup and `emulator-flags` the emulator,
+ * What `npm test` leaves out whole. There `crash` kills functions of fifo and `emulator-flags` the emulator, `functions` and `bad-input` push to functions,
  * `delay-shutdown` ends a release, `console` and `console-emulator` click and are refused, and the demo's messages go through what
  * `terraform/deployment` deploys; `terraform/bad-input` has plans refused.
  */
@@ -37,7 +38,10 @@ const onlyLong = [
   'e2e/change-over',
   'e2e/console-streams',
   'e2e/crash-*',
+  'e2e/dedup-settings',
+  'e2e/delay-bad-input',
   'e2e/demo',
+  'e2e/doctor',
   'e2e/soak',
   'terraform/changes',
   'terraform/existing',

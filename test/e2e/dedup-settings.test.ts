@@ -6,7 +6,6 @@ import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { type Deployed, post, pushBody, startFunction } from '../support/deployables.ts';
-import { inLongForm } from '../support/long-form.ts';
 import { listenTo } from '../support/received.ts';
 import { type RedisServer, startRedisServer } from '../support/redis-server.ts';
 
@@ -73,16 +72,14 @@ describe('functions/dedup', () => {
   });
 
   // Its store is asked once in 5 s.
-  inLongForm(() => {
-    test('STORE=redis: without its Redis the function is not ready, and ready again with it; healthy it is all the time', async () => {
-      const { url } = await start({ STORE: 'redis', CONSUMER: 'probed' });
-      const probes = () => Promise.all(['/ready', '/'].map(async (path) => (await fetch(url + path)).status));
-      expect(await probes()).toEqual([200, 200]);
-      await redis.kill();
-      await expect.poll(probes).toEqual([503, 200]);
-      await redis.restart();
-      await expect.poll(probes).toEqual([200, 200]);
-    });
+  test('STORE=redis: without its Redis the function is not ready, and ready again with it; healthy it is all the time', async () => {
+    const { url } = await start({ STORE: 'redis', CONSUMER: 'probed' });
+    const probes = () => Promise.all(['/ready', '/'].map(async (path) => (await fetch(url + path)).status));
+    expect(await probes()).toEqual([200, 200]);
+    await redis.kill();
+    await expect.poll(probes).toEqual([503, 200]);
+    await redis.restart();
+    await expect.poll(probes).toEqual([200, 200]);
   });
 
   test('DEDUP_MISSING_KEY: a message without the key is a dead letter, or runs', async () => {
@@ -101,22 +98,20 @@ describe('functions/dedup', () => {
     expect(ran).toEqual(['taken']);
   });
 
-  inLongForm(() => {
-    test('DEDUP_MODE=shadow runs every copy and says which it would not have run', async () => {
-      ran = [];
-      const dedup = await start({ DEDUP_MODE: 'shadow', CONSUMER: 'shadow' });
-      const body = pushBody({ 'ptk-key': 'k', traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }, 'x');
-      expect([await post(dedup.url, body), await post(dedup.url, body)]).toEqual([204, 204]);
-      expect(ran).toEqual(['x', 'x']);
-      expect(dedup.log).toContainEqual(
-        expect.objectContaining({
-          message: 'would not have run',
-          reason: 'duplicate',
-          key: 'k',
-          'logging.googleapis.com/trace': `projects/${projectId}/traces/0af7651916cd43dd8448eb211c80319c`,
-        }),
-      );
-    });
+  test('DEDUP_MODE=shadow runs every copy and says which it would not have run', async () => {
+    ran = [];
+    const dedup = await start({ DEDUP_MODE: 'shadow', CONSUMER: 'shadow' });
+    const body = pushBody({ 'ptk-key': 'k', traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }, 'x');
+    expect([await post(dedup.url, body), await post(dedup.url, body)]).toEqual([204, 204]);
+    expect(ran).toEqual(['x', 'x']);
+    expect(dedup.log).toContainEqual(
+      expect.objectContaining({
+        message: 'would not have run',
+        reason: 'duplicate',
+        key: 'k',
+        'logging.googleapis.com/trace': `projects/${projectId}/traces/0af7651916cd43dd8448eb211c80319c`,
+      }),
+    );
   });
 
   test('SINK=topic: a number whose message ends here goes on as a tombstone', async () => {
@@ -154,16 +149,14 @@ describe('functions/dedup', () => {
     expect([await readOr(runs), await readOr(asked)]).toEqual(['x', 'charge-7']);
   });
 
-  inLongForm(() => {
-    test('SUBSCRIPTION: a lease that is shorter than its ack deadline is refused at start', async () => {
-      const [topic] = await pubsub.createTopic('checked');
-      await topic.createSubscription('checked', { ackDeadlineSeconds: 60, pushConfig: { pushEndpoint: 'http://127.0.0.1:1/' } });
-      await expect(start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '59999' })).rejects.toThrow(
-        /leaseMs is 59999; it must be at least 60000, the ack deadline in force/,
-      );
-      const fitting = await start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '60000' });
-      expect(fitting.log).toContainEqual(expect.objectContaining({ severity: 'WARNING', reason: expect.stringContaining('retryPolicy') }));
-    });
+  test('SUBSCRIPTION: a lease that is shorter than its ack deadline is refused at start', async () => {
+    const [topic] = await pubsub.createTopic('checked');
+    await topic.createSubscription('checked', { ackDeadlineSeconds: 60, pushConfig: { pushEndpoint: 'http://127.0.0.1:1/' } });
+    await expect(start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '59999' })).rejects.toThrow(
+      /leaseMs is 59999; it must be at least 60000, the ack deadline in force/,
+    );
+    const fitting = await start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '60000' });
+    expect(fitting.log).toContainEqual(expect.objectContaining({ severity: 'WARNING', reason: expect.stringContaining('retryPolicy') }));
   });
 
   // The last: it leaves the others without a Redis.

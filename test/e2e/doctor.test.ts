@@ -22,7 +22,6 @@ import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { inLongForm } from '../support/long-form.ts';
 import { context } from '../support/memory-fifo-processes.ts';
 import { firestoreClient } from '../support/targets.ts';
 
@@ -99,24 +98,22 @@ test('a queue that is missing is made, and one that is paused goes on', async ()
   await mended([`queue ${queue}`], { TASK_QUEUES: queue });
 });
 
-inLongForm(() => {
-  test('indexes that the emulator lacks, and a setting that no program takes, are mended in the same shell', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
-    writeFileSync(join(folder, 'indexes.json'), '{"indexes":[],"fieldOverrides":[]}');
-    const ports = '--pubsub-port 0 --firestore-port 0 --tasks-port 0';
-    const strict = await emulatorBy(`${built} emulator ${ports} --firestore-indexes ${folder}/indexes.json`);
-    const more = { ...strict.env, LOG_LEVEL: 'loud' };
-    const { code, stdout } = await shell(`${built} doctor --json`, more);
-    const { findings }: Diagnosis = JSON.parse(stdout).doctor;
-    expect([code, findings.map(({ what }) => what)]).toEqual([
-      1,
-      ['setting LOG_LEVEL', expect.stringMatching(/^\d+ indexes of the emulator$/)],
-    ]);
-    const again = await emulatorBy(findings[1]?.command ?? '');
-    expect(again.env).toEqual(strict.env);
-    expect(await shell(`${findings[0]?.command}; ${built} doctor --json`, more)).toMatchObject({ code: 0 });
-    rmSync(folder, { recursive: true });
-  });
+test('indexes that the emulator lacks, and a setting that no program takes, are mended in the same shell', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
+  writeFileSync(join(folder, 'indexes.json'), '{"indexes":[],"fieldOverrides":[]}');
+  const ports = '--pubsub-port 0 --firestore-port 0 --tasks-port 0';
+  const strict = await emulatorBy(`${built} emulator ${ports} --firestore-indexes ${folder}/indexes.json`);
+  const more = { ...strict.env, LOG_LEVEL: 'loud' };
+  const { code, stdout } = await shell(`${built} doctor --json`, more);
+  const { findings }: Diagnosis = JSON.parse(stdout).doctor;
+  expect([code, findings.map(({ what }) => what)]).toEqual([
+    1,
+    ['setting LOG_LEVEL', expect.stringMatching(/^\d+ indexes of the emulator$/)],
+  ]);
+  const again = await emulatorBy(findings[1]?.command ?? '');
+  expect(again.env).toEqual(strict.env);
+  expect(await shell(`${findings[0]?.command}; ${built} doctor --json`, more)).toMatchObject({ code: 0 });
+  rmSync(folder, { recursive: true });
 });
 
 test('it tells people in short lines, and without a project that it could not run', async () => {
@@ -137,73 +134,71 @@ test('it tells people in short lines, and without a project that it could not ru
   });
 });
 
-inLongForm(() => {
-  test('a subscription that fits no consumer in order is changed, and made anew where that cannot be', async () => {
-    const [steps] = await pubsub.createTopic('steps');
-    const deadLetterPolicy = { deadLetterTopic: `projects/${projectId}/topics/letters`, maxDeliveryAttempts: 5 };
-    await steps.createSubscription('steps', { retryPolicy, deadLetterPolicy });
-    await steps.createSubscription('ordered', { retryPolicy, enableMessageOrdering: true });
-    const more = { FIFO_EARLY: 'nack', DEDUP_TTL_SECONDS: '8640000' };
-    const both = ['--subscription', 'steps', '--subscription', 'ordered'];
-    await mended(['subscription steps', 'subscription ordered'], more, ...both);
-  });
+test('a subscription that fits no consumer in order is changed, and made anew where that cannot be', async () => {
+  const [steps] = await pubsub.createTopic('steps');
+  const deadLetterPolicy = { deadLetterTopic: `projects/${projectId}/topics/letters`, maxDeliveryAttempts: 5 };
+  await steps.createSubscription('steps', { retryPolicy, deadLetterPolicy });
+  await steps.createSubscription('ordered', { retryPolicy, enableMessageOrdering: true });
+  const more = { FIFO_EARLY: 'nack', DEDUP_TTL_SECONDS: '8640000' };
+  const both = ['--subscription', 'steps', '--subscription', 'ordered'];
+  await mended(['subscription steps', 'subscription ordered'], more, ...both);
+});
 
-  test('streams that wait for a relay, a sweep, an operator or a lost number go on by the commands that it names', async () => {
-    const publisher = { publish: () => Promise.reject(new Error('it is dead')) };
-    const streams = firestoreStreamStore(db, system.clock);
-    const sequencer = createSequencer({ streams, publisher, system, log: silentLog, topicOrder: 'strict' });
-    await sequencer.publish({ stream: 'left', topic: 'steps', key: 'a', data: Buffer.from('a') });
-    const { docs } = await db.collection('ptk-outbox').where('stream', '==', 'left').get();
-    const longAgoMs = system.clock.nowMs() - 600_000;
-    for (const { ref } of docs) await ref.update({ nextAttemptAt: new Date(longAgoMs) });
+test('streams that wait for a relay, a sweep, an operator or a lost number go on by the commands that it names', async () => {
+  const publisher = { publish: () => Promise.reject(new Error('it is dead')) };
+  const streams = firestoreStreamStore(db, system.clock);
+  const sequencer = createSequencer({ streams, publisher, system, log: silentLog, topicOrder: 'strict' });
+  await sequencer.publish({ stream: 'left', topic: 'steps', key: 'a', data: Buffer.from('a') });
+  const { docs } = await db.collection('ptk-outbox').where('stream', '==', 'left').get();
+  const longAgoMs = system.clock.nowMs() - 600_000;
+  for (const { ref } of docs) await ref.update({ nextAttemptAt: new Date(longAgoMs) });
 
-    const store = firestoreFifoStore(db, system.clock);
-    const options = { maxAttempts: 1 };
-    const handled: string[] = [];
-    const fifo = createFifo({ consumer: 'billing', store, system, log: silentLog, deadLetters: keptDeadLetters(), options })(
-      async ({ attributes }) => {
-        if (attributes['ptk-stream'] === "it's") throw new Error('poison');
-        handled.push(attributes['ptk-stream'] ?? '');
-      },
-    );
-    const numbered = (stream: string, seq: number, epoch = 100) =>
-      testMessage({
-        messageId: `${stream} ${epoch}`,
-        attributes: { 'ptk-stream': stream, 'ptk-seq': `${seq}`, 'ptk-epoch': `${epoch}`, 'ptk-key': `${epoch}` },
-      });
-    await fifo(numbered("it's", 1), context());
-    for (const epoch of [100, 200]) await fifo(numbered('remade', 1, epoch), context());
-    const park = (stream: string, seq: number, dueAtMs: number) => {
-      const place = { consumer: 'billing', stream, epoch: 100, seq };
-      return store.park({ ...place, v: 1, reason: 'early', parkedAtMs: longAgoMs, dueAtMs, message: numbered(stream, seq) });
-    };
-    await park('forgotten', 1, longAgoMs);
-    await park('gap', 3, system.clock.nowMs());
+  const store = firestoreFifoStore(db, system.clock);
+  const options = { maxAttempts: 1 };
+  const handled: string[] = [];
+  const fifo = createFifo({ consumer: 'billing', store, system, log: silentLog, deadLetters: keptDeadLetters(), options })(
+    async ({ attributes }) => {
+      if (attributes['ptk-stream'] === "it's") throw new Error('poison');
+      handled.push(attributes['ptk-stream'] ?? '');
+    },
+  );
+  const numbered = (stream: string, seq: number, epoch = 100) =>
+    testMessage({
+      messageId: `${stream} ${epoch}`,
+      attributes: { 'ptk-stream': stream, 'ptk-seq': `${seq}`, 'ptk-epoch': `${epoch}`, 'ptk-key': `${epoch}` },
+    });
+  await fifo(numbered("it's", 1), context());
+  for (const epoch of [100, 200]) await fifo(numbered('remade', 1, epoch), context());
+  const park = (stream: string, seq: number, dueAtMs: number) => {
+    const place = { consumer: 'billing', stream, epoch: 100, seq };
+    return store.park({ ...place, v: 1, reason: 'early', parkedAtMs: longAgoMs, dueAtMs, message: numbered(stream, seq) });
+  };
+  await park('forgotten', 1, longAgoMs);
+  await park('gap', 3, system.clock.nowMs());
 
-    const swept = createHttpServer((_, response) => void fifo.sweep('forgotten').then(() => response.end()));
-    const PORT = String(await listening(swept));
-    await mended(['relay', `stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap'], { PORT });
-    expect(handled).toEqual(['remade', 'forgotten']);
-    swept.close();
-  });
+  const swept = createHttpServer((_, response) => void fifo.sweep('forgotten').then(() => response.end()));
+  const PORT = String(await listening(swept));
+  await mended(['relay', `stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap'], { PORT });
+  expect(handled).toEqual(['remade', 'forgotten']);
+  swept.close();
+});
 
-  test('services that give no answer are found, with the command that starts an emulator on their ports', async () => {
-    const silent = createServer(() => {});
-    const port = await listening(silent);
-    const address = `127.0.0.1:${port}`;
-    const variables = { PUBSUB_EMULATOR_HOST: address, FIRESTORE_EMULATOR_HOST: address, CLOUD_TASKS_EMULATOR_HOST: address };
-    const { code, stdout } = await shell(`${built} doctor --json`, variables);
-    const start = `npx pubsub-toolkit emulator --pubsub-port ${port} --firestore-port ${port} --tasks-port ${port}`;
-    const { findings }: Diagnosis = JSON.parse(stdout).doctor;
-    expect([code, findings.map(({ what, command }) => [what, command])]).toEqual([
-      1,
-      [
-        ['Pub/Sub', start],
-        ['Firestore', start],
-      ],
-    ]);
-    silent.close();
-  });
+test('services that give no answer are found, with the command that starts an emulator on their ports', async () => {
+  const silent = createServer(() => {});
+  const port = await listening(silent);
+  const address = `127.0.0.1:${port}`;
+  const variables = { PUBSUB_EMULATOR_HOST: address, FIRESTORE_EMULATOR_HOST: address, CLOUD_TASKS_EMULATOR_HOST: address };
+  const { code, stdout } = await shell(`${built} doctor --json`, variables);
+  const start = `npx pubsub-toolkit emulator --pubsub-port ${port} --firestore-port ${port} --tasks-port ${port}`;
+  const { findings }: Diagnosis = JSON.parse(stdout).doctor;
+  expect([code, findings.map(({ what, command }) => [what, command])]).toEqual([
+    1,
+    [
+      ['Pub/Sub', start],
+      ['Firestore', start],
+    ],
+  ]);
+  silent.close();
 });
 
 /** An emulator that a line in a shell runs until the test is over: the variables that it prints. */

@@ -9,11 +9,9 @@ import { treeOfRepository } from './tiers/tier-b.ts';
 import { trees } from './trees.ts';
 import { copyOf, plant } from './workspace.ts';
 
-/** Of what Terraform must find: a missing grant. Each fault takes a plan of the whole deployment. */
-const sample = ['no grant on the dead-letter topic'];
-const withTerraform = plantedFaults.filter(({ tier }) => tier === 'B');
-const tried = inForm({ short: withTerraform.filter(({ kind }) => sample.includes(kind)), long: withTerraform });
-const deployed = inForm({ short: ['terraform'] as const, long: Object.keys(trees) as (keyof typeof trees)[] });
+/** Each takes a plan of the whole deployment. `npm test` plants those that are found without Terraform. */
+const tried = inForm({ short: [], long: plantedFaults.filter(({ tier }) => tier === 'B') });
+const deployed = inForm({ short: [], long: Object.keys(trees) as (keyof typeof trees)[] });
 
 const { missed, unplanted, close } = createPlanting(terraform);
 afterAll(close);
