@@ -22,14 +22,18 @@ const jitterMs = 2_000;
 
 type Met = Pick<Encounter, 'other'> & { readonly cell: Cell };
 
-const met = (other: Encounter['other'], without: Protection | 'nothing' = 'nothing'): Met => {
+const met = (other: Encounter['other'], without: Protection | 'nothing' = 'nothing', round = 0): Met => {
   const situation = other === 'nobody' ? 'a number is skipped before it comes' : `another one ${other} what is skipped`;
-  return { other, cell: cellOf({ role: 'none', situation, stop: 'nowhere', consumer: operatedConsumer, last: encounterLast, without }) };
+  return {
+    other,
+    cell: cellOf({ role: 'none', situation, stop: 'nowhere', consumer: operatedConsumer, last: encounterLast, without, round }),
+  };
 };
 const encounters: readonly Met[] = [
   met('resumes'),
   met('resumes', 'the claim of a command'),
-  met('resumes', 'the letter of a skipped number'),
+  // The topic loses answers, and a copy of the number that comes after the skip is a dead letter without the command: so three streams try it.
+  ...[0, 1, 2].map((round) => met('resumes', 'the letter of a skipped number', round)),
   met('resumes by force'),
   met('resumes by force', 'the version in a command'),
   met('nobody'),
