@@ -16,6 +16,7 @@ const never = new Promise<never>(() => {});
 export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { held, heldBack }: Troubled): FifoStore {
   let claim: Cursor | undefined;
   let heldWrites = 0;
+  let lateRunId: string | undefined;
   return {
     ...store,
     beside(change) {
@@ -24,12 +25,15 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
         get: besides.get,
         async put(key, record, expected, keepMs) {
           if (trouble !== 'late commit' || heldWrites++ > 0) return besides.put(key, record, expected, keepMs);
+          lateRunId = claim?.runId;
           heldBack({ key, record, expected, keepMs, unpark: change.unpark });
           return never;
         },
       };
     },
     async put(key, record, expected, keepMs) {
+      // A run frees its stream within half a second of a commit without an answer. That write would race with the late one.
+      if (record.runId === '' && record.opId === lateRunId) await never;
       if (claim?.runId !== record.runId) claim = record;
       // It may be sent again.
       const isClaim = record.rev === claim.rev;
