@@ -1,134 +1,96 @@
+import { randomInt } from 'node:crypto';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-
-/**
- * Their long form takes minutes: `npm run test:long` runs these files whole, `npm test` a sample of each kind that they hold. Those of the
- * emulator are put to Google's emulators there too.
- */
-const withLongForm = {
-  terraform: ['bad-input', 'changes', 'deployment', 'existing', 'planted'],
-  contract: ['dedup-races', 'delay-race', 'firestore-client', 'redis-late', 'shell-stores', 'silent-connections'],
-  emulator: ['*'],
-  package: ['package'],
-  e2e: [
-    'change-over',
-    'command',
-    'console',
-    'console-command',
-    'console-streams',
-    'cost',
-    'crash-*',
-    'dedup-settings',
-    'delay-bad-input',
-    'demo',
-    'doctor',
-    'simulate',
-    'soak',
-    'start',
-    'use-emulator',
-  ],
-} as const;
-
-/**
- * What `npm test` leaves out whole. There `crash` kills functions of fifo and `emulator-flags` the emulator, `functions` and `bad-input` push to functions,
- * `delay-shutdown` ends a release, `console` and `console-emulator` click and are refused, and the demo's messages go through what
- * `terraform/deployment` deploys; `terraform/bad-input` has plans refused.
- */
-const onlyLong = [
-  'e2e/change-over',
-  'e2e/console-streams',
-  'e2e/crash-*',
-  'e2e/dedup-settings',
-  'e2e/delay-bad-input',
-  'e2e/demo',
-  'e2e/doctor',
-  'e2e/soak',
-  'terraform/changes',
-  'terraform/existing',
-].map((file) => `test/${file}.test.ts`);
+import { isSeeded, type Tier, testFiles, tierOf, tiers } from './test/support/tiers.ts';
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
 
-/** It subscribes to every request of its process, for good. */
+const build = 'test/support/build.ts';
+const chromium = 'test/support/chromium.ts';
+const google = 'test/support/google-emulators.ts';
+const pack = 'test/package/pack.ts';
+const redis = 'test/support/redis-server.ts';
+
+/** These files patch globals of their process for good, so each gets a process of its own. */
 const alone = ['test/unit/shell/function-http.test.ts'];
 
-const project = (name: string, extra: Record<string, unknown> = {}) => ({
+const project = (name: string, include: readonly string[], extra: Record<string, unknown> = {}) => ({
   resolve: { conditions: ['source'] },
   ssr: { resolve: { conditions: ['source'] } },
   test: {
     name,
-    include: [`test/${name}/**/*.test.ts`],
+    include: [...include],
     environment: 'node',
     env: { METADATA_SERVER_DETECTION: 'none', GOOGLE_CLOUD_PROJECT: 'ptk-test' },
     // A file leaves nothing behind, so one process takes many: Google's clients alone take longer to load than most files to run.
     isolate: false,
     setupFiles: ['test/support/own-environment.ts'],
-    testTimeout: 20_000,
-    hookTimeout: 60_000,
-    expect: { poll: { timeout: 10_000 } },
+    // Time limits only end a hang. No busy machine may reach them.
+    testTimeout: 120_000,
+    hookTimeout: 120_000,
+    expect: { poll: { timeout: 60_000 } },
     ...extra,
   },
 });
 
-const redis = 'test/support/redis-server.ts';
-const google = 'test/support/google-emulators.ts';
-
-const build = 'test/support/build.ts';
-const chromium = 'test/support/chromium.ts';
-const pack = 'test/package/pack.ts';
-
-/**
- * With `EMULATORS=official` the tests that can be put to Google's emulators, which are slow where transactions contend. The other files
- * of `test/e2e` are about our own command.
- */
-const officialProjects = () => [
-  project('contract', { globalSetup: [redis, google], testTimeout: 90_000 }),
-  project('emulator', { globalSetup: [google] }),
-  project('e2e', {
-    testTimeout: 90_000,
-    globalSetup: [build, google],
-    include: ['bad-input', 'crash', 'delay', 'examples', 'functions', 'sigterm'].map((file) => `test/e2e/${file}.test.ts`),
-  }),
-];
-
-const projects = () => [
-  project('unit', { exclude: alone }),
-  project('unit-alone', { include: alone, isolate: true }),
-  project('rules'),
-  project('terraform', { testTimeout: 90_000, exclude: onlyLong, globalSetup: [build] }),
-  project('contract', { globalSetup: [redis] }),
-  project('emulator', { globalSetup: [google] }),
-  project('package', { testTimeout: 90_000, globalSetup: [build, pack] }),
-  project('e2e', { testTimeout: 90_000, exclude: onlyLong, globalSetup: [build, chromium] }),
-];
-
-const longProjects = () => {
-  const long = (name: keyof typeof withLongForm, extra: Record<string, unknown>) => {
-    const { test, ...rest } = project(name, { testTimeout: 400_000, ...extra });
-    const include = withLongForm[name].map((file) => `test/${name}/${file}.test.ts`);
-    return { ...rest, test: { ...test, include, env: { ...test.env, TEST_FORM: 'long' } } };
-  };
-  const e2e = long('e2e', { testTimeout: 90_000, globalSetup: [build, chromium] });
-  // Each has a dozen processes with leases of seconds, so they come last, one at a time.
-  const crashes = ['test/e2e/crash-*.test.ts'];
+/** With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of `test/e2e` are about our own command. */
+function officialProjects() {
+  const portable = /^test\/e2e\/(bad-input|crash|delay|examples|functions|sigterm)\.(long\.)?test\.ts$/;
+  const filesOf = (folder: string) => testFiles(folder).filter((file) => tierOf(file) !== 'nightly');
   return [
-    long('terraform', { globalSetup: [build] }),
-    long('contract', { globalSetup: [redis] }),
-    long('emulator', { globalSetup: [google] }),
-    long('package', { globalSetup: [build, pack] }),
-    { ...e2e, test: { ...e2e.test, exclude: crashes } },
-    { ...e2e, test: { ...e2e.test, name: 'crash', include: crashes, globalSetup: [build], maxWorkers: 1, sequence: { groupOrder: 1 } } },
+    project('contract', filesOf('contract'), { globalSetup: [redis, google] }),
+    project('emulator', filesOf('emulator'), { globalSetup: [google] }),
+    project(
+      'e2e',
+      filesOf('e2e').filter((file) => portable.test(file)),
+      { globalSetup: [build, google] },
+    ),
   ];
-};
+}
 
-export default defineConfig(({ mode }) => ({
-  test: {
-    // Twice the cores, since many a test waits for time to pass or a process to start; the long form keeps them busy. A percentage never means more
-    // than the cores.
-    maxWorkers: mode === 'long' ? availableParallelism() : availableParallelism() * 2,
-    reporters: ['default', './test/support/totals-reporter.ts'],
-    projects: mode === 'long' ? longProjects() : process.env.EMULATORS === 'official' ? officialProjects() : projects(),
-  },
-}));
+/** Without a tier, as in `npx vitest run FILE`, every file is found that `.ci/run` runs. */
+function isIn(tier: Tier | undefined, file: string): boolean {
+  if (tier === undefined) return tierOf(file) !== 'nightly';
+  // At night, files with random input run with a fresh seed, and the emulator's statements on Google's emulators too.
+  return tierOf(file) === tier || (tier === 'nightly' && (isSeeded(file) || file.startsWith('test/emulator/')));
+}
+
+function projects(tier: Tier | undefined) {
+  const filesOf = (folder: string) => testFiles(folder).filter((file) => isIn(tier, file));
+  const unit = filesOf('unit');
+  return [
+    project(
+      'unit',
+      unit.filter((file) => !alone.includes(file)),
+    ),
+    project(
+      'unit-alone',
+      unit.filter((file) => alone.includes(file)),
+      { isolate: true },
+    ),
+    // `npm run check` runs the rules.
+    project('rules', tier === undefined ? filesOf('rules') : []),
+    project('terraform', filesOf('terraform'), { globalSetup: [build] }),
+    project('contract', filesOf('contract'), { globalSetup: [redis] }),
+    project('emulator', filesOf('emulator'), { globalSetup: [google] }),
+    project('package', filesOf('package'), { globalSetup: [build, pack] }),
+    project('e2e', filesOf('e2e'), { globalSetup: [build, chromium] }),
+  ];
+}
+
+export default defineConfig(({ mode }) => {
+  const tier = tiers.find((name) => name === mode);
+  // Workers, and the programs that tests start, inherit both variables.
+  if (tier) process.env.TEST_TIER ??= tier;
+  if (tier === 'nightly') process.env.TEST_SEED ||= String(randomInt(2 ** 32));
+  return {
+    test: {
+      // More than the cores, because many tests wait for a process to start or a server to answer.
+      maxWorkers: availableParallelism() + 1,
+      reporters: ['default', './test/support/totals-reporter.ts'],
+      projects: process.env.EMULATORS === 'official' ? officialProjects() : projects(tier),
+    },
+  };
+});

@@ -16,6 +16,7 @@ import { type Zippable, zipSync } from 'fflate';
 import { rolldown } from 'rolldown';
 import { clientsFolder } from '../src/shell/packages.ts';
 import { buildClients } from './build-clients.ts';
+import { inputsDigest, stampBuild } from './build-inputs.ts';
 import { noticesOf } from './build-notices.ts';
 import { buildPackage, inLatin, isPackage } from './build-package.ts';
 
@@ -76,6 +77,8 @@ const inlined = ['@opentelemetry/api', 'canonicalize', 'croner'];
 /** A zip holds local times and modes; fixed ones make the same source the same bytes. */
 const zipTime = '2020-01-01T00:00:00';
 
+// Read before the build, so that a file that changes meanwhile makes the build stale.
+stampBuild(dist, inputsDigest(root));
 await buildPackage(root, dist);
 const clients = join(dist, clientsFolder);
 const inClients = await buildClients(root, clients);

@@ -1,13 +1,10 @@
 import { execFileSync } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
+import { isBuildCurrent } from '../../scripts/build-inputs.ts';
 
-/** Every project of a run loads this file anew, and one build is enough for all. */
-const built = Symbol.for('pubsub-toolkit: built');
-const run = globalThis as { [built]?: boolean };
+const root = join(import.meta.dirname, '../..');
 
-/** The deployables under test are what the sources say now. */
+/** Builds `dist/` unless it is current: `npm ci` has usually built it already. */
 export default function setup(): void {
-  if (run[built]) return;
-  execFileSync(process.execPath, [fileURLToPath(new URL('../../scripts/build.ts', import.meta.url))], { stdio: 'inherit' });
-  run[built] = true;
+  if (!isBuildCurrent(root)) execFileSync(process.execPath, [join(root, 'scripts/build.ts')], { stdio: 'inherit' });
 }

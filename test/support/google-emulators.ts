@@ -9,8 +9,7 @@ declare module 'vitest' {
 }
 
 /** Where Google's emulators are asked beside ours; `npm test` asks ours alone. */
-const isAsked = ({ config }: TestProject) =>
-  config.env.TEST_FORM === 'long' || process.env.EMULATORS === 'official' || Boolean(process.env.CONFORMANCE);
+const isAsked = () => process.env.TEST_TIER === 'nightly' || process.env.EMULATORS === 'official' || Boolean(process.env.CONFORMANCE);
 
 /** Starts Google's emulators as referee where the machine has them, and says so where it has not. */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
@@ -18,7 +17,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
   const running: RunningGoogleEmulator[] = [];
   const start = async (service: keyof typeof installed, name: 'googlePubsub' | 'googleFirestore') => {
     project.provide(name, '');
-    if (!isAsked(project)) return console.log(`Google's ${service} emulator as referee: npm run test:long asks it.`);
+    if (!isAsked()) return console.log(`Google's ${service} emulator as referee: npm run test:nightly asks it.`);
     const found = installed[service];
     if ('missing' in found) return console.log(`Google's ${service} emulator as referee: not run, ${found.missing}.`);
     const emulator = await startGoogleEmulator(service, found);

@@ -1,0 +1,14 @@
+import waitFor from 'p-wait-for';
+
+/** Only a hang takes this long, also on a busy machine. */
+export const hangMs = 120_000;
+
+/**
+ * Waits for a condition, in code that runs outside Vitest; inside it, use `vi.waitUntil` or `expect.poll`.
+ *
+ * @param what completes the sentence "timed out waiting until …"
+ * @throws Error if the condition is still false after `timeoutMs`
+ */
+export function until(what: string, condition: () => boolean | Promise<boolean>, timeoutMs = hangMs): Promise<void> {
+  return waitFor(condition, { interval: 20, timeout: { milliseconds: timeoutMs, message: `timed out waiting until ${what}` } });
+}
