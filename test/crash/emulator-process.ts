@@ -11,6 +11,8 @@ export type EmulatorProcess = {
   setFaults(rules: readonly FaultRule[]): Promise<void>;
   /** How many messages are without an ack. */
   backlog(): Promise<number>;
+  /** Moves the emulator's time forward and runs what becomes due. Needs `startEmulatorProcess('--time', 'manual')`. */
+  advance(ms: number): Promise<void>;
   kill(): Promise<void>;
 };
 
@@ -40,6 +42,9 @@ export async function startEmulatorProcess(...args: readonly string[]): Promise<
       await ask('PUT', '/faults', rules);
     },
     backlog: async () => ((await ask('GET', '/backlog')) as { messages: number }).messages,
+    async advance(advanceMs) {
+      await ask('POST', '/time', { advanceMs });
+    },
     kill,
   };
 }

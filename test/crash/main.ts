@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
+import { seed } from '../support/seed.ts';
 import type { CrashTest } from './figures.ts';
 
 /** `npm run test:crash -- NAME [--seed N] [--kills N]`: one file here a test with kills, its parts in the folder of its name. Without a name: all. */
@@ -9,7 +10,7 @@ const names = readdirSync(import.meta.dirname, { withFileTypes: true })
   .map((folder) => folder.name);
 
 if (name === '' || name === 'all') {
-  // Each in a process of its own, and one at a time: their leases last seconds.
+  // Each in a process of its own, and one at a time, so that their output does not mix.
   const fails = (one: string) => spawnSync(process.execPath, [import.meta.filename, one, ...args], { stdio: 'inherit' }).status !== 0;
   const failed = names.filter(fails);
   if (failed.length > 0) console.error(`These crash tests failed: ${failed.join(', ')}.`);
@@ -17,7 +18,8 @@ if (name === '' || name === 'all') {
 } else if (names.includes(name)) {
   try {
     const { crashTest }: { crashTest: CrashTest } = await import(`./${name}.ts`);
-    const { figures, controls } = await crashTest(args);
+    // A `--seed` on the command line comes later, so it overrides this default.
+    const { figures, controls } = await crashTest(['--seed', String(seed), ...args]);
     console.log(JSON.stringify({ crash: name, figures }));
     process.exit(figures.lost === 0 && figures.undocumentedRepeats === 0 && figures.controlsCaught === controls ? 0 : 1);
   } catch (error) {

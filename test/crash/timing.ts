@@ -1,4 +1,4 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import waitFor from 'p-wait-for';
 
 /** Prints how long it took since the start. */
 export function timing(): (what: string) => void {
@@ -6,8 +6,13 @@ export function timing(): (what: string) => void {
   return (what) => console.log(`${((performance.now() - startMs) / 1_000).toFixed(1)} s: ${what}`);
 }
 
-/** Asks until it is so, or the time is over. */
+/** Like `until` of test/support, but returns false on timeout, so that the caller can report a finding. The limit should only end a hang. */
 export async function holds(withinMs: number, isSo: () => boolean | Promise<boolean>): Promise<boolean> {
-  for (const untilMs = performance.now() + withinMs; performance.now() < untilMs; await pause(50)) if (await isSo()) return true;
-  return false;
+  let held = false;
+  const check = async () => {
+    held = await isSo();
+    return held;
+  };
+  await waitFor(check, { interval: 50, timeout: { milliseconds: withinMs, fallback: () => {} } });
+  return held;
 }

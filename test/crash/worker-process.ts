@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import { run } from '../../src/cli/processes.ts';
+import { hangMs } from '../support/until.ts';
 
 /** A process of a crash test, which tells what it does by lines of JSON: at least that it is ready, with its pid, or what went wrong. */
 export type Worker<Line> = {
@@ -17,16 +18,15 @@ export type Worker<Line> = {
 type Started = { readonly name: string; readonly script: URL; readonly plan: object; readonly env: Readonly<Record<string, string>> };
 type Said = { readonly said: string; readonly pid?: number; readonly reason?: string };
 
-const longestWaitMs = 90_000;
-
 export async function startWorkerProcess<Line extends Said>({ name, script, plan, env }: Started): Promise<Worker<Line>> {
   const lines: Line[] = [];
   const waiting = new Set<() => void>();
   let pid = 0;
   const until: Worker<Line>['until'] = (what, fits, count = 1) =>
     new Promise((resolve, reject) => {
+      const hang = AbortSignal.timeout(hangMs);
       const end = (settle: () => void) => {
-        clearTimeout(timer);
+        hang.removeEventListener('abort', timedOut);
         waiting.delete(look);
         settle();
       };
@@ -36,8 +36,8 @@ export async function startWorkerProcess<Line extends Said>({ name, script, plan
         if (failure) failed(failure.reason ?? 'failed');
         else if (lines.filter(fits).length >= count) end(resolve);
       };
-      const seen = () => `${what}: ${lines.filter(fits).length} of ${count} within ${longestWaitMs} ms`;
-      const timer = setTimeout(() => failed(seen()), longestWaitMs);
+      const timedOut = () => failed(`${what}: ${lines.filter(fits).length} of ${count} within ${hangMs} ms`);
+      hang.addEventListener('abort', timedOut);
       waiting.add(look);
       look();
     });
