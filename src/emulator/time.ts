@@ -1,3 +1,4 @@
+import { performance as loop } from 'node:perf_hooks';
 import { setImmediate as nextTurn } from 'node:timers';
 import type { Clock } from '../shared/core/ports.ts';
 import { timerHeap } from './timer-heap.ts';
@@ -103,7 +104,25 @@ export function realTime(): Time {
   };
 }
 
-/** How long, in real ms, an advance waits for tracked work that does not end; such work may itself wait for time. */
+/** A process that is never idle stops waiting after this many times the idle time that was asked for. */
+const busyFactor = 40;
+
+/**
+ * Runs once the event loop has been idle for `idleMs` in total; returns the cancel. Time in which the process computes, or waits for a
+ * core, does not count, so a busy machine does not cut short a wait for work in this process.
+ */
+function afterIdle(idleMs: number, run: () => void): () => void {
+  const start = loop.eventLoopUtilization();
+  const check = () => {
+    const { idle, active } = loop.eventLoopUtilization(start);
+    if (idle >= idleMs || idle + active >= idleMs * busyFactor) run();
+    else timer = setTimeout(check, Math.ceil(idleMs - idle));
+  };
+  let timer = setTimeout(check, idleMs);
+  return () => clearTimeout(timer);
+}
+
+/** How long, in real ms of idling, an advance waits for tracked work that does not end; such work may itself wait for time. */
 const patienceMs = 250;
 
 /** Time that stands still until a test moves it: `await time.advance(60_000)`. */
@@ -115,14 +134,10 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
   const quiet = async () => {
     await turns();
     if (underWay.size === 0) return;
-    let timer: NodeJS.Timeout | undefined;
-    await Promise.race([
-      Promise.all(underWay),
-      new Promise((resolve) => {
-        timer = setTimeout(resolve, patienceMs);
-      }),
-    ]);
-    clearTimeout(timer);
+    const gaveUp = Promise.withResolvers<void>();
+    const cancel = afterIdle(patienceMs, gaveUp.resolve);
+    await Promise.race([Promise.all(underWay), gaveUp.promise]);
+    cancel();
   };
   const runUntil = async (untilMs: number) => {
     await quiet();
