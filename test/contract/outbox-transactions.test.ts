@@ -86,6 +86,14 @@ describe.concurrent('publishWithin', () => {
     ]);
   });
 
+  test('refuses concurrent calls for one stream, which would give their messages the same sequence number', async () => {
+    const { db, sequencer, within, counter } = setUp();
+    await within('k1');
+    const concurrent = db.runTransaction((tx) => Promise.all(['k2', 'k3'].map((key) => sequencer().publishWithin(tx, draft(key)))));
+    await expect(concurrent).rejects.toThrow('two concurrent calls in one transaction publish to stream "s"');
+    expect(await counter()).toMatchObject({ next: 2 });
+  });
+
   test('of several streams at once', async () => {
     const { db, sequencer } = setUp();
     const drafts = ['s1', 's2', 's1'].map((stream, index) => draft(`k${index}`, { stream }));

@@ -144,21 +144,38 @@ export function refuseTooLarge(message: Unnumbered['message']): void {
     throw new ToolkitError('MESSAGE_TOO_LARGE', `the message takes ${bytes} bytes; an outbox entry holds at most ${messageBytes}`);
 }
 
+/** A stream's counter as it was read, how often the transaction had written it by then, and the messages that need a number. */
+type Collected = { readonly state: CounterState; readonly writesBefore: number; readonly fresh: Map<string, Unnumbered> };
+
+/**
+ * How often each transaction has written each stream's counter. A transaction does not read its own writes, so two calls that both read a counter
+ * before either has written it would assign the same sequence numbers. Counts, not flags: the client reuses the object when it retries.
+ */
+const counterWrites = new WeakMap<object, Map<string, number>>();
+
+function counterWritesOf(transaction: unknown): Map<string, number> {
+  const writes = counterWrites.get(Object(transaction)) ?? new Map<string, number>();
+  counterWrites.set(Object(transaction), writes);
+  return writes;
+}
+
 /**
  * What one transaction sends. `add` looks up numbers and keys, and `write` writes all entries, since a transaction reads nothing after its first write.
  * @returns `write` tells every numbered entry by its id, also those that were there before and are left as they are
  */
 export function collectedIn<Transaction>(transaction: Transaction, { streams, system }: OutboxParts<Transaction>, sender = '') {
   const { clock } = inTimeOf(streams, system);
-  const byStream = new Map<string, { readonly state: CounterState; readonly fresh: Map<string, Unnumbered> }>();
+  const writes = counterWritesOf(transaction);
+  const byStream = new Map<string, Collected>();
   const entries = new Map<string, Entry>();
   const unordered = new Map<string, Entry>();
   const looks: Promise<void>[] = [];
 
   const look = async (stream: string, group: readonly Unnumbered[]) => {
     const known = group.filter(({ dueAtMs }) => dueAtMs === undefined);
+    const writesBefore = writes.get(stream) ?? 0;
     const { state, entries: stored } = await streams.lookWithin(transaction, stream, known);
-    const collected = byStream.get(stream) ?? { state, fresh: new Map<string, Unnumbered>() };
+    const collected = byStream.get(stream) ?? { state, writesBefore, fresh: new Map<string, Unnumbered>() };
     byStream.set(stream, collected);
     for (const unnumbered of group) {
       const entry = stored[known.indexOf(unnumbered)];
@@ -183,7 +200,12 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
     async write(): Promise<ReadonlyMap<string, Entry>> {
       // A message whose `add` was not awaited is part of the transaction too.
       await Promise.all(looks);
-      for (const [stream, { state, fresh }] of byStream) {
+      for (const [stream, { writesBefore, fresh }] of byStream)
+        if (fresh.size > 0 && (writes.get(stream) ?? 0) !== writesBefore)
+          throw new Error(
+            `two concurrent calls in one transaction publish to stream ${JSON.stringify(stream.slice(0, 100))}: pass all its messages to one call, as a list`,
+          );
+      for (const [stream, { state, writesBefore, fresh }] of byStream) {
         const group = [...fresh.values()];
         if (group.length === 0) continue;
         for (const one of group) {
@@ -192,6 +214,7 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
         }
         const numbering = planNumbers(state, group, { nowMs: clock.nowMs(), handoffMs: 0 });
         streams.appendWithin(transaction, stream, { ...numbering, entries: numbering.entries.map(withoutDelayedBody) });
+        writes.set(stream, writesBefore + 1);
         for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
       }
       for (const [id, entry] of unordered) streams.setWithin(transaction, id, entry);
