@@ -167,7 +167,7 @@ export type Toolkit = {
     /** Those that stand still, of every subscription of this connection. */
     blocked(): Promise<NamedStream[]>;
     status(subscription: string, stream: string): Promise<NamedStream>;
-    /** Passes over the next number; its message is a dead letter. */
+    /** Skips the next sequence number; its message becomes a dead letter. Refused if the message is parked and there is no dead-letter topic. */
     skip(subscription: string, stream: string, sequence: number, how?: Forced): Promise<CommandOutcome>;
     /** Lets a stream go on with the number at which it stopped. */
     resume(subscription: string, stream: string, how?: Forced): Promise<CommandOutcome>;

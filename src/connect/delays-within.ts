@@ -74,6 +74,31 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
     return true;
   };
 
+  /** @returns whether a task was made or a mark removed. @throws STORE_UNAVAILABLE */
+  const makeTasksDue = async (atMs: number, signal?: AbortSignal): Promise<boolean> => {
+    const marks = await transactions.marks(atMs, marksAtOnce);
+    const made = marks.map(async (mark) => {
+      if (signal?.aborted) return false;
+      return makeTaskOf(mark).catch((error: unknown) => {
+        log.warn({ reason: textOf(error) }, 'the task of a delayed message is not made yet; it will be tried again');
+        return false;
+      });
+    });
+    return (await Promise.all(made)).includes(true);
+  };
+
+  /** When the latest mark is due that this process wrote in a user's transaction. */
+  let lastWrittenAtMs: number | undefined;
+
+  /** Never throws: what is left is done by the next process. */
+  const makeRemainingTasks = async (): Promise<void> => {
+    try {
+      while (lastWrittenAtMs !== undefined && (await makeTasksDue(lastWrittenAtMs)));
+    } catch (error) {
+      log.warn({ reason: textOf(error) }, 'the task of a delayed message is not made yet; it will be tried again');
+    }
+  };
+
   return {
     /** Reads of the transaction: they come before its first write. */
     look: (transaction: Transaction, ids: readonly string[]): Promise<readonly LookedUp[]> =>
@@ -95,6 +120,7 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
       const record = await withoutOlderOwed(parts, decision.record, stored?.record);
       const markId = system.randomId();
       given.transactions.setWithin(transaction, record, markId, nowMs + (isOwn ? ownMs : 0));
+      if (!isOwn) lastWrittenAtMs = Math.max(lastWrittenAtMs ?? 0, nowMs);
       return { record, markId };
     },
 
@@ -105,26 +131,21 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
       );
     },
 
-    /** Makes the tasks of entries that were written in transactions, until it is stopped. Any number of processes may. */
-    startTaskMaking: (): RunningWork =>
-      startDueWork({
+    /**
+     * Makes the tasks of entries that were written in transactions. Any number of processes may. `stop` first makes the tasks of the entries that
+     * this process wrote.
+     */
+    startTaskMaking(): RunningWork {
+      const work = startDueWork({
         name: 'the making of tasks',
-        async pass(signal) {
-          const marks = await transactions.marks(clock.nowMs(), marksAtOnce);
-          const made = marks.map(async (mark) => {
-            if (signal.aborted) return false;
-            return makeTaskOf(mark).catch((error: unknown) => {
-              log.warn({ reason: textOf(error) }, 'the task of a delayed message is not made yet; it will be tried again');
-              return false;
-            });
-          });
-          return (await Promise.all(made)).includes(true);
-        },
+        pass: (signal) => makeTasksDue(clock.nowMs(), signal),
         watch: (fromMs, onNext, onError) => given.transactions.watch(fromMs, onNext, onError),
         pollMs: () => pollMs,
         clock,
         log,
-      }),
+      });
+      return { stop: () => work.stop().then(makeRemainingTasks) };
+    },
   };
 }
 

@@ -14,7 +14,11 @@ export function delaysOf(
 ): Toolkit['delays'] {
   return {
     cancel: (id) => on(async (delays) => (await delays.cancel(id)).outcome),
-    reschedule: (id, when) => on(async (delays) => (await delays.reschedule(id, instantOf(when, system.clock.nowMs()))).outcome),
+    async reschedule(id, when) {
+      const instant = instantOf(when, system.clock.nowMs());
+      const copy = instant instanceof Date ? new Date(instant) : instant;
+      return on(async (delays) => (await delays.reschedule(id, copy)).outcome);
+    },
     get: (id) =>
       on(async (delays) => {
         const delayed = await delays.get(id);
@@ -24,16 +28,18 @@ export function delaysOf(
       const listed = await on(async (delays) => delays.list(state));
       for await (const delayed of listed) yield dated(delayed);
     },
-    schedule: (topic, message, when) =>
-      on(async (delays) => {
-        const { id, stream, delayMs, deliverAt } = message;
-        if (stream !== undefined) throw malformed('stream is set, and a number of a stream comes once; the recurrence would repeat it');
-        if (delayMs !== undefined || deliverAt !== undefined)
-          throw malformed('the recurrence says when the message comes, and delayMs or deliverAt too');
+    async schedule(topic, message, when) {
+      const { id, stream, delayMs, deliverAt } = message;
+      if (stream !== undefined) throw malformed('stream is set, and a number of a stream comes once; the recurrence would repeat it');
+      if (delayMs !== undefined || deliverAt !== undefined)
+        throw malformed('the recurrence says when the message comes, and delayMs or deliverAt too');
+      // Copied before the first await, as in publish.
+      const [draft, recurrence] = [draftOf(message), { ...when, ...(id !== undefined && { id }) }];
+      return on(async (delays) => {
         await resources.topic(topic);
-        const draft = { ...draftOf(message), target: fullTopicName(topic, projectId) };
-        return dated(await delays.schedule(draft, { ...when, ...(id !== undefined && { id }) }));
-      }),
+        return dated(await delays.schedule({ ...draft, target: fullTopicName(topic, projectId) }, recurrence));
+      });
+    },
   };
 }
 

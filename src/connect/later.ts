@@ -10,12 +10,12 @@ import { firestoreDelayLedger } from '../shared/firestore/delays.ts';
 import { firestorePayloadStore } from '../shared/firestore/payloads.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
 import { cloudTasksClient, cloudTasksScheduler, type ReleaseTarget } from '../shared/google/tasks.ts';
-import { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 import { invalid } from '../shell/settings.ts';
 import { createTaskCalls, type TaskAnswer, type TaskCall } from '../shell/task-calls.ts';
 import type { Toolkit } from './connect.ts';
+import { deadLettersOf } from './dead-letters.ts';
 import { createDelaysWithin, type DelaysWithin } from './delays-within.ts';
-import { queuesIn, releaseOf } from './queues.ts';
+import { queuesOf, releaseOf } from './queues.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
 import type { Base } from './toolkit.ts';
 
@@ -38,14 +38,13 @@ export async function openLater(base: Base): Promise<Later> {
   const { system, log, publisher, prefix, settings, emulators, projectId, isEmulated } = base;
   if (isEmulated && !emulators.tasks)
     throw invalid('Pub/Sub is an emulator and Cloud Tasks is not, so nothing can be delayed: set CLOUD_TASKS_EMULATOR_HOST');
-  const queues = queuesOf(base);
+  const queues = requiredQueues(base);
   const release: ReleaseTarget = base.release ?? releaseOf(settings);
   const db = base.firestore();
   const client = cloudTasksClient(projectId, emulators.tasks);
   const scheduler = cloudTasksScheduler({ client, release, system });
   await Promise.all(queues.map((queue) => checkQueue(base, client, queue)));
 
-  const topic = base.deadLetterTopic;
   const parts = {
     publisher,
     finalTopic: settings.FINAL_TOPIC,
@@ -58,7 +57,7 @@ export async function openLater(base: Base): Promise<Later> {
     system,
     log,
     ...(base.meter && { meter: base.meter }),
-    deadLetters: topic === undefined ? rejectedDeadLetters(log) : deadLetterTopic(publisher, topic),
+    deadLetters: deadLettersOf(base),
   };
   const within = createDelaysWithin({
     ...parts,
@@ -89,9 +88,9 @@ export async function openLater(base: Base): Promise<Later> {
   };
 }
 
-/** Full names; an emulator has one of its own. @throws INVALID_SETTINGS */
-function queuesOf({ queues = [], settings, isEmulated }: Base): readonly string[] {
-  const named = queues.length > 0 ? queues : queuesIn(settings, isEmulated);
+/** @throws INVALID_SETTINGS */
+function requiredQueues(base: Base): readonly string[] {
+  const named = queuesOf(base);
   if (named.length > 0) return named;
   throw invalid('a delayed message needs a queue of Cloud Tasks: give connect queues, or set TASK_QUEUES (`terraform output task_queues`)');
 }

@@ -1,7 +1,7 @@
 import { malformed } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
-import { typeNameOf } from '../shared/core/message-limits.ts';
-import type { Draft, WithBody } from '../shared/core/publishing.ts';
+import { bytesOf, checkedAttributes, typeNameOf } from '../shared/core/message-limits.ts';
+import { type Draft, jsonTextOf } from '../shared/core/publishing.ts';
 import type { Delivered, Outgoing } from './connect.ts';
 
 const members: Readonly<Record<keyof Outgoing, true>> = {
@@ -18,10 +18,10 @@ const members: Readonly<Record<keyof Outgoing, true>> = {
 };
 
 /**
- * What is given to `publish`, as a draft. A member that was mistyped is an error: a message would go out at once that was to be delayed.
+ * What is given to `publish`, as a draft that shares no memory with it. A member that was mistyped is an error: a message would go out at once that was to be delayed.
  * @throws MALFORMED_MESSAGE, which quotes nothing of the message
  */
-export function draftOf(given: Outgoing): WithBody<Draft> {
+export function draftOf(given: Outgoing): Draft {
   if (typeof given !== 'object' || given === null) throw malformed(`the message is of type ${typeNameOf(given)}; it must be an object`);
   const unknown = Object.keys(given).find((name) => !Object.hasOwn(members, name));
   if (unknown !== undefined)
@@ -34,9 +34,13 @@ export function draftOf(given: Outgoing): WithBody<Draft> {
         ? 'the message has no body: give it json, text or data'
         : `${bodies.join(' and ')} are both set; a message has one body`,
     );
-  const head = { ...(key !== undefined && { key }), ...(attributes && { attributes }), ...(orderingKey !== undefined && { orderingKey }) };
-  if (json !== undefined) return { ...head, json };
-  return { ...head, data: text ?? data ?? '' };
+  const head = {
+    ...(key !== undefined && { key }),
+    ...(attributes && { attributes: checkedAttributes(attributes) }),
+    ...(orderingKey !== undefined && { orderingKey }),
+  };
+  const body = json === undefined ? (text ?? data ?? '') : jsonTextOf(json);
+  return { ...head, data: typeof body === 'string' ? body : bytesOf(body) };
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });

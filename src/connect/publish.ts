@@ -3,7 +3,6 @@ import { instantOf } from '../shared/core/due.ts';
 import { errorCodeOf, malformed, ToolkitError } from '../shared/core/errors.ts';
 import { fittingKey, fullTopicName } from '../shared/core/message.ts';
 import type { Publisher, System } from '../shared/core/ports.ts';
-import type { WithBody } from '../shared/core/publishing.ts';
 import { within } from '../shared/core/time.ts';
 import { storeError } from '../shared/firestore/records.ts';
 import { hasWritten } from '../shared/firestore/transactions.ts';
@@ -31,6 +30,8 @@ export type PublishingParts = {
   /** That of the sequencer. */
   readonly mode: 'outbox' | 'compact';
   readonly outboxes: () => Outboxes;
+  /** Resolves once the topic is known to exist. @throws NOT_FOUND, SERVICE_UNAVAILABLE */
+  readonly checkTopic?: (topic: string) => Promise<void>;
   /** Opened with the first delayed message. */
   readonly delays: () => Promise<DelaysWithin<Transaction>>;
 };
@@ -42,19 +43,20 @@ type Delay = {
   readonly name: string;
 };
 /** `draft` is as it was given, with its key. */
-type Prepared = { readonly draft: WithBody<SequencedDraft>; readonly unnumbered: Unnumbered; readonly delay: Delay | undefined };
+type Prepared = { readonly draft: SequencedDraft; readonly unnumbered: Unnumbered; readonly delay: Delay | undefined };
 
 /** How long a transaction of our own may take. */
 const transactionMs = 15_000;
 
 /** Sends each message its way: at once to its topic, by its stream's sequencer, through the ledger of delays, or with the user's transaction. */
-export function createPublishing({ projectId, publisher, system, mode, outboxes, delays }: PublishingParts) {
+export function createPublishing({ projectId, publisher, system, mode, outboxes, checkTopic, delays }: PublishingParts) {
   const { clock } = system;
   const publishAtOnce = createBatches(publisher);
 
   /** @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
-  const prepared = (topic: string, given: Outgoing): Prepared => {
+  const prepared = (topic: string, given: Outgoing, needsKey: boolean): Prepared => {
     const draft = { ...draftOf(given), topic: fullTopicName(topic, projectId) };
+    if (needsKey) keyed(draft);
     const { stream } = given;
     // A delayed message gets a number each time that it is published.
     const rules = { system, ...(!isDelayed(given) && { mode }) };
@@ -127,12 +129,11 @@ export function createPublishing({ projectId, publisher, system, mode, outboxes,
   };
 
   return async (topic: string, given: readonly Outgoing[], transaction: Transaction | undefined): Promise<Published[]> => {
+    // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
+    const group = given.map((one) => prepared(topic, one, Boolean(transaction)));
+    if (checkTopic) await checkTopic(topic);
     if (transaction) {
       refuseLate(transaction);
-      for (const one of given) keyed(draftOf(one));
-    }
-    const group = given.map((one) => prepared(topic, one));
-    if (transaction) {
       const { published } = await publishWithin(transaction, group, false);
       publishedIn.add(transaction);
       return published;
@@ -177,7 +178,8 @@ function delayOf({ id, delayMs, deliverAt }: Outgoing, topic: string, key: strin
   if (delayMs !== undefined && deliverAt !== undefined) throw malformed('delayMs and deliverAt are both set');
   // One message of a key, however often its publisher tries.
   const own = id ?? fittingKey(`${topic}/${key}`);
-  if (deliverAt !== undefined) return { id: own, when: { at: deliverAt }, name: 'deliverAt' };
+  if (deliverAt !== undefined)
+    return { id: own, when: { at: deliverAt instanceof Date ? new Date(deliverAt) : deliverAt }, name: 'deliverAt' };
   if (delayMs !== undefined && !(typeof delayMs === 'number' && delayMs >= 0))
     throw malformed(`delayMs is ${JSON.stringify(String(delayMs).slice(0, 40))}; it must be a number of ms from 0`);
   return { id: own, when: { inMs: delayMs ?? 0 }, name: 'delayMs' };

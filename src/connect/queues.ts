@@ -1,11 +1,16 @@
 import type { ReleaseTarget } from '../shared/google/tasks.ts';
 import type { Settings } from '../shell/settings.ts';
+import type { Base } from './toolkit.ts';
 
 /** The queues of the settings; where they name none, an emulator has one of its own. */
 export function queuesIn({ TASK_QUEUES, GOOGLE_CLOUD_PROJECT: project }: Settings, isEmulated: boolean): readonly string[] {
   const named = TASK_QUEUES.split(',').filter((queue) => queue !== '');
   return named.length === 0 && isEmulated ? [`projects/${project}/locations/local/queues/ptk`] : named;
 }
+
+/** The full names of a connection's queues: its option, else its settings. */
+export const queuesOf = ({ queues = [], settings, isEmulated }: Pick<Base, 'queues' | 'settings' | 'isEmulated'>): readonly string[] =>
+  queues.length > 0 ? queues : queuesIn(settings, isEmulated);
 
 /** Who publishes a delayed message when it is due. */
 export const releaseOf = ({ RELEASE_URL, RELEASE_ACCOUNT, RELEASE_SERVICE }: Settings): ReleaseTarget =>

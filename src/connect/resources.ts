@@ -32,6 +32,14 @@ export type Resources = ReturnType<typeof createResources>;
 /** The last part of a full name. */
 export const shortName = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
 
+/** @throws INVALID_SETTINGS */
+export function checkTopicName(given: string): void {
+  if (typeof given !== 'string' || !topicName.test(given))
+    throw invalid(
+      `the topic is ${JSON.stringify(String(given).slice(0, 100))}; a name has 3 to 255 letters, digits or -._~+%, the first a letter`,
+    );
+}
+
 /**
  * Topics and subscriptions, as they are first named. Where they may not be made, one that is not there is an error: a message that is numbered or
  * scheduled for it would wait for it for ever. Whoever may not look goes on without.
@@ -72,10 +80,7 @@ export function createResources({ pubsub, projectId, mayCreate, retryPolicy, log
     );
 
   const topic = (given: string): Promise<void> => {
-    if (!topicName.test(given))
-      throw invalid(
-        `the topic is ${JSON.stringify(String(given).slice(0, 100))}; a name has 3 to 255 letters, digits or -._~+%, the first a letter`,
-      );
+    checkTopicName(given);
     const name = fullTopicName(given, projectId);
     return once(name, async () => {
       if ((await read(`topic ${given}`, () => pubsub.topic(name).getMetadata())) !== 'missing') return;
@@ -86,6 +91,12 @@ export function createResources({ pubsub, projectId, mayCreate, retryPolicy, log
 
   return {
     topic,
+
+    /** The topic of a subscription's dead-letter policy, if it has one and may be read. Creates nothing. @throws SERVICE_UNAVAILABLE */
+    async deadLetterPolicyTopic(name: string): Promise<string | undefined> {
+      const found = await read(`subscription ${name}`, () => pubsub.subscription(name).getMetadata());
+      return typeof found === 'string' ? undefined : found.deadLetterPolicy?.deadLetterTopic || undefined;
+    },
 
     /** @param of the topic that it must be of @throws NOT_FOUND, INVALID_SETTINGS */
     async subscription(name: string, of: string | undefined): Promise<KnownSubscription | undefined> {

@@ -1,6 +1,5 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { type Handler, type LayerParts, nack, type VerdictHandler } from '../shared/core/delivery.ts';
-import { ToolkitError } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
 import { system as machine } from '../shared/core/time.ts';
@@ -13,11 +12,11 @@ import type { FifoParts } from '../shared/fifo/options.ts';
 import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
 import { firestoreFifoTransactions, firestoreInbox } from '../shared/firestore/transactions.ts';
 import { createOutbox } from '../shared/outbox/outbox.ts';
-import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
 import { startPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
 import { invalid } from '../shell/settings.ts';
 import type { Delivered, SubscribeOptions } from './connect.ts';
+import { deadLettersOf, noDeadLetters, noTopic } from './dead-letters.ts';
 import { delivered } from './message.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import type { Base } from './toolkit.ts';
@@ -50,7 +49,9 @@ export async function subscribe(
   const known = await resources.subscription(name, options.topic);
   const consumer = options.consumer ?? shortName(name);
   const layer: LayerParts = { consumer, system, log, ...(meter && { meter }) };
-  const deadLetters = await deadLettersOf(base, known);
+  const deadLetterTopic = base.deadLetterTopic ?? known?.deadLetterTopic;
+  if (deadLetterTopic !== undefined) await resources.topic(deadLetterTopic);
+  const deadLetters = deadLettersOf(base, known?.deadLetterTopic);
   const dedup = { ...lasting(known), ...options.dedup };
   if (known) checkFits(base, name, known.facts, { ...defaults, ...dedup });
   const inOrder = createConsumer(base, { ...layer, deadLetters }, handle, { ...options, dedup });
@@ -127,35 +128,7 @@ function checkFits({ log, isEmulated }: Base, name: string, facts: SubscriptionF
   if (!isEmulated) for (const { text } of findings) log.warn({ subscription: name, reason: text }, 'subscription does not fit');
 }
 
-/** Where what can never be handled goes: as `connect` was told, or where Pub/Sub itself sends what the subscription has given back too often. */
-async function deadLettersOf({ deadLetterTopic: given, publisher, resources, mayCreate }: Base, known: KnownSubscription | undefined) {
-  const topic = given ?? known?.deadLetterTopic;
-  if (topic !== undefined) {
-    await resources.topic(topic);
-    return deadLetterTopic(publisher, topic);
-  }
-  if (!mayCreate) return noDeadLetters;
-  return {
-    /** Its topic is made with the first letter, and a subscription that keeps them. */
-    async publish(message, verdict) {
-      await resources.subscription(ownLetters, ownLetters);
-      await deadLetterTopic(publisher, ownLetters).publish(message, verdict);
-    },
-  } satisfies DeadLetters;
-}
-
-const ownLetters = 'dead-letters';
-
-const noTopic = 'there is no topic for dead letters; give connect deadLetterTopic';
-
-/** A message that nobody may keep is not lost: it stays on its subscription. */
-const noDeadLetters: DeadLetters = {
-  publish: async (_, { reason, detail }) => {
-    throw new ToolkitError('SERVICE_UNAVAILABLE', `the message can never be handled (${reason}: ${detail}), and ${noTopic}`);
-  },
-};
-
-/** How long such a message waits: it would come again at once. */
+/** How long a message waits that has no dead-letter topic to go to: it would come again at once. */
 const keptMs = 60_000;
 
 const keepingLetters =

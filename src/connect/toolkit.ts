@@ -1,5 +1,6 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { Emulator } from '../emulator/server.ts';
+import type { RunningWork } from '../shared/core/due-work.ts';
 import { ToolkitError } from '../shared/core/errors.ts';
 import type { Log, Publisher, RecordStore, System } from '../shared/core/ports.ts';
 import { system as machine } from '../shared/core/time.ts';
@@ -15,12 +16,13 @@ import { redisDoneCache, redisRecordStore } from '../shared/redis/records.ts';
 import { duplicatesInFirestore, duplicatesInRedis, type KeepDuplicates, storedDuplicates } from '../shell/duplicates.ts';
 import { notingLongRuns } from '../shell/long-runs.ts';
 import { type Environment, invalid, type Settings } from '../shell/settings.ts';
+import { watchAbandonedDelays } from './abandoned-delays.ts';
 import { type Clients, type Emulators, openClients } from './clients.ts';
 import type { ConnectOptions, Outgoing, SubscribeOptions, Toolkit } from './connect.ts';
 import { delaysOf } from './delays.ts';
 import type { Later } from './later.ts';
 import { createPublishing, type Outboxes } from './publish.ts';
-import { createResources, type Resources } from './resources.ts';
+import { checkTopicName, createResources, type Resources } from './resources.ts';
 import { streamsOf } from './streams.ts';
 import { type RunningSubscription, subscribe } from './subscribe.ts';
 
@@ -75,8 +77,11 @@ export function createToolkit(given: Given): Toolkit {
   const duplicates = keep && storedDuplicates({ keep, system, log, meter: options.meter });
 
   let opened: (Outboxes & { readonly relay: RunningRelay | undefined }) | undefined;
+  let abandonedDelays: RunningWork | undefined;
   const outboxes = () => {
-    opened ??= openOutboxes(base, mode);
+    if (opened) return opened;
+    opened = openOutboxes(base, mode);
+    if (base.relays) abandonedDelays = watchAbandonedDelays(base, openedLater);
     return opened;
   };
   const base: Base = {
@@ -106,13 +111,25 @@ export function createToolkit(given: Given): Toolkit {
   const openedLater = (): Promise<Later> => {
     const opening = later ?? import('./later.ts').then(({ openLater }) => openLater(base));
     later = opening;
-    opening.catch(() => {
-      // Its queue may be there the next time.
-      if (later === opening) later = undefined;
-    });
+    opening.then(
+      // From here on this connection creates all tasks that are missing.
+      () => void abandonedDelays?.stop(),
+      () => {
+        // Its queue may be there the next time.
+        if (later === opening) later = undefined;
+      },
+    );
     return opening;
   };
-  const publishAll = createPublishing({ projectId, publisher, system, mode, outboxes, delays: async () => (await openedLater()).within });
+  const publishAll = createPublishing({
+    projectId,
+    publisher,
+    system,
+    mode,
+    outboxes,
+    checkTopic: resources.topic,
+    delays: async () => (await openedLater()).within,
+  });
   const subscriptions = new Set<RunningSubscription>();
   const underWay = new Set<Promise<unknown>>();
   let closing: Promise<void> | undefined;
@@ -137,6 +154,8 @@ export function createToolkit(given: Given): Toolkit {
     await Promise.all([...subscriptions].map((subscription) => subscription.close()));
     isClosed = true;
     await Promise.allSettled(underWay);
+    // First, because it may be opening the delays.
+    await abandonedDelays?.stop();
     await Promise.all([
       duplicates?.close(),
       opened?.sequencer.close(),
@@ -161,7 +180,7 @@ export function createToolkit(given: Given): Toolkit {
     },
     publish: (async (topic: string, message: Outgoing | readonly Outgoing[], { transaction } = {}) =>
       whileOpen(async () => {
-        await resources.topic(topic);
+        checkTopicName(topic);
         const published = await publishAll(topic, Array.isArray(message) ? message : [message as Outgoing], transaction);
         return Array.isArray(message) ? published : published[0];
       })) as Toolkit['publish'],

@@ -1,15 +1,15 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import express from 'express';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
+import { openToolkit } from '../../src/connect/open.ts';
 import { manualTime } from '../../src/emulator/time.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
-const { emulator, connectedAnew } = connections({ time });
-afterEach(() => vi.unstubAllEnvs());
+const { emulator, backlog, tasks, connected, connectedAnew, waitingKeys } = connections({ time });
 
 describe('a delayed message', () => {
   test('comes at its time by the clock of the emulator, and not before', async () => {
@@ -25,7 +25,7 @@ describe('a delayed message', () => {
     await time.advance(1);
     await until(3);
     expect(got.sort()).toEqual(['by date', 'by text', 'by wait']);
-    await expect.poll(() => emulator().pubsub.backlog()).toBe(0);
+    await expect.poll(() => backlog('calls')).toBe(0);
   });
 
   test('is moved, shown, listed and cancelled by its id, and replaced by the next one', async () => {
@@ -73,12 +73,53 @@ describe('a delayed message', () => {
     );
   });
 
+  test('that recurs is copied at the call', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('reports', handle);
+    const data = Buffer.from('1');
+    const scheduling = ptk.delays.schedule('reports', { id: 'copied', data }, { everyMs: 60_000 });
+    data.write('2');
+    await time.advance((await scheduling).dueAt.getTime() - time.nowMs());
+    await until(1);
+    await ptk.delays.cancel('copied');
+    expect(got).toEqual(['1']);
+  });
+
+  test('that can never be published becomes a dead letter', async () => {
+    const ptk = await connectedAnew();
+    await ptk.subscribe('dead-letters', recorder().handle).then((letters) => letters.close());
+    await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
+    await ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-delays'));
+    await time.advance(1_000);
+    await expect.poll(tasks).toEqual([]);
+    expect(waitingKeys('dead-letters')).toHaveLength(1);
+  });
+
+  test('that can never be published keeps its task where there is no dead-letter topic', async () => {
+    const creating = await connectedAnew();
+    await creating.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
+    await creating.firestore.recursiveDelete(creating.firestore.collection('ptk-delays'));
+    await creating.close();
+    const warnings: object[] = [];
+    const strict = await connected({ create: false, log: { ...silentLog, warn: (fields) => void warnings.push(fields) } });
+    // The first use of delays starts this connection's release server.
+    await strict.delays.get('none');
+    await time.advance(1_000);
+    await expect
+      .poll(() => warnings)
+      .toContainEqual(expect.objectContaining({ reason: expect.stringContaining('give connect deadLetterTopic') }));
+    expect(tasks()).toHaveLength(1);
+    // Later tests advance the same time, which would retry this task.
+    await emulator().reset();
+  });
+
   test('is released by the program’s own server where the emulator was told of one', async () => {
     const ptk = await connectedAnew();
     const { handle, until } = recorder();
     await ptk.subscribe('calls', handle);
     await ptk.publish('calls', { key: 'a', text: 'express', delayMs: 1_000 });
-    const [task] = emulator().tasks.pending();
+    const [task] = tasks();
     const app = express().use(express.json());
     app.post('/tasks/release', ptk.release);
     const servers = [app.listen(0, '127.0.0.1'), createServer(ptk.release).listen(0, '127.0.0.1')];
@@ -110,12 +151,10 @@ describe('a delayed message', () => {
 });
 
 describe('emulators that the variables of Google’s clients name', () => {
-  const named = () => {
-    for (const [name, value] of Object.entries(emulator().env)) vi.stubEnv(name, value);
-  };
-
   test('are used, and one that takes tasks is told who releases them', async () => {
-    named();
+    // Firestore's client reads its variable from process.env itself.
+    for (const [name, value] of Object.entries(emulator().env)) vi.stubEnv(name, value);
+    onTestFinished(() => void vi.unstubAllEnvs());
     const ptk = await connect({ projectId: 'by-variables', log: silentLog });
     const { handle, until } = recorder();
     await ptk.subscribe('calls', handle);
@@ -126,8 +165,9 @@ describe('emulators that the variables of Google’s clients name', () => {
   });
 
   test('are not mixed with Google Cloud: records of a test would stand among those of users', async () => {
-    named();
-    vi.stubEnv('FIRESTORE_EMULATOR_HOST', '');
-    await expect(connect({ projectId: 'mixed', log: silentLog })).rejects.toThrow('Pub/Sub is an emulator and Firestore is not');
+    const environment = { ...emulator().env, FIRESTORE_EMULATOR_HOST: '' };
+    await expect(openToolkit({ projectId: 'mixed', log: silentLog }, environment)).rejects.toThrow(
+      'Pub/Sub is an emulator and Firestore is not',
+    );
   });
 });

@@ -5,6 +5,7 @@ import { firestoreClient } from '../../src/shared/firestore/client.ts';
 import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 
 const { emulator, connectedAnew } = connections();
 
@@ -32,7 +33,7 @@ describe('parts that are given', () => {
     const ptk = await connectedAnew({ redis, store });
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
-    const message = { key: `${store} ${Date.now()}`, text: 'once' };
+    const message = { key: `${newKeyPrefix()}order`, text: 'once' };
     await ptk.publish('orders', message);
     await until(1);
     await ptk.publish('orders', [message, { key: `${message.key} next`, text: 'next' }]);

@@ -1,7 +1,8 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import type { Toolkit } from '../../src/connect/connect.ts';
 import { connections, recorder } from '../support/connected.ts';
 
-const { connectedAnew } = connections();
+const { connected, connectedAnew, waitingKeys } = connections();
 
 describe('a stream that stands still', () => {
   test('is named with its subscription, and goes on where it is told to', async () => {
@@ -21,16 +22,63 @@ describe('a stream that stands still', () => {
       'orders',
       ['a', 'b', 'c'].map((text) => ({ key: text, text, stream: 'order-17' })),
     );
-    await vi.waitUntil(async () => (await ptk.streams.blocked()).length > 0, { timeout: 15_000 });
+    await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
     expect(await ptk.streams.blocked()).toMatchObject([{ subscription: 'shipping', stream: 'order-17', state: 'blocked', last: 1 }]);
-    expect(await ptk.streams.status('other', 'order-17')).toMatchObject({ subscription: 'other', last: 3 });
+    await expect.poll(() => ptk.streams.status('other', 'order-17')).toMatchObject({ subscription: 'other', last: 3 });
     expect(await ptk.streams.skip('shipping', 'order-17', 7)).toMatchObject({ kind: 'refused' });
     isMended = true;
     expect(await ptk.streams.resume('shipping', 'order-17')).toMatchObject({ kind: 'done' });
     await until(6);
     expect(got.sort()).toEqual(['a', 'a', 'b', 'b', 'c', 'c']);
+    await expect.poll(() => ptk.streams.status('shipping', 'order-17')).toMatchObject({ state: 'idle', last: 3 });
     expect(await ptk.streams.blocked()).toEqual([]);
     expect(await ptk.streams.replay('shipping', 'order-17', 2)).toMatchObject({ kind: 'done', status: { last: 1 } });
     expect(await ptk.streams.reset('shipping', 'order-17', { to: 3 })).toMatchObject({ kind: 'done', status: { last: 3 } });
+  });
+});
+
+describe('a message that is skipped', () => {
+  /** Subscribes, and blocks stream `s` at its first message, whose key is `payment`. */
+  async function block(ptk: Toolkit): Promise<void> {
+    const fail = () => Promise.reject(new Error('no price'));
+    await ptk.subscribe('billing', fail, { topic: 'orders', fifo: { maxAttempts: 1 } });
+    await ptk.publish('orders', { key: 'payment', stream: 's', text: 'payment' });
+    await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ state: 'blocked', parked: 1, heldMs: 0 });
+  }
+
+  test.each(['the subscriber', 'another process'])('by %s goes to the topic of the subscription’s dead-letter policy', async (who) => {
+    const ptk = await connectedAnew();
+    await Promise.all([ptk.pubsub.createTopic('orders'), ptk.pubsub.createTopic('dead')]);
+    await ptk.pubsub.createSubscription('dead', 'dead');
+    const deadLetterPolicy = { deadLetterTopic: `projects/${ptk.projectId}/topics/dead`, maxDeliveryAttempts: 100 };
+    await ptk.pubsub.createSubscription('orders', 'billing', { deadLetterPolicy });
+    await block(ptk);
+    const operator = who === 'the subscriber' ? ptk : await connected({ create: false });
+    expect(await operator.streams.skip('billing', 's', 1)).toMatchObject({ kind: 'done' });
+    expect(waitingKeys('dead')).toEqual(['payment']);
+  });
+
+  test('goes to dead-letters where connect may create that topic', async () => {
+    const ptk = await connectedAnew();
+    await block(ptk);
+    expect(await ptk.streams.skip('billing', 's', 1)).toMatchObject({ kind: 'done' });
+    expect(waitingKeys('dead-letters')).toEqual(['payment']);
+  });
+
+  test('stays parked where there is no dead-letter topic: the skip is refused, and names the fix', async () => {
+    const ptk = await connectedAnew();
+    await block(ptk);
+    const strict = await connected({ create: false });
+    expect(await strict.streams.skip('billing', 's', 1)).toEqual({
+      kind: 'refused',
+      reason: expect.stringContaining('give connect deadLetterTopic'),
+    });
+    expect(await ptk.streams.status('billing', 's')).toMatchObject({ state: 'blocked', last: 0, parked: 1 });
+  });
+
+  test('needs no dead-letter topic if it has not arrived', async () => {
+    const ptk = await connectedAnew({ create: false });
+    await ptk.streams.reset('billing', 's', { epoch: 1, to: 0 });
+    expect(await ptk.streams.skip('billing', 's', 1)).toMatchObject({ kind: 'done', status: { last: 1 } });
   });
 });

@@ -1,7 +1,8 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 
-const { connected, connectedAnew } = connections();
+const { connected, connectedAnew, tasks } = connections();
 
 describe('what is published in a transaction', () => {
   test('comes once it has committed, in the order of its stream, also where a message waits for its time', async () => {
@@ -75,10 +76,32 @@ describe('what is published in a transaction', () => {
     const next = await connected();
     const { got, handle, until } = recorder();
     await next.subscribe('billing', handle, { topic: 'orders' });
-    // What delays messages is opened with the first call that needs it, or where the settings name queues.
-    expect(await next.delays.get('none')).toBeUndefined();
     await until(2);
     expect(got.sort()).toEqual(['later', 'now']);
+  });
+
+  test('has its task once close() has resolved, also if the connection had not yet seen the commit', async () => {
+    const job = await connectedAnew();
+    const { firestore: db } = job;
+    // Hides the commit from the listener, which would otherwise race with close().
+    const listen = vi.spyOn(Object.getPrototypeOf(db.collection('any').limit(1)), 'onSnapshot').mockReturnValue(() => {});
+    onTestFinished(() => listen.mockRestore());
+    await db.runTransaction((transaction) => job.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+    await job.close();
+    expect(tasks()).toHaveLength(1);
+  });
+
+  test('is reported, and left alone, by a process that has other queues', async () => {
+    const dying = await connectedAnew({ relay: false });
+    await dying.firestore.runTransaction((transaction) =>
+      dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
+    );
+    await dying.close();
+    const warn = vi.fn();
+    await connected({ queues: [`projects/${dying.projectId}/locations/local/queues/other`], log: { ...silentLog, warn } });
+    const queue = `projects/${dying.projectId}/locations/local/queues/ptk`;
+    await expect.poll(() => warn.mock.calls).toContainEqual([{ queue }, expect.stringContaining('has no task')]);
+    expect(tasks()).toEqual([]);
   });
 
   test('can be cancelled from the commit on, before anybody has made its task', async () => {
@@ -139,6 +162,17 @@ describe('what is published in a transaction', () => {
       ),
     );
     await expect(sameId).rejects.toThrow('two messages of one call are delayed under the id "x"');
+  });
+
+  test('never gives one sequence number to the messages of concurrent calls', async () => {
+    const ptk = await connectedAnew();
+    await ptk.publish('orders', { key: 'created', stream: 's', text: 'created' });
+    const concurrently = (...streams: string[]) =>
+      ptk.firestore.runTransaction((transaction) =>
+        Promise.all(streams.map((stream, index) => ptk.publish('orders', { key: `item-${index}`, stream, text: 'item' }, { transaction }))),
+      );
+    await expect(concurrently('s', 's')).rejects.toThrow('two concurrent calls in one transaction publish to stream "s"');
+    expect(await concurrently('s', 't')).toMatchObject([{ sequence: 2 }, { sequence: 1 }]);
   });
 
   test('is not told twice where the transaction has to run again', async () => {

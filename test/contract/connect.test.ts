@@ -64,7 +64,7 @@ describe('connect', () => {
       expect(context.signal.aborted).toBe(false);
     });
     await ptk.publish('billing', { key: 'k', json: { grüße: [1, null] }, attributes: { kind: 'order' } });
-    await vi.waitUntil(() => seen.length > 0, { timeout: 15_000 });
+    await expect.poll(() => seen.length).toBeGreaterThan(0);
     const text = '{"grüße":[1,null]}';
     expect(seen).toEqual([[{ grüße: [1, null] }, text, text, 'order', 'k']]);
   });
@@ -90,9 +90,39 @@ describe('connect', () => {
     const tries = vi.fn((message) => message.json());
     await strict.subscribe('billing', tries);
     await ptk.publish('billing', { key: 'k', text: 'no JSON' });
-    await vi.waitUntil(() => tries.mock.calls.length > 1, { timeout: 15_000 });
+    await expect.poll(() => tries.mock.calls.length).toBeGreaterThan(1);
     await strict.close();
     expect(backlog('billing')).toBe(1);
+  });
+});
+
+describe('a message is copied at the call', () => {
+  test.each([
+    ['without a stream', {}],
+    ['in a stream', { stream: 's' }],
+    ['with a delay', { delayMs: 0 }],
+  ])('so its buffer, value and attributes can be reused at once: %s', async (_, how) => {
+    const ptk = await connectedAnew();
+    const got: string[] = [];
+    await ptk.subscribe('orders', (message) => void got.push(`${message.text()} ${message.attributes.n}`));
+    const [data, json, attributes] = [Buffer.alloc(1), { n: 0 }, { n: '' }];
+    const calls = [1, 2].flatMap((n) => {
+      data.write(String(n));
+      json.n = n;
+      attributes.n = String(n);
+      return [ptk.publish('orders', { ...how, data, attributes }), ptk.publish('orders', { ...how, json, attributes })];
+    });
+    await Promise.all(calls);
+    await expect.poll(() => got.length).toBe(4);
+    expect(got.sort()).toEqual(['1 1', '2 2', '{"n":1} 1', '{"n":2} 2']);
+  });
+
+  test('and so is the Date at which it is due', async () => {
+    const ptk = await connectedAnew();
+    const deliverAt = new Date('2099-01-01T00:00:00Z');
+    const publishing = ptk.publish('orders', { text: 'a', deliverAt });
+    deliverAt.setUTCFullYear(2100);
+    expect((await publishing).dueAt).toEqual(new Date('2099-01-01T00:00:00Z'));
   });
 });
 

@@ -6,14 +6,16 @@ import '../../src/connect/later.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/emulator/server.ts';
 import type { Time } from '../../src/emulator/time.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
+import { newProjectId } from './unique-names.ts';
+import { hangMs } from './until.ts';
 
 /** One emulator for the tests of a file, each of which has a project of its own; what a test connects is closed after it. */
 export function connections<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}) {
   let emulator: Emulator<T>;
-  let project = 0;
+  let projectId = newProjectId();
   const open: Toolkit[] = [];
   beforeAll(async () => {
-    emulator = await startEmulator(options);
+    emulator = await startEmulator({ faults: { seed: 1, rules: [] }, ...options });
   });
   afterEach(async () => {
     await Promise.all(open.splice(0).map((ptk) => ptk.close()));
@@ -21,19 +23,24 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
   });
   afterAll(() => emulator.close());
   const connected = async (given: ConnectOptions = {}): Promise<Toolkit> => {
-    const ptk = await connect({ projectId: `shop-${project}`, emulator, log: shownOnFailure(), ...given });
+    const ptk = await connect({ projectId, emulator, log: shownOnFailure(), ...given });
     open.push(ptk);
     return ptk;
   };
   return {
     emulator: () => emulator,
     /** Of this test's project alone: an earlier test leaves a duplicate behind that came while its connection closed. */
-    backlog: (subscription: string) => emulator.pubsub.backlog(`projects/shop-${project}/subscriptions/${subscription}`),
+    backlog: (subscription: string) => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${subscription}`),
+    /** The keys of the messages that wait on a subscription of this test's project. */
+    waitingKeys: (subscription: string) =>
+      emulator.pubsub.messages(`projects/${projectId}/subscriptions/${subscription}`).map(({ message }) => message.attributes['ptk-key']),
+    /** The tasks of this test's project. */
+    tasks: () => emulator.tasks.pending().filter(({ name }) => name.startsWith(`projects/${projectId}/`)),
     /** Another process of the same project. */
     connected,
     /** The first of a project. */
     connectedAnew(given?: ConnectOptions): Promise<Toolkit> {
-      project += 1;
+      projectId = newProjectId();
       return connected(given);
     },
   };
@@ -54,6 +61,6 @@ export function recorder() {
   return {
     got,
     handle: async (message: { text(): string }) => void got.push(message.text()),
-    until: (count: number) => vi.waitUntil(() => got.length >= count, { timeout: 15_000 }),
+    until: (count: number) => vi.waitUntil(() => got.length >= count, { timeout: hangMs }),
   };
 }

@@ -4,6 +4,7 @@ import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { realTime, type Time } from '../../src/emulator/time.ts';
 import { isOfficial, notRun, officialFirestore } from './official.ts';
 import { firestoreClient } from './targets.ts';
+import { newProjectId } from './unique-names.ts';
 
 export type Databases<T extends Time> = {
   readonly emulator: Emulator<T>;
@@ -17,7 +18,6 @@ export async function firestoreDatabases<T extends Time = Time>(time: T = realTi
   const isManual = 'advance' in time;
   const address = isOfficial ? officialFirestore() : emulator.firestore.address;
   const clients: Firestore[] = [];
-  let projects = 0;
   afterAll(async () => {
     await Promise.all(clients.map((client) => client.terminate()));
     await emulator.close();
@@ -28,8 +28,7 @@ export async function firestoreDatabases<T extends Time = Time>(time: T = realTi
     },
     open() {
       if (isOfficial && isManual) notRun('manual time');
-      // Google's emulator keeps what the test before has left.
-      const projectId = `ptk-database-${process.pid}-${Date.now()}-${++projects}`;
+      const projectId = newProjectId();
       return {
         projectId,
         client() {

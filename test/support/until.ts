@@ -1,7 +1,7 @@
 import waitFor from 'p-wait-for';
 
 /** Only a hang takes this long, also on a busy machine. */
-export const hangMs = 120_000;
+export const hangMs = 90_000;
 
 /**
  * Waits for a condition, in code that runs outside Vitest; inside it, use `vi.waitUntil` or `expect.poll`.
