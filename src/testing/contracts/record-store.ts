@@ -152,8 +152,9 @@ export function recordTests<R extends Revised>(
     test(`what is kept ${howLong} stays, and tells its age by the store's own clock`, async () => {
       const [store, key] = [await open(), newKey()];
       await store.put(key, recordOf('a', 1), 'absent', kept);
-      const first = await there(store, key);
-      const later = await readLater(store, key);
+      const first = await dated(store, key);
+      await readLater(store, key);
+      const later = await dated(store, key);
       assert.ok(first.writtenAtMs <= first.nowMs + roundedMs, 'a record was written after it is read');
       assert.ok(Math.abs(later.writtenAtMs - first.writtenAtMs) <= roundedMs, 'the instant of a write moves');
     });
@@ -164,7 +165,7 @@ export function recordTests<R extends Revised>(
     const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
     const before = await readLater(store, key);
     await store.put(key, recordOf('a', 2), version, keepMs);
-    const { writtenAtMs } = await there(store, key);
+    const { writtenAtMs } = await dated(store, key);
     assert.ok(writtenAtMs >= before.nowMs - roundedMs, 'a write is dated before a read that came before it');
   });
 
@@ -206,6 +207,15 @@ async function there<R extends Revised>(store: RecordStore<R>, key: string): Pro
   const stored = await store.get(key);
   assert.ok(stored, 'a record that must be kept is gone');
   return stored;
+}
+
+/**
+ * Of three reads, the one with the latest `writtenAtMs`. A store that reads its clock and then the time to live, as Redis 7.0 does, dates a
+ * write too early when its process is suspended between the two.
+ */
+async function dated<R extends Revised>(store: RecordStore<R>, key: string): Promise<Stored<R>> {
+  const reads = [await there(store, key), await there(store, key), await there(store, key)];
+  return reads.reduce((latest, read) => (read.writtenAtMs > latest.writtenAtMs ? read : latest));
 }
 
 /** Reads until the store's clock has gone on. */
