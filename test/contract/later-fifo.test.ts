@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import type { Handler } from '../../src/shared/core/delivery.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { cursorKeyOf } from '../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
@@ -9,6 +8,7 @@ import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { context, numbered } from '../support/memory-fifo-processes.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const givenBack = { kind: 'nack', reason: 'storeUnavailable' };

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { hash } from '../../src/shared/core/message.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing } from '../support/emulator-sequencing.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const idOf = (key: string, stream = 's') => `ptk-outbox/${hash(stream)}~${hash(key)}`;

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 
 const databases = await firestoreDatabases();
@@ -154,7 +154,7 @@ describe.concurrent('publishWithin', () => {
     const held = await leases.get('043a718774c572bd8a25adbeb1bfcd5c0256ae11cecf9f9c3f925d0e52beaf89');
     await leases.put(
       `043a718774c572bd8a25adbeb1bfcd5c0256ae11cecf9f9c3f925d0e52beaf89`,
-      { rev: 9, runId: 'other', leaseMs: 30_000 },
+      { rev: 9, runId: 'other', leaseMs: 600_000 },
       held?.version ?? '',
       'forever',
     );

@@ -1,36 +1,37 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { publisherByHand } from '../support/by-hand.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { listenTo } from '../support/received.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 const databases = await firestoreDatabases();
 const clients: PubSub[] = [];
 afterAll(() => Promise.all(clients.map((client) => client.close())));
-let topics = 0;
 
 /** A publisher without the toolkit, and the toolkit's publishers and relays beside it, each with clients of its own. */
 async function setUp(stream = 's') {
   const parts = sequencing(databases, system);
-  const pubsub = new PubSub({ projectId: 'ptk-protocol', apiEndpoint: databases.emulator.pubsub.address });
+  const pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: databases.emulator.pubsub.address });
   clients.push(pubsub);
-  const topic = `orders-${++topics}`;
+  const topic = 'orders';
   await pubsub.createTopic(topic);
   const inbox = await listenTo(pubsub, topic);
   onTestFinished(() => inbox.close());
   const publisher = pubsubPublisher(pubsub);
   const hand = publisherByHand(parts.client(), stream, topic);
-  const { publish } = parts.sequencer({ publisher });
+  const { publish, flush } = parts.sequencer({ publisher });
   return {
     hand,
     inbox,
     /** By hand: S4. */
     send: (key: string, attributes: Record<string, string>) =>
       pubsub.topic(topic).publishMessage({ data: Buffer.from(`body of ${key}`), attributes }),
-    publish: (key: string) => publish(draft(key, { stream, topic })),
+    /** Waits for the mark too, without which a relay would publish a copy. */
+    publish: (key: string) => publish(draft(key, { stream, topic })).finally(() => flush()),
     relay: parts.relay({ publisher }),
     /** Number and key of what came to the topic, in its order. */
     received: async (count: number) =>

@@ -1,24 +1,25 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { createPublisher } from '../../src/shared/core/publishing.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { listenTo } from '../support/received.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 let backend: Backend;
 let pubsub: PubSub;
-const projectId = 'ptk-publisher';
+let projectId: string;
 
 beforeAll(async () => {
   backend = await startBackend();
+});
+beforeEach(() => {
+  projectId = newProjectId();
   pubsub = new PubSub({ projectId, apiEndpoint: backend.pubsub.address });
+  return () => pubsub.close();
 });
-
-afterAll(async () => {
-  await pubsub.close();
-  await backend.close();
-});
+afterAll(() => backend.close());
 
 describe('Publisher on Pub/Sub', () => {
   test('publishes in the order given, byte for byte, and tells the ids', async () => {
@@ -62,6 +63,7 @@ describe('Publisher on Pub/Sub', () => {
   });
 
   test('a client that is closed publishes no more', async () => {
+    await pubsub.createTopic('strict');
     const closed = new PubSub({ projectId, apiEndpoint: backend.pubsub.address });
     await closed.close();
     const publishing = pubsubPublisher(closed).publish('strict', [{ data: Buffer.from('x'), attributes: {} }]);

@@ -1,8 +1,8 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { manualTime } from '../../src/emulator/time.ts';
 import { ack } from '../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
@@ -10,19 +10,24 @@ import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { gate } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
+/** No ack deadline of the embedded emulator passes unless a test advances this. */
+const time = manualTime();
 let emulator: Backend;
 let pubsub: PubSub;
 
 beforeAll(async () => {
-  emulator = await startBackend();
-  pubsub = new PubSub({ projectId: 'ptk-pull', apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  emulator = await startBackend({ time });
 });
 
-afterAll(async () => {
-  await pubsub.close();
-  await emulator.close();
+beforeEach(() => {
+  pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  return () => pubsub.close();
 });
+
+afterAll(() => emulator.close());
 
 test('with the real client, a message whose handler ends during close is acked and does not come again', async () => {
   const [topic] = await pubsub.createTopic('orders');
@@ -45,6 +50,8 @@ test('with the real client, a message whose handler ends during close is acked a
   const closed = pull.close();
   hold.open();
   await closed;
+  // A message that was not acked would be available again after this.
+  await time.advance(600_000);
 
   const last = gate();
   const received: string[] = [];

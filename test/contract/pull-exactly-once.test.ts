@@ -1,32 +1,37 @@
 import { PubSub, type Message as PubsubMessage } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
+import { manualTime } from '../../src/emulator/time.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { type Gate, gate } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { neverExtending } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 /** Google's emulator is not asked: it knows no exactly-once delivery. */
 let emulator: Emulator;
 let pubsub: PubSub;
+const time = manualTime();
 const unhandled: unknown[] = [];
 const keepUnhandled = (reason: unknown) => void unhandled.push(reason);
 
 beforeAll(async () => {
   process.on('unhandledRejection', keepUnhandled);
-  emulator = await startEmulator();
-  pubsub = new PubSub({ projectId: 'ptk-exactly', apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  emulator = await startEmulator({ time });
 });
 
-beforeEach(() => emulator.faults.replace([]));
+beforeEach(() => {
+  emulator.faults.replace([]);
+  pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  return () => pubsub.close();
+});
 
 afterAll(async () => {
-  await pubsub.close();
   await emulator.close();
   process.off('unhandledRejection', keepUnhandled);
 });
@@ -59,11 +64,13 @@ describe('with exactly-once delivery and the real client', () => {
   test('a message whose ack is refused comes again, and is acked without a second run', async () => {
     let runs = 0;
     emulator.faults.add({ kind: 'refuse-ack', times: 1 });
-    const { pull, deliveries, counted } = await pulled('ack', async () => {
+    const { pull, subscription, deliveries, counted } = await pulled('ack', async () => {
       runs += 1;
     });
-    await expect.poll(() => deliveries.length, { timeout: 10_000 }).toBe(2);
-    await expect.poll(() => emulator.pubsub.backlog()).toBe(0);
+    await expect.poll(() => counted).toEqual(['ptk.pull.ack_failed']);
+    await time.advance(1_000);
+    await expect.poll(() => deliveries.length).toBe(2);
+    await expect.poll(() => emulator.pubsub.backlog(subscription.name)).toBe(0);
     await pull.close();
     expect([runs, counted]).toEqual([1, ['ptk.pull.ack_failed']]);
     expect(unhandled).toEqual([]);
@@ -88,9 +95,10 @@ describe('with exactly-once delivery and the real client', () => {
     // What the client itself calls, up to 54 s later.
     await expect(first?.modAckWithResponse(60)).rejects.toThrow('INVALID');
     expect(signal?.reason).toMatchObject({ message: expect.stringContaining('Pub/Sub refused to extend the delivery: INVALID') });
-    await expect.poll(() => deliveries.length, { timeout: 10_000 }).toBe(2);
+    await time.advance(1_000);
+    await expect.poll(() => deliveries.length).toBe(2);
     hold.open();
-    await expect.poll(() => emulator.pubsub.backlog()).toBe(0);
+    await expect.poll(() => emulator.pubsub.backlog(subscription.name)).toBe(0);
     await pull.close();
     expect([runs, counted]).toEqual([1, ['ptk.pull.extension_ended refused']]);
     expect(unhandled).toEqual([]);

@@ -1,22 +1,24 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { checkedSubscription, subscriptionOf } from '../../src/shared/transports/subscription.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { isOfficial } from '../support/official.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 let emulator: Backend;
 let pubsub: PubSub;
 
 beforeAll(async () => {
   emulator = await startBackend();
-  pubsub = new PubSub({ projectId: 'ptk-facts', apiEndpoint: emulator.pubsub.address, emulatorMode: true });
 });
 
-afterAll(async () => {
-  await pubsub.close();
-  await emulator.close();
+beforeEach(() => {
+  pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  return () => pubsub.close();
 });
+
+afterAll(() => emulator.close());
 
 test('what a subscription says of itself is read', async () => {
   const [topic] = await pubsub.createTopic({ name: 'orders', messageRetentionDuration: { seconds: 1_209_600 } });
@@ -67,5 +69,5 @@ test('one that is not there is warned about and does not hinder the start', asyn
   const warned: object[] = [];
   const log = { ...silentLog, warn: (fields: object) => void warned.push(fields) };
   expect(await checkedSubscription(pubsub.subscription('missing'), { log })).toBeUndefined();
-  expect(warned).toMatchObject([{ subscription: 'projects/ptk-facts/subscriptions/missing' }]);
+  expect(warned).toMatchObject([{ subscription: `projects/${pubsub.projectId}/subscriptions/missing` }]);
 });

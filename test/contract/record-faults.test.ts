@@ -2,7 +2,6 @@ import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
 import { hash } from '../../src/shared/core/message.ts';
 import type { Log, RecordStore } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { createIdempotent } from '../../src/shared/dedup/idempotent.ts';
@@ -14,6 +13,8 @@ import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 
 const databases = await firestoreDatabases();
 const db = databases.open().client();
@@ -42,7 +43,7 @@ async function expectUnreadable(store: RecordStore<DedupRecord>, key: string, na
 describe('a Redis key that is no record', () => {
   let client: Awaited<ReturnType<typeof connect>>;
   const connect = () => createClient({ url: inject('redisUrl') }).connect();
-  const prefix = `ptk:faults-${process.pid}:`;
+  const prefix = newKeyPrefix();
   const nameOf = (key: string) => `${prefix}c:${hash(key)}`;
   beforeAll(async () => {
     client = await connect();

@@ -3,6 +3,7 @@ import { createClient, createClientPool, createCluster, RESP_TYPES } from 'redis
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
 import { ioredisClient } from '../../src/shared/redis/client.ts';
 import { checkRedis, redisDoneCache, redisRecordStore } from '../../src/shared/redis/records.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 import { note } from './record-store.ts';
 
 const url = inject('redisUrl');
@@ -62,7 +63,8 @@ describe('what a client makes of an answer', () => {
     ['numbers as text', () => createClient({ url, commandOptions: { typeMapping: { [RESP_TYPES.NUMBER]: String } } }).connect()],
   ])('%s: won, lost, read, absent, evicted', async (name, connect) => {
     const client = await connect();
-    const store = redisRecordStore<ReturnType<typeof note>>(client, `ptk:reply-${process.pid}:`);
+    const prefix = newKeyPrefix();
+    const store = redisRecordStore<ReturnType<typeof note>>(client, prefix);
     const key = `c~${name}`;
     expect(await store.get(key)).toBeUndefined();
     expect(await store.put(key, note('a', 1, 'grüße'), 'absent', 60_000)).toEqual({ version: '1.a' });
@@ -70,16 +72,16 @@ describe('what a client makes of an answer', () => {
       conflict: { record: note('a', 1, 'grüße'), version: '1.a' },
     });
     expect(await store.get(key)).toMatchObject({ record: note('a', 1, 'grüße') });
-    await client.del(`ptk:reply-${process.pid}:c:${name}`);
+    await client.del(`${prefix}c:${name}`);
     expect(await store.put(key, note('a', 2), '1.a', 60_000)).toEqual({ conflict: undefined });
-    expect(await checkRedis(client, `ptk:reply-${process.pid}:`)).toBe('noeviction');
+    expect(await checkRedis(client, prefix)).toBe('noeviction');
     await client.close();
   });
 
   test('a pool of clients does as well as one', async () => {
     const pool = createClientPool({ url });
     await pool.connect();
-    const store = redisRecordStore<ReturnType<typeof note>>(pool, `ptk:pool-${process.pid}:`);
+    const store = redisRecordStore<ReturnType<typeof note>>(pool, newKeyPrefix());
     const results = await Promise.all(Array.from({ length: 20 }, (_, run) => store.put('c~k', note(`r${run}`), 'absent', 60_000)));
     expect(results.filter((result) => 'version' in result)).toHaveLength(1);
     await pool.close();

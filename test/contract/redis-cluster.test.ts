@@ -21,16 +21,20 @@ recordStoreSuite('redis cluster', async () => {
 
 describe('redisRecordStore on a cluster', () => {
   test('has its keys on every node', async () => {
-    for (const keys of await redis.sizes()) expect(keys).toBeGreaterThan(0);
+    const cluster = await connect();
+    const store = redisRecordStore<Note>(cluster, 'ptk:spread:');
+    for (let index = 0; index < 20; index++) await store.put(`c~${index}`, note('r'), 'absent', 3_600_000);
+    expect((await redis.sizes()).map((keys) => keys > 0)).toEqual([true, true, true]);
+    await cluster.close();
   });
 
   test('goes on with a node that has forgotten the scripts', async () => {
     const cluster = await connect();
     const store = redisRecordStore<Note>(cluster, 'ptk:forgotten:');
     const keys = Array.from({ length: 20 }, (_, index) => `c~${index}`);
-    for (const key of keys) await store.put(key, note('r'), 'absent', 60_000);
+    for (const key of keys) await store.put(key, note('r'), 'absent', 3_600_000);
     await redis.forgetScripts();
-    for (const key of keys) expect(await store.put(key, note('r', 2), '1.r', 60_000)).toEqual({ version: '2.r' });
+    for (const key of keys) expect(await store.put(key, note('r', 2), '1.r', 3_600_000)).toEqual({ version: '2.r' });
     await cluster.close();
   });
 
@@ -38,9 +42,9 @@ describe('redisRecordStore on a cluster', () => {
     const cluster = await connect();
     const store = redisRecordStore<Note>(cluster, 'ptk:dedup:');
     for (const key of ['a', 'b', 'c', 'd', 'e', 'f']) {
-      await store.put(`c~${key}`, note('r'), 'absent', 60_000);
-      await store.put(`c~${key}`, note('r', 2), '1.r', 60_000);
-      expect(await cluster.pTTL(`ptk:dedup:c:${key}`)).toBeGreaterThan(50_000);
+      await store.put(`c~${key}`, note('r'), 'absent', 3_600_000);
+      await store.put(`c~${key}`, note('r', 2), '1.r', 3_600_000);
+      expect(await cluster.pTTL(`ptk:dedup:c:${key}`)).toBeGreaterThan(3_000_000);
     }
     expect(await checkRedis(cluster, 'ptk:dedup:')).toBe('noeviction');
     await cluster.close();

@@ -3,27 +3,28 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ack } from '../../src/shared/core/delivery.ts';
 import type { Message } from '../../src/shared/core/message.ts';
 import type { Revised } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { type FaultyRedis, startFaultyRedis } from '../support/redis-faults.ts';
 import { type RedisServer, startRedisServer } from '../support/redis-server.ts';
+import { hangMs } from '../support/until.ts';
 
 type Client = Awaited<ReturnType<typeof connect>>;
 
 const connect = (url: string) =>
-  createClient({ url })
+  createClient({ url, commandOptions: { timeout: hangMs } })
     // Without a listener a broken connection would end the process.
     .on('error', () => undefined)
     .connect();
 /** One try to own a key for so long; answers the owner that is there, or nil to the winner. */
-const claim = (client: Client, key: string, token: string, keepMs = 60_000) =>
+const claim = (client: Client, key: string, token: string, keepMs = 3_600_000) =>
   client.set(key, token, { condition: 'NX', expiration: { type: 'PX', value: keepMs }, GET: true });
 
 /** A worker that remembers nothing itself: every delivery asks the store. */
-function worker(client: Client, storeTimeoutMs = 2_000) {
+function worker(client: Client, storeTimeoutMs = 60_000) {
   const store = redisRecordStore<DedupRecord>(client, 'ptk:dedup:');
   const runs: string[] = [];
   const handle = async ({ attributes }: Message) => void runs.push(attributes['ptk-key'] ?? '');
@@ -56,13 +57,15 @@ describe('Redis, a primary and a replica', () => {
   });
 
   test('G96: the end of its time frees a key, and not before', async () => {
-    const takenAtMs = performance.now();
+    const serverMs = async () => {
+      const [seconds, microseconds] = await client.time();
+      return Number(seconds) * 1_000 + Number(microseconds) / 1_000;
+    };
+    const takenAtMs = await serverMs();
     expect(await claim(client, 'expiring', 'first', 100)).toBeNull();
-    const owners: (string | null)[] = [];
-    do owners.push(await claim(client, 'expiring', 'second'));
-    while (owners.at(-1) !== null);
-    expect(performance.now() - takenAtMs).toBeGreaterThanOrEqual(99);
-    expect(new Set(owners.slice(0, -1))).toEqual(new Set(['first']));
+    for (let owner = await claim(client, 'expiring', 'second'); owner !== null; owner = await claim(client, 'expiring', 'second'))
+      expect(owner).toBe('first');
+    expect((await serverMs()) - takenAtMs).toBeGreaterThanOrEqual(99);
     expect(await client.get('expiring')).toBe('second');
   });
 
@@ -136,11 +139,14 @@ describe('Redis, out of memory', () => {
   });
 
   test('G96: noeviction refuses the claim instead: the message does not run and comes again; a duplicate is still known', async () => {
-    const { runs, deliver } = worker(client, 200);
+    const { runs, deliver } = worker(client);
+    // A refused claim is sent again until the store's timeout is over.
+    const hasty = worker(client, 100);
     await deliver('early');
     await client.configSet({ 'maxmemory-policy': 'noeviction', maxmemory: '1' });
     await expect(client.set('any', 'x')).rejects.toThrow('OOM');
-    expect(await deliver('late')).toMatchObject({ kind: 'nack' });
+    expect(await hasty.deliver('late')).toMatchObject({ kind: 'nack' });
+    expect(hasty.runs).toEqual([]);
     expect(await deliver('early')).toEqual(ack('duplicate'));
     expect(runs).toEqual(['early']);
     await client.configSet('maxmemory', '0');

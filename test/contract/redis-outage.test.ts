@@ -1,21 +1,26 @@
 import { createServer, type Socket } from 'node:net';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { freePort } from '../../src/cli/processes.ts';
 import { ack } from '../../src/shared/core/delivery.ts';
-import type { Log } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
+import type { Log, System } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { ioredisClient, type RedisClient } from '../../src/shared/redis/client.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { gate } from '../support/manual-system.ts';
+import { gate, manualSystem } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { startFaultyRedis } from '../support/redis-faults.ts';
 import { type RedisServer, startRedisServer } from '../support/redis-server.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 
-const prefix = 'ptk:dedup:';
+let prefix: string;
+beforeEach(() => {
+  prefix = newKeyPrefix();
+});
+
 const open = (url: string, options = {}) =>
   createClient({ url, socket: { reconnectStrategy: 20 }, ...options })
     // Without a listener a broken connection would end the process.
@@ -24,13 +29,13 @@ const isReady = (client: { once(event: 'ready', listener: () => void): unknown }
   new Promise<void>((resolve) => client.once('ready', resolve));
 
 /** A worker that remembers nothing itself, and what it tells the world. */
-function worker(client: RedisClient, meanwhile: () => Promise<unknown> = async () => undefined) {
+function worker(client: RedisClient, meanwhile: () => Promise<unknown>, machine: System = system, storeTimeoutMs = 60_000) {
   const [told, counted, runs]: [string[], string[], string[]] = [[], [], []];
   const tell = (fields: object) => void told.push(JSON.stringify(fields));
   const log: Log = { ...silentLog, warn: tell, error: tell };
   const meter = { record: (name: string) => void counted.push(name) };
   const store = redisRecordStore<DedupRecord>(client, prefix);
-  const dedup = createDedup({ consumer: 'c', store, system, log, meter, options: { storeTimeoutMs: 300 } });
+  const dedup = createDedup({ consumer: 'c', store, system: machine, log, meter, options: { storeTimeoutMs } });
   const deliver = dedup(async ({ attributes }) => {
     runs.push(attributes['ptk-key'] ?? '');
     await meanwhile();
@@ -43,6 +48,8 @@ function worker(client: RedisClient, meanwhile: () => Promise<unknown> = async (
 
 describe('Redis that cannot be asked', () => {
   const unavailable = { kind: 'nack', reason: 'storeUnavailable' };
+  /** No call can succeed here, so its timeout may be short. */
+  const hastyWorker = (client: RedisClient) => worker(client, async () => undefined, system, 100);
 
   const node = (port: number, options = {}) => {
     const client = open(`redis://127.0.0.1:${port}`, options);
@@ -59,7 +66,7 @@ describe('Redis that cannot be asked', () => {
     ['is one of ioredis', io],
   ])('at a closed port, by a client that %s: nothing runs and nothing is acked', async (_, connect) => {
     const { client, destroy } = connect(await freePort());
-    const { runs, told, deliver } = worker(client);
+    const { runs, told, deliver } = hastyWorker(client);
     expect(await Promise.all(['a', 'b', 'c'].map(deliver))).toMatchObject([unavailable, unavailable, unavailable]);
     expect(runs).toEqual([]);
     expect(told).toHaveLength(3);
@@ -88,7 +95,7 @@ describe('Redis that cannot be asked', () => {
     const port = await freePort();
     await new Promise<void>((resolve) => silent.listen(port, '127.0.0.1', resolve));
     const { client, destroy } = node(port);
-    const { runs, deliver } = worker(client);
+    const { runs, deliver } = hastyWorker(client);
     expect(await deliver('a')).toMatchObject(unavailable);
     expect(runs).toEqual([]);
     destroy();
@@ -97,10 +104,12 @@ describe('Redis that cannot be asked', () => {
   });
 
   test('that is a replica: nothing runs and nothing is acked', async () => {
-    const primary = await startRedisServer();
+    const primary = await startRedisServer('--repl-diskless-sync-delay', '0');
     const replica = await startRedisServer('--replicaof', `127.0.0.1 ${primary.port}`);
     const client = await open(replica.url).connect();
-    const { runs, deliver } = worker(client);
+    // While it loads the primary's data it would answer LOADING.
+    await expect.poll(() => client.info('replication')).toContain('master_link_status:up');
+    const { runs, deliver } = hastyWorker(client);
     expect(await deliver('a')).toMatchObject(unavailable);
     expect(runs).toEqual([]);
     await expect(redisRecordStore(client, prefix).put('k', { rev: 1, runId: 'r' }, 'absent', 1_000)).rejects.toThrow('READONLY');
@@ -121,15 +130,17 @@ describe('Redis that loses a claim while its handler runs', () => {
     await server.kill();
   });
   const keys = () => client.keys(`${prefix}*`);
+  const evict = async () => client.del(await keys());
   const records = async () => Promise.all((await keys()).map((key) => client.get(key)));
 
   test('evicted: the end is written all the same, counted and reported, and copies are duplicates', async () => {
-    const { counted, told, runs, deliver } = worker(client, () => client.flushAll());
+    const { counted, told, runs, deliver } = worker(client, evict);
     expect(await deliver('evicted')).toEqual(ack('processed'));
     expect(counted).toContain('ptk.dedup.record_lost');
     expect(told).toEqual([expect.stringContaining('"key":"evicted"')]);
     expect(await records()).toEqual([expect.stringContaining('"state":"done"')]);
-    for (const key of await keys()) expect(await client.pTTL(key)).toBeGreaterThan(0);
+    const [key = ''] = await keys();
+    expect(await client.pTTL(key)).toBeGreaterThan(0);
     expect(await deliver('evicted')).toEqual(ack('duplicate'));
     expect(runs).toEqual(['evicted']);
   });
@@ -152,7 +163,7 @@ describe('Redis that loses a claim while its handler runs', () => {
     });
     let copy: Promise<unknown> = Promise.resolve();
     const first = worker(client, async () => {
-      await client.flushAll();
+      await evict();
       copy = second.deliver(key);
       if (state === 'running') await expect.poll(() => second.runs).toHaveLength(1);
       else await copy;
@@ -169,15 +180,26 @@ describe('Redis that loses a claim while its handler runs', () => {
   });
 
   test('killed before the end is written: reported and not acked; empty again, the message runs once more', async () => {
-    const { told, runs, deliver } = worker(client, () => (runs.length === 1 ? server.kill() : Promise.resolve()));
-    expect(await deliver('killed')).toMatchObject({ kind: 'nack', reason: 'storeUnavailable' });
+    const machine = manualSystem();
+    const lost = new Promise((resolve) => client.once('reconnecting', resolve));
+    const handled = gate();
+    const killRedis = async () => {
+      if (runs.length > 1) return;
+      await Promise.all([server.kill(), lost]);
+      handled.open();
+    };
+    const { told, runs, deliver } = worker(client, killRedis, machine, 1_000);
+    const delivery = deliver('killed');
+    await handled.opened;
+    await machine.time.advance(1_000);
+    expect(await delivery).toMatchObject({ kind: 'nack', reason: 'storeUnavailable' });
     expect(told.join()).toContain('gave no answer');
     const ready = isReady(client);
     await server.restart();
     await ready;
-    await expect.poll(() => deliver('killed')).toMatchObject({ kind: 'ack' });
+    expect(await deliver('killed')).toEqual(ack('processed'));
     expect(await deliver('killed')).toEqual(ack('duplicate'));
-    expect(runs.length).toBeLessThanOrEqual(2);
+    expect(runs).toEqual(['killed', 'killed']);
   });
 
   test('failed over to a replica that lacks the claim: the end is written there, counted and reported', async () => {

@@ -1,12 +1,13 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import type { RedisClient } from '../../src/shared/redis/client.ts';
 import { checkRedis, redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { manualSystem } from '../support/manual-system.ts';
 import { startRedisServer, startValkeyServer } from '../support/redis-server.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 import { type Note, note, recordStoreSuite } from './record-store.ts';
 
 const connect = (url = inject('redisUrl')) => createClient({ url }).connect();
@@ -17,7 +18,7 @@ function contractOn(name: string, url: () => string): void {
   recordStoreSuite(name, async () => {
     const client = await connect(url());
     return {
-      store: redisRecordStore(client, `ptk:test-${process.pid}:`),
+      store: redisRecordStore(client, newKeyPrefix()),
       close: async () => void (await client.close()),
     };
   });
@@ -35,37 +36,41 @@ describe('redisRecordStore', () => {
   afterAll(() => client.close());
 
   test('every write leaves a key with a time to live, under the wire name', async () => {
-    const store = redisRecordStore<Note>(client, 'ptk:dedup:');
-    await store.put('billing~abc', note('r'), 'absent', 5_000);
-    expect(await client.pTTL('ptk:dedup:billing:abc')).toBeGreaterThan(4_000);
-    await store.put('billing~abc', note('r', 2), '1.r', 9_000);
-    expect(await client.pTTL('ptk:dedup:billing:abc')).toBeGreaterThan(8_000);
+    const prefix = newKeyPrefix();
+    const store = redisRecordStore<Note>(client, prefix);
+    await store.put('billing~abc', note('r'), 'absent', 5_000_000);
+    expect(await client.pTTL(`${prefix}billing:abc`)).toBeGreaterThan(4_000_000);
+    await store.put('billing~abc', note('r', 2), '1.r', 9_000_000);
+    expect(await client.pTTL(`${prefix}billing:abc`)).toBeGreaterThan(8_000_000);
     await store.put('billing~abc', note('r', 3), '2.r', 'forever');
-    expect(await client.pTTL('ptk:dedup:billing:abc')).toBe(-1);
-    await client.del('ptk:dedup:billing:abc');
+    expect(await client.pTTL(`${prefix}billing:abc`)).toBe(-1);
+    await client.del(`${prefix}billing:abc`);
   });
 
   test('a claim, a renewal, an end and a failure each leave a time to live', async () => {
-    const store = redisRecordStore<DedupRecord>(client, 'ptk:ttl:');
+    const prefix = newKeyPrefix();
+    const store = redisRecordStore<DedupRecord>(client, prefix);
     const left: number[] = [];
     const watched: typeof store = {
       get: store.get,
       async put(key, ...rest) {
         const result = await store.put(key, ...rest);
-        left.push(await client.pTTL(`ptk:ttl:${key.replace('~', ':')}`));
+        left.push(await client.pTTL(`${prefix}${key.replace('~', ':')}`));
         return result;
       },
     };
-    const parts = { consumer: 'c', store: watched, system, log: silentLog, options: { leaseMs: 100, ttlSeconds: 60 } };
+    const system = manualSystem();
+    const parts = { consumer: 'c', store: watched, system, log: silentLog, options: { leaseMs: 3_000, ttlSeconds: 3_600 } };
     const context = { signal: new AbortController().signal };
     const deliver = createDedup(parts)(async ({ attributes }) => {
       const claimed = left.length;
+      await system.time.advance(1_000);
       await expect.poll(() => left.length).toBeGreaterThan(claimed);
       if (attributes['ptk-key'] === 'fails') throw new Error('the handler fails');
     });
     for (const key of ['ends', 'fails']) await deliver(testMessage({ attributes: { 'ptk-key': key } }), context);
-    expect(left.length).toBeGreaterThanOrEqual(6);
-    for (const ttlMs of left) expect(ttlMs).toBeGreaterThan(50_000);
+    expect(left).toHaveLength(6);
+    for (const ttlMs of left) expect(ttlMs).toBeGreaterThan(3_000_000);
   });
 
   test('the claim of one key takes one round trip, and so does a duplicate', async () => {
@@ -95,15 +100,16 @@ describe('redisRecordStore', () => {
 
 test('a record whose time to live somebody took away is unreadable: its age cannot be told, so nobody runs it again', async () => {
   const client = await connect();
-  const store = redisRecordStore<Note>(client, 'ptk:age:');
+  const prefix = newKeyPrefix();
+  const store = redisRecordStore<Note>(client, prefix);
   await store.put('k', note('r'), 'absent', 60_000);
-  await client.persist('ptk:age:k');
+  await client.persist(`${prefix}k`);
   await expect(store.get('k')).rejects.toMatchObject({
     code: 'RECORD_UNREADABLE',
-    message: /ptk:age:k holds a value whose age cannot be told/,
+    message: expect.stringContaining(`${prefix}k holds a value whose age cannot be told`),
   });
   await expect(store.put('k', note('s'), 'absent', 60_000)).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
-  await client.del('ptk:age:k');
+  await client.del(`${prefix}k`);
   await client.close();
 });
 
@@ -122,9 +128,13 @@ describe('checkRedis', () => {
 
   test('refuses a key that has no time to live', async () => {
     const client = await connect();
-    await redisRecordStore<Note>(client, 'ptk:kept:').put('probe', note('r'), 'absent', 'forever');
-    await expect(checkRedis(client, 'ptk:kept:')).rejects.toMatchObject({ code: 'INVALID_SETTINGS', message: /ptk:kept:probe .* -1 ms/ });
-    await client.del('ptk:kept:probe');
+    const prefix = newKeyPrefix();
+    await redisRecordStore<Note>(client, prefix).put('probe', note('r'), 'absent', 'forever');
+    await expect(checkRedis(client, prefix)).rejects.toMatchObject({
+      code: 'INVALID_SETTINGS',
+      message: expect.stringMatching(`${prefix}probe .* -1 ms`),
+    });
+    await client.del(`${prefix}probe`);
     await client.close();
   });
 });

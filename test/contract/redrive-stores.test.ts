@@ -1,6 +1,5 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test, vi } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
@@ -10,14 +9,16 @@ import { readSettings } from '../../src/shell/settings.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { keyed, withConflict } from '../support/memory-redriving.ts';
+import { stretchSystemTimeouts, patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
+import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
-const projectId = 'ptk-redrive-stores';
 let emulator: Backend;
 
 beforeAll(async () => {
   emulator = await startBackend();
-  for (const [name, value] of Object.entries(emulator.env)) vi.stubEnv(name, value);
+  // `openDedupStore` makes a client of Google's, which reads the address from `process.env` only.
+  vi.stubEnv('FIRESTORE_EMULATOR_HOST', emulator.firestore.address);
 });
 
 afterAll(async () => {
@@ -26,7 +27,7 @@ afterAll(async () => {
 });
 
 /** The store as the dedup function makes it, from its own clients. */
-async function consumersStore(kind: string, prefix: string) {
+async function consumersStore(kind: string, projectId: string, prefix: string) {
   const db = firestoreClient(emulator.firestore.address, projectId);
   const redis = await createClient({ url: inject('redisUrl') }).connect();
   const truth = firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`);
@@ -44,8 +45,9 @@ async function consumersStore(kind: string, prefix: string) {
 
 describe('redrive on the store that the settings name', () => {
   test.each(['firestore', 'redis', 'two-tier'])('%s lets the new content run once, and the old one be a duplicate', async (STORE) => {
-    const prefix = `redrive-${process.pid}-${STORE}-`;
-    const consumers = await consumersStore(STORE, prefix);
+    stretchSystemTimeouts();
+    const [projectId, prefix] = [newProjectId(), newKeyPrefix()];
+    const consumers = await consumersStore(STORE, projectId, prefix);
     const { ask, deliver, deliverPublished, ran } = await withConflict({ store: consumers.store });
     const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK: 'topic:none', COLLECTION_PREFIX: prefix };
     const opened = await openDedupStore(readSettings('dedup', { ...environment, STORE, REDIS_URL: inject('redisUrl') }), silentLog);

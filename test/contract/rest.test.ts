@@ -3,7 +3,6 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { subscriptionOf } from '../../src/shared/transports/subscription.ts';
 import { restAt } from '../../src/shell/rest/calls.ts';
@@ -11,11 +10,14 @@ import { restDatabase } from '../../src/shell/rest/firestore.ts';
 import { restPublisher, restSubscription } from '../../src/shell/rest/pubsub.ts';
 import { startBackend } from '../support/backend.ts';
 import { openNetwork } from '../support/network.ts';
+import { takeOverSystemTimers } from '../support/patient-system.ts';
 import { listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
+import { hangMs } from '../support/until.ts';
 import { type Note, note, recordStoreSuite } from './record-store.ts';
 
-const projectId = 'ptk-rest';
+const projectId = newProjectId();
 const backend = await startBackend();
 const db = firestoreClient(backend.firestore.address, projectId);
 const pubsub = new PubSub({ projectId, apiEndpoint: backend.pubsub.address });
@@ -26,7 +28,7 @@ afterAll(async () => {
 
 const owner = async () => ({ authorization: 'Bearer owner' });
 const clock = { nowMs: () => 4_000_000_000_000 };
-const databaseAt = (address: string, timeoutMs?: number, credentials = owner) =>
+const databaseAt = (address: string, timeoutMs = hangMs, credentials = owner) =>
   restDatabase(restAt(`http://${address}`, credentials, timeoutMs), projectId, '(default)', clock);
 const database = databaseAt(backend.firestore.address);
 
@@ -58,22 +60,26 @@ describe('records by REST', () => {
   });
 
   test('are read again on a new connection once one of many has stayed silent', async () => {
+    const time = takeOverSystemTimers();
     const network = await openNetwork();
     onTestFinished(network.close);
     network.leadTo(Number(backend.firestore.address.split(':')[1]));
     const store = databaseAt(`127.0.0.1:${network.port}`, 1_500).records('records');
     await Promise.all(['a', 'b', 'c'].map(store.get));
     network.silence();
-    await expect(store.get('a')).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    await Promise.all([expect(store.get('a')).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' }), time.advance(1_500)]);
     expect(await store.get('a')).toBeUndefined();
   });
 
   test('are not written when the token comes after the call was given up', async () => {
+    const time = takeOverSystemTimers();
     const token = Promise.withResolvers<void>();
     const store = databaseAt(backend.firestore.address, 10, () => token.promise.then(owner)).records('records');
-    await expect(store.put('late', note('run'), 'absent', 1_000)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    const late = store.put('late', note('run'), 'absent', 1_000);
+    await Promise.all([expect(late).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' }), time.advance(10)]);
     token.resolve();
-    await new Promise<void>((resolve) => system.clock.after(50, resolve));
+    // This write waits for the same token, so it is sent after the late one would have been.
+    expect(await store.put('marker', note('run'), 'absent', 1_000)).toHaveProperty('version');
     expect(await ours.get('late')).toBeUndefined();
   });
 });
@@ -114,7 +120,7 @@ describe('a read by REST', () => {
 });
 
 describe('Pub/Sub by REST', () => {
-  const rest = restAt(`http://${backend.pubsub.address}`, owner);
+  const rest = restAt(`http://${backend.pubsub.address}`, owner, hangMs);
   const publisher = restPublisher(rest, projectId, { publish: async () => ['by the client'] });
 
   test('publishes byte for byte, and tells the id', async () => {

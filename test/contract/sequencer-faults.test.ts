@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
 import { gate, manualSystem, settled } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const manual = manualSystem();

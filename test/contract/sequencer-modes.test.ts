@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const setUp = () => sequencing(databases, system);
@@ -131,9 +131,11 @@ describe.concurrent('what a publisher may ask for', () => {
 
   test('the stream for an ordering key, which it is not by itself', async () => {
     const { sequencer, db, publisher, relay } = setUp();
-    await sequencer().publish(draft('k1'));
-    const { publish, publishWithin } = sequencer({ orderingKey: 'stream' });
+    const plain = sequencer();
+    await plain.publish(draft('k1'));
+    const { publish, publishWithin, flush } = sequencer({ orderingKey: 'stream' });
     await publish(draft('k2', { orderingKey: 'mine' }));
+    await Promise.all([plain.flush(), flush()]);
     await db.runTransaction((tx) => publishWithin(tx, draft('k3')));
     await relay()();
     expect(publisher.published.map(({ message }) => message.orderingKey)).toEqual([undefined, 's', 's']);

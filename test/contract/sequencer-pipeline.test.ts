@@ -1,16 +1,17 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { OutgoingMessage } from '../../src/shared/core/message.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
 import { type Gate, gate, manualSystem } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
+import { hangMs } from '../support/until.ts';
 
 const databases = await firestoreDatabases();
 const manual = manualSystem();
 const timed = await firestoreDatabases(manual.time);
 
 /** A busy machine takes longer than the second that `vi.waitFor` gives by itself. */
-const soon = <T>(check: () => T | Promise<T>): Promise<T> => vi.waitFor(check, { timeout: 15_000 });
+const soon = <T>(check: () => T | Promise<T>): Promise<T> => vi.waitFor(check, { timeout: hangMs });
 
 /** A publisher whose requests wait until they are let go, the oldest first. */
 function heldBack(publisher: ReturnType<typeof sequencing>['publisher']) {

@@ -1,15 +1,15 @@
 import { Timestamp } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
-import { gate, manualSystem, settled } from '../support/manual-system.ts';
+import { gate, manualSystem } from '../support/manual-system.ts';
+import { patient, patientSystem } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const manual = manualSystem();
 const timed = await firestoreDatabases(manual.time);
-const setUp = () => sequencing(databases, system);
+const setUp = () => sequencing(databases, patientSystem);
 
 describe.concurrent('sequencer on firestore', () => {
   test('numbers a stream from 1 and publishes each message with its place', async () => {
@@ -32,7 +32,9 @@ describe.concurrent('sequencer on firestore', () => {
   test('an attribute may have any name, also one that Firestore keeps for itself, whoever publishes it', async () => {
     const { sequencer, outbox, relay, publisher, db } = setUp();
     const attributes = { __x__: '1', '~__x__': '2' };
-    await sequencer().publish(draft('k1', { attributes }));
+    const { publish, flush } = sequencer();
+    await publish(draft('k1', { attributes }));
+    await flush();
     await sequencer({ topicOrder: 'strict' }).publish(draft('k2', { attributes }));
     await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'k3', data: Buffer.of(), attributes }));
     await relay()();
@@ -152,7 +154,7 @@ describe.concurrent('sequencer on firestore', () => {
 
 /** One after the other: they share a clock. */
 describe('sequencer on firestore: what is stored', () => {
-  const setUpTimed = () => sequencing(timed, manual);
+  const setUpTimed = () => sequencing(timed, patient(manual));
   const stream = 'a/b.c~d_e é';
   const outboxId =
     '7e1b9e4aff22917d8ea813a30f59d54f7ba5f05efe7cd339fd0e29ec0c232a78~6ab9f1eb8f7d3388f4f9d586f66e99fd54080df2c446f0e58668b09c08a16dd0';
@@ -229,7 +231,7 @@ describe('sequencer on firestore: what is stored', () => {
     await manual.time.advance(5);
     await sequencer().publish(draft('k3'));
     go.open();
-    await settled(manual, second);
+    await second;
     const told = publisher.published.map(({ message: { attributes } }) => [attributes['ptk-key'], attributes['ptk-origin-time']]);
     expect(publisher.numbers()).toEqual([1, 2, 3]);
     expect(told.map(([key]) => key)).toEqual(['k1', 'k3', 'k2']);
@@ -242,7 +244,7 @@ describe('sequencer on firestore: what is stored', () => {
     const before = await publish(draft('k1'));
     await db.doc('ptk-streams/s').delete();
     await manual.time.advance(1);
-    const after = await settled(manual, publish(draft('k2')));
+    const after = await publish(draft('k2'));
     expect(after.sequence).toBe(1);
     expect(after.epoch).toBeGreaterThan(before.epoch);
   });

@@ -1,7 +1,6 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
 import type { RecordStore } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { checkStore } from '../../src/shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
@@ -12,6 +11,8 @@ import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { faultyStore, silentStore } from '../support/faulty-store.ts';
 import { manualSystem } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 
 type Store = RecordStore<DedupRecord>;
 const db = (await firestoreDatabases()).open().client();
@@ -27,10 +28,9 @@ afterAll(() => client.close());
 describe('checkStore', () => {
   const good: Record<string, () => Store> = {
     memory,
-    redis: () => redisRecordStore(client, `ptk:check-${process.pid}:`),
+    redis: () => redisRecordStore(client, newKeyPrefix()),
     firestore: () => firestoreRecordStore(db, system.clock, 'ptk-dedup'),
-    'two tiers': () =>
-      twoTierRecordStore({ fast: redisDoneCache(client, `ptk:done-${process.pid}:`), truth: memory(), system, log: silentLog }),
+    'two tiers': () => twoTierRecordStore({ fast: redisDoneCache(client, newKeyPrefix()), truth: memory(), system, log: silentLog }),
     'a store that reports its own claim as a conflict': () => faultyStore(memory(), ['own-conflict']),
   };
   test.each(Object.keys(good))('%s passes, every time', async (name) => {

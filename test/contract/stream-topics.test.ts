@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const setUp = () => sequencing(databases, system);

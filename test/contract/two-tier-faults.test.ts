@@ -2,7 +2,6 @@ import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ack } from '../../src/shared/core/delivery.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { type DoneCache, twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
@@ -13,6 +12,7 @@ import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
 import { manualSystem, settled } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { type RedisServer, startRedisServer } from '../support/redis-server.ts';
 
 const databases = await firestoreDatabases();
@@ -36,10 +36,10 @@ describe('two tiers under dedup', () => {
 
   let consumers = 0;
   /** Two workers of one consumer; what happens while the first handles a message is given. */
-  function workers(meanwhile: () => Promise<unknown>) {
+  function workers(meanwhile: () => Promise<unknown>, fastTimeoutMs = 10_000) {
     const consumer = `c-${++consumers}`;
     const truth = firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup');
-    const store = twoTierRecordStore({ fast: redisDoneCache(client, 'ptk:done:'), truth, system, log: silentLog });
+    const store = twoTierRecordStore({ fast: redisDoneCache(client, 'ptk:done:'), truth, system, log: silentLog, fastTimeoutMs });
     const runs: string[] = [];
     const worker = (name: string) =>
       createDedup({ consumer, store, system, log: silentLog })(async () => {
@@ -73,7 +73,7 @@ describe('two tiers under dedup', () => {
   });
 
   test('Redis dies while a message is handled: it is processed, its copies are duplicates, and Redis comes back empty', async () => {
-    const { runs, first, second } = workers(() => redis.kill());
+    const { runs, first, second } = workers(() => redis.kill(), 50);
     expect(await first()).toEqual(ack('processed'));
     expect(await second()).toEqual(ack('duplicate'));
     const ready = new Promise<void>((resolve) => client.once('ready', resolve));
@@ -87,7 +87,9 @@ describe('two tiers under dedup', () => {
     const { runs, first, second } = workers(async () => undefined);
     await client.flushAll();
     expect(await first()).toEqual(ack('processed'));
-    for (const key of await client.keys('ptk:done:*')) await client.set(key, 'done');
+    const keys = await client.keys('ptk:done:*');
+    expect(keys).toHaveLength(1);
+    for (const key of keys) await client.set(key, 'done');
     expect(await second()).toEqual(ack('duplicate'));
     expect(runs).toEqual(['first']);
   });

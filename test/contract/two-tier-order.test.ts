@@ -1,7 +1,6 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, describe, expect, inject, test } from 'vitest';
 import type { RecordStore } from '../../src/shared/core/ports.ts';
-import { pause, system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { decideRedrive } from '../../src/shared/dedup/redrive.ts';
 import { type DoneCache, twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
@@ -9,27 +8,28 @@ import { redisDoneCache } from '../../src/shared/redis/records.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
-import { type Gate, gate } from '../support/manual-system.ts';
+import { type Gate, gate, manualSystem } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 
 type Client = Awaited<ReturnType<typeof connect>>;
 const connect = () => createClient({ url: inject('redisUrl') }).connect();
-const prefix = `ptk:order-${process.pid}:`;
-const keepMs = 60_000;
+const key = 'c~k';
+const keepMs = 3_600_000;
 
 let client: Client;
 let fast: DoneCache;
 let truth: RecordStore<DedupRecord>;
 let asked: string[];
 let store: RecordStore<DedupRecord>;
-let keys = 0;
-let key: string;
+let prefix: string;
 
 beforeAll(async () => {
   client = await connect();
 });
 afterAll(() => client.close());
 beforeEach(() => {
-  key = `c~${++keys}`;
+  prefix = newKeyPrefix();
   fast = redisDoneCache(client, prefix);
   const memory = memoryRecordStore<DedupRecord>(system.clock);
   asked = [];
@@ -43,11 +43,12 @@ beforeEach(() => {
   store = worker(fast);
 });
 
-const worker = (cache: DoneCache) => twoTierRecordStore({ fast: cache, truth, system, log: silentLog, fastTimeoutMs: 5_000 });
+const worker = (cache: DoneCache, machine = system) =>
+  twoTierRecordStore({ fast: cache, truth, system: machine, log: silentLog, fastTimeoutMs: 5_000 });
 /** A worker whose writes to the fast tier are held up. */
 const slowWorker = (held: Gate) => worker({ ...fast, keep: (...args) => held.opened.then(() => fast.keep(...args)) });
 
-const record = (runId: string, rev: number, changes: Partial<DedupRecord> = {}) => dedupRecord({ runId, rev, ...changes });
+const record = (runId: string, rev: number, changes: Partial<DedupRecord> = {}) => dedupRecord({ runId, rev, ttlMs: keepMs, ...changes });
 const claim = (by: RecordStore<DedupRecord>, runId: string, changes: Partial<DedupRecord> = {}) =>
   by.put(key, record(runId, 1, changes), 'absent', keepMs);
 const versionOf = (result: object) => (result as { version: string }).version;
@@ -151,22 +152,30 @@ describe('two tiers', () => {
   });
 
   test('the fast tier knows a key no longer than the truth does, however late it hears of it', async () => {
-    const ttlMs = 150;
-    const held = gate();
-    const slow = slowWorker(held);
-    const version = versionOf(await claim(slow, 'a', { ttlMs }));
-    const end = slow.put(key, record('a', 2, { state: 'done', ttlMs }), version, keepMs);
-    await expect.poll(() => asked).toContain('done');
-    await pause(system.clock, ttlMs);
-    held.open();
-    await end;
+    const kept: string[] = [];
+    // Redis's clock moves on by a whole ttl between its answer to the claim and the arrival of the end.
+    const late = worker(
+      {
+        async get(name) {
+          const answer = await fast.get(name);
+          return { ...answer, nowMs: answer.nowMs - keepMs };
+        },
+        async keep(name, ended, writtenAtMs) {
+          await fast.keep(name, ended, writtenAtMs);
+          kept.push(ended.state);
+        },
+      },
+      manualSystem(),
+    );
+    await finish(late, 'a');
+    expect(kept).toEqual(['done']);
     expect((await fast.get(key)).stored).toBeUndefined();
   });
 
   test('what the fast tier keeps ends with its ttl', async () => {
-    await finish(store, 'a', { ttlMs: 5_000 });
+    await finish(store, 'a', { ttlMs: 600_000 });
     const left = await client.pTTL(`${prefix}${key.replace('~', ':')}`);
-    expect(left).toBeGreaterThan(3_000);
-    expect(left).toBeLessThanOrEqual(5_000);
+    expect(left).toBeGreaterThan(400_000);
+    expect(left).toBeLessThanOrEqual(600_000);
   });
 });

@@ -1,19 +1,20 @@
 import { createClient } from 'redis';
 import { inject } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { redisDoneCache } from '../../src/shared/redis/records.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 import { recordStoreSuite } from './record-store.ts';
 
 const databases = await firestoreDatabases();
 
 recordStoreSuite('two tiers, redis before firestore', async () => {
   const client = await createClient({ url: inject('redisUrl') }).connect();
-  const fast = redisDoneCache(client, `ptk:done-${process.pid}:`);
+  const fast = redisDoneCache(client, newKeyPrefix());
   const truth = firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup');
   return {
     store: twoTierRecordStore({ fast, truth, system, log: silentLog }),

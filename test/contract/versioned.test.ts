@@ -2,9 +2,9 @@ import { describe, expect, test } from 'vitest';
 import { firestoreVersionedDocuments } from '../../src/documents/firestore.ts';
 import { type Apply, createVersioned, type Marked } from '../../src/documents/versioned.ts';
 import { ack } from '../../src/shared/core/delivery.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 type Account = { readonly balance: number; readonly owner?: string };
 

@@ -1,4 +1,5 @@
 import { createServer, connect as openSocket, type Server, type Socket } from 'node:net';
+import { freePort } from '../../src/cli/processes.ts';
 
 export type Network = {
   /** Where clients connect. */
@@ -42,9 +43,9 @@ export async function openNetwork(): Promise<Network> {
     new Promise<Server>((resolve) => {
       const server = createServer(take).listen(port, '127.0.0.1', () => resolve(server));
     });
-  let front = await listen(0);
-  const address = front.address();
-  const port = typeof address === 'object' && address ? address.port : 0;
+  // Not an ephemeral port: any outgoing connection could take that while the network is cut.
+  const port = await freePort();
+  let front = await listen(port);
   const cut = () =>
     new Promise<void>((resolve) => {
       front.close(() => resolve());

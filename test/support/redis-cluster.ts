@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient, type RedisClientOptions } from 'redis';
 import { freePort, runProgram } from '../../src/cli/processes.ts';
-import { pause, system } from '../../src/shared/core/time.ts';
 import { type RedisServer, startRedisServer, startSecureRedisServer } from './redis-server.ts';
+import { until } from './until.ts';
 
 export type RedisCluster = {
   readonly nodes: readonly RedisServer[];
@@ -28,7 +28,6 @@ export async function startRedisCluster(): Promise<RedisCluster> {
       return { server, bus, client: await createClient({ url: server.url }).connect() };
     }),
   );
-  const [first] = nodes;
   await Promise.all(
     nodes.map(async ({ client }, index) => {
       const from = Math.ceil((slots * index) / nodes.length);
@@ -37,14 +36,12 @@ export async function startRedisCluster(): Promise<RedisCluster> {
       await client.sendCommand(['CLUSTER', 'SET-CONFIG-EPOCH', String(index + 1)]);
     }),
   );
-  for (const { server, bus } of nodes.slice(1)) {
-    await first?.client.sendCommand(['CLUSTER', 'MEET', '127.0.0.1', String(server.port), String(bus)]);
+  // Every pair meets directly, which is faster than gossip.
+  for (const [index, { client }] of nodes.entries()) {
+    for (const { server, bus } of nodes.slice(index + 1))
+      await client.sendCommand(['CLUSTER', 'MEET', '127.0.0.1', String(server.port), String(bus)]);
   }
-  for (const { client } of nodes) {
-    while (!/cluster_state:ok[\s\S]*cluster_known_nodes:3/.test(String(await client.sendCommand(['CLUSTER', 'INFO'])))) {
-      await pause(system.clock, 20);
-    }
-  }
+  for (const { client } of nodes) await untilClusterIsUp(client, nodes.length);
   return {
     nodes: nodes.map(({ server }) => server),
     sizes: () => Promise.all(nodes.map(({ client }) => client.dbSize())),
@@ -55,6 +52,13 @@ export async function startRedisCluster(): Promise<RedisCluster> {
       await rm(folder, { recursive: true, force: true });
     },
   };
+}
+
+function untilClusterIsUp(client: { sendCommand(args: string[]): Promise<unknown> }, nodes: number): Promise<void> {
+  return until('the Redis cluster is up', async () => {
+    const info = String(await client.sendCommand(['CLUSTER', 'INFO']));
+    return info.includes('cluster_state:ok') && info.includes(`cluster_known_nodes:${nodes}`);
+  });
 }
 
 /** One node that has all slots, and tells clients that it is reached at the port given. */
@@ -75,7 +79,7 @@ async function loneNode(options: RedisClientOptions, start: (...args: string[]) 
   const server = await start('--dir', folder, '--cluster-enabled', 'yes', '--cluster-port', bus, '--cluster-config-file', 'node.conf');
   const client = await createClient({ url: server.url, ...options }).connect();
   await client.sendCommand(['CLUSTER', 'ADDSLOTSRANGE', '0', String(slots - 1)]);
-  while (!String(await client.sendCommand(['CLUSTER', 'INFO'])).includes('cluster_state:ok')) await pause(system.clock, 20);
+  await untilClusterIsUp(client, 1);
   client.destroy();
   const kill = async () => {
     await server.kill();

@@ -1,0 +1,38 @@
+import { onTestFinished, vi } from 'vitest';
+import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
+import type { Clock, System } from '../../src/shared/core/ports.ts';
+import { system } from '../../src/shared/core/time.ts';
+import { hangMs } from './until.ts';
+
+const realAfter = system.clock.after;
+/** The product's pauses between retries are shorter than this, and its default timeouts are not. */
+const shortestTimeoutMs = 2_000;
+const after: Clock['after'] = (delayMs, run) => realAfter(delayMs < shortestTimeoutMs ? delayMs : Math.max(delayMs, hangMs), run);
+
+/** Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts expire only in a hang. */
+export const patient = (base: System): System => ({
+  ...base,
+  clock: { nowMs: () => base.clock.nowMs(), monotonicMs: () => base.clock.monotonicMs(), after },
+});
+
+/** The real system, for tests in which no timeout is meant to expire. */
+export const patientSystem: System = patient(system);
+
+/** For code that takes no clock as an argument: until the test ends, timeouts on the system clock expire only in a hang. */
+export function stretchSystemTimeouts(): void {
+  const spy = vi.spyOn(system.clock, 'after').mockImplementation(after);
+  onTestFinished(() => spy.mockRestore());
+}
+
+/** For code that takes no clock as an argument: until the test ends, the system clock's timers and durations follow manual time. */
+export function takeOverSystemTimers(): ManualTime {
+  const time = manualTime();
+  const spies = [
+    vi.spyOn(system.clock, 'after').mockImplementation(time.after),
+    vi.spyOn(system.clock, 'monotonicMs').mockImplementation(time.monotonicMs),
+  ];
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+  });
+  return time;
+}
