@@ -38,9 +38,7 @@ test('a key takes as many bytes of a Redis as the README says, and its formula l
     await handled(100, keys);
     expect(await asking.dbSize()).toBe(100 + keys);
     const bytesOfKey = async () => ((await usedBytes()) - before) / keys;
-    await expect
-      .poll(async () => Math.abs((await bytesOfKey()) / numberIn(/about (\d+) bytes/) - 1), { timeout: 15_000 })
-      .toBeLessThan(0.15);
+    await expect.poll(async () => Math.abs((await bytesOfKey()) / numberIn(/about (\d+) bytes/) - 1)).toBeLessThan(0.15);
     expect((await bytesOfKey()) * 86_400).toBeLessThan(0.85 * gbOfOneMessageASecondForADay * 1e9);
   } finally {
     asking.destroy();

@@ -1,10 +1,7 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { PubSub } from '@google-cloud/pubsub';
 import { attribute } from '../../src/shared/core/message.ts';
+import { until } from '../support/until.ts';
 import type { TrafficEnv } from './traffic.ts';
-
-const pollMs = 100;
-const timeoutMs = 30_000;
 
 /**
  * Publishes a message that can never be handled to whatever is published to.
@@ -15,12 +12,13 @@ export async function deadLetters({ projectId, outputs, stage }: TrafficEnv): Pr
   const { pubsub: broker } = stage.emulator;
   const { final, delayed } = outputs.topics as Record<string, string>;
   const keeping = Object.entries(outputs.dead_letter_subscriptions as Record<string, string>);
+  if (keeping.length === 0) return ['the deployment has no subscription for dead letters'];
   const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
   try {
     for (const topic of [final, delayed])
       if (topic) await pubsub.topic(topic).publishMessage({ data: Buffer.from('hopeless'), attributes: { [attribute.key]: '' } });
-    const untilMs = performance.now() + timeoutMs;
-    while (keeping.some(([, name]) => broker.messages(name).length === 0) && performance.now() < untilMs) await pause(pollMs);
+    const names = keeping.map(([, name]) => name);
+    await until(`each of ${names.join(', ')} has a dead letter`, () => names.every((name) => broker.backlog(name) > 0));
     return keeping.flatMap(([who, name]) => {
       const reasons = broker.messages(name).map(({ message }) => message.attributes[attribute.deadReason]);
       return reasons.join() === 'malformed'

@@ -1,4 +1,6 @@
+import { parseArgs } from 'node:util';
 import build from '../support/build.ts';
+import { seed as defaultSeed, seedOf } from '../support/seed.ts';
 import { casesOf, everyFeatureCase, redisCase } from './cases.ts';
 import { plantedFaults } from './planted.ts';
 import { findTerraform } from './terraform.ts';
@@ -8,8 +10,11 @@ import { tierA } from './tiers/tier-a.ts';
 import { tierB, treeOfRepository } from './tiers/tier-b.ts';
 import { tierC } from './tiers/tier-c.ts';
 
-/** `npm run test:terraform`: every tier that this machine can run, and the planted faults of these. */
+/** `npm run test:terraform [-- --seed N]`: every tier that this machine can run, and the planted faults of these. */
 process.env.METADATA_SERVER_DETECTION ??= 'none';
+const { values } = parseArgs({ options: { seed: { type: 'string' } } });
+const seed = values.seed === undefined ? defaultSeed : seedOf(values.seed);
+console.log(`seed ${seed}`);
 build();
 const terraform = findTerraform();
 const say = (line: string) => console.log(line);
@@ -24,7 +29,7 @@ const end = (tier: Tier, lived: Lived) => {
 end('A', { ...together([]), checks: await tierA(treeOfRepository) });
 if (terraform) {
   end('B', await tierB(terraform, treeOfRepository, casesOf(treeOfRepository), say));
-  end('C', await tierC(terraform, treeOfRepository, [everyFeatureCase, redisCase], say));
+  end('C', await tierC(terraform, treeOfRepository, [everyFeatureCase, redisCase], seed, say));
 } else say('tiers B and C did not run: there is no terraform on PATH');
 
 const planting = createPlanting(terraform);

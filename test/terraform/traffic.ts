@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { checkEffects, type Effect } from '../../demo/check.ts';
@@ -7,6 +6,7 @@ import { publishAll } from '../../demo/publish.ts';
 import { type FaultRule, seededRandom } from '../../src/emulator/faults.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
+import { until } from '../support/until.ts';
 import type { Stage } from './hooks/stage.ts';
 import { text, type Value } from './provider/values.ts';
 
@@ -17,7 +17,6 @@ export type TrafficEnv = {
   readonly stage: Stage;
 };
 
-const seed = 1;
 const chaos = 0.5;
 /** On the subscriptions that push, and between a task and its queue; what is behind a sink is left alone, as it is what is compared. */
 const faultsOf = (subscriptions: readonly string[]): FaultRule[] => [
@@ -28,9 +27,10 @@ const faultsOf = (subscriptions: readonly string[]): FaultRule[] => [
   { kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', probability: 0.1 },
   { kind: 'double-dispatch', probability: 0.1 },
 ];
-const scheduleEveryMs = 2_000;
-const pollMs = 100;
-const timeoutMs = 90_000;
+/** The scheduler jobs run beside the traffic, each time that this many more messages have arrived. */
+const messagesPerSchedule = 50;
+/** Only ends a hang. A nacked message waits for the deployment's real backoff, which starts at 10 s. */
+const timeoutMs = 300_000;
 
 /**
  * Lets the demo's messages through what was applied, with the broker's duplicates and disorder: numbered ones of many streams, others without
@@ -40,13 +40,13 @@ const timeoutMs = 90_000;
  * @throws Error that says what was lost, doubled, out of order or early
  */
 export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promise<number> {
-  const { pubsub: broker, firestore, faults: plan } = stage.emulator;
+  const { pubsub: broker, firestore, tasks, faults: plan } = stage.emulator;
   const { final = '', delayed, dedup_out: dedupOut, fifo_out: fifoOut } = outputs.topics as Record<string, string>;
   const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
   const databaseId = text(outputs.firestore_database as Value) || '(default)';
   const db = new Firestore({ projectId, databaseId, host: firestore.address, ssl: false });
   // Without the fifo function nobody relays what a publisher left in its outbox.
-  const deliveries = readDeliveries(1, chaos, seededRandom(seed)).map((delivery) => ({
+  const deliveries = readDeliveries(1, chaos, seededRandom(plan.seed)).map((delivery) => ({
     ...delivery,
     stream: fifoOut ? delivery.stream : undefined,
     delayMs: delayed ? delivery.delayMs : undefined,
@@ -55,22 +55,29 @@ export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promis
     { topic: dedupOut, name: 'behind-dedup', inStreams: false, sent: deliveries },
     { topic: fifoOut, name: 'behind-fifo', inStreams: true, sent: deliveries.filter(({ stream }) => stream !== undefined) },
   ].flatMap(({ topic, name, ...rest }) => (topic ? [{ ...rest, topic, name: `projects/${projectId}/subscriptions/${name}` }] : []));
+  if (behind.length === 0) throw new Error('the deployment has no output topic to check');
   for (const { topic, name } of behind) await pubsub.topic(topic).createSubscription(name);
 
   const total = behind.reduce((sum, { sent: { length } }) => sum + length, 0);
   const come = () => behind.reduce((sum, { name }) => sum + broker.messages(name).length, 0);
-  plan.replace(faultsOf(Object.values(outputs.subscriptions as Record<string, string>)));
-  const schedule = setInterval(() => {
-    for (const { values } of stage.cloud.all('google_cloud_scheduler_job')) stage.fire(text(values.name)).catch(() => {});
-  }, scheduleEveryMs);
+  const pushing = Object.values(outputs.subscriptions as Record<string, string>);
+  const isDrained = () => pushing.every((name) => broker.backlog(name) === 0) && tasks.pending().length === 0;
+  let scheduledAtCount = -messagesPerSchedule;
+  const isOver = async () => {
+    // Nothing more can arrive once every copy is acked.
+    if (isDrained() && come() >= total) return true;
+    // If messages are missing and nothing is in flight, only a sweep or the relay can bring them.
+    if (isDrained() || come() >= scheduledAtCount + messagesPerSchedule) {
+      scheduledAtCount = come();
+      await Promise.allSettled(stage.cloud.all('google_cloud_scheduler_job').map(({ values }) => stage.fire(text(values.name))));
+    }
+    return false;
+  };
+  plan.replace(faultsOf(pushing));
   try {
     await publishAll(deliveries, pubsubPublisher(pubsub), db, { final, delayed: delayed ?? final, plain: final });
-    const untilMs = performance.now() + timeoutMs;
-    // Nothing more may come once every copy is acked.
-    while (come() < total || broker.backlog() > come()) {
-      if (performance.now() > untilMs) break;
-      await pause(pollMs);
-    }
+    // What is lost explains a hang better than the timeout does, so it is reported first.
+    const hang = await until('all messages have arrived and every copy is acked', isOver, timeoutMs).catch((error: unknown) => error);
     for (const { name, inStreams, sent: expected } of behind) {
       const { lost, doubled, outOfOrder, early } = checkEffects(
         expected.map(({ key }) => key),
@@ -81,9 +88,9 @@ export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promis
           `of ${expected.length} in ${name} ${lost} are lost, ${doubled} doubled, ${outOfOrder} out of order, ${early} early`,
         );
     }
+    if (hang) throw hang;
     return deliveries.length;
   } finally {
-    clearInterval(schedule);
     plan.replace([]);
     for (const { name } of behind) await pubsub.subscription(name).delete();
     await Promise.all([pubsub.close(), db.terminate()]);

@@ -27,15 +27,17 @@ export type Stage = {
 
 export type StageOptions = {
   readonly projectId: string;
+  /** Of the emulator's faults. */
+  readonly seed: number;
   readonly existing?: readonly Resource[];
   /** A `firestore.indexes.json`; with it a query that has no index is refused, as in production. */
   readonly indexesFile?: string;
 };
 
-export async function startStage({ projectId, existing = [], indexesFile }: StageOptions): Promise<Stage> {
+export async function startStage({ projectId, seed, existing = [], indexesFile }: StageOptions): Promise<Stage> {
   const appEnginePort = await freePort();
   const firestore = indexesFile === undefined ? {} : { firestore: { indexes: JSON.parse(readFileSync(indexesFile, 'utf8')) } };
-  const emulator = await startEmulator({ appEngineUrl: `http://127.0.0.1:${appEnginePort}`, ...firestore });
+  const emulator = await startEmulator({ appEngineUrl: `http://127.0.0.1:${appEnginePort}`, faults: { seed, rules: [] }, ...firestore });
   const clients = connectClients(emulator, projectId);
   const log: (Readonly<Record<string, unknown>> & { readonly resource: string })[] = [];
   const onLog = (entry: Readonly<Record<string, unknown>>, resource: string) => void log.push({ ...entry, resource });

@@ -76,8 +76,6 @@ export function createPlanting(binary: string | undefined) {
     return beginning;
   };
   return {
-    /** What is found in a deployment as it is. */
-    unplanted: async (tree: Planted['tree']): Promise<readonly string[]> => (await without('B', tree)).findings,
     /**
      * Nothing where the fault is found by the finding that it says; else why that does not hold.
      * @throws Error where an edit does not apply

@@ -12,11 +12,11 @@ const check = (name: string, findings: readonly string[]): Check => ({ tier: 'B'
 
 /** Real Terraform on every case of a tree: format, its own tests, and each case applied, planned again and destroyed. */
 export async function tierB(binary: string, tree: string, cases: readonly Case[], say: Say = () => {}): Promise<Lived> {
-  const checks = await formatAndTests(binary, tree);
+  const checks = [await formatCheck(binary, tree), await moduleTests(binary, tree)];
   say(checks.map(({ name }) => name).join('; '));
   const lives: Lived[] = [];
   for (const one of cases) {
-    const lived = await live(binary, tree, one);
+    const lived = await applyAndDestroy(binary, tree, one);
     say(lineOf(one.name, lived));
     lives.push(lived);
   }
@@ -24,25 +24,36 @@ export async function tierB(binary: string, tree: string, cases: readonly Case[]
   return { ...all, checks: [...checks, ...all.checks] };
 }
 
-/** @param files of tests; all where absent */
-export async function formatAndTests(binary: string, tree: string, files: readonly string[] = []): Promise<readonly Check[]> {
+/** Runs `terraform fmt -check`. */
+export async function formatCheck(binary: string, tree: string): Promise<Check> {
+  const workspace = copyOf(tree);
+  try {
+    const { stdout, stderr } = await terraformIn(binary, workspace.root, {}).run('fmt', '-check', '-recursive', '-no-color');
+    const unformatted = (stdout + stderr).split('\n').filter(Boolean);
+    return check(`terraform fmt: ${unformatted.length} files to format`, unformatted);
+  } finally {
+    workspace.remove();
+  }
+}
+
+/**
+ * Runs `terraform test`. A run without any test is a failure.
+ *
+ * @param file the only test file to run, relative to the tree
+ */
+export async function moduleTests(binary: string, tree: string, file?: string): Promise<Check> {
   const workspace = copyOf(tree);
   const provider = await startProvider();
   try {
     const terraform = terraformIn(binary, workspace.root, provider.env);
-    const format = await terraform.run('fmt', '-check', '-recursive', '-no-color');
     await terraform.run('init', '-no-color');
-    const tests = await terraform.run('test', '-no-color', ...files.map((file) => `-filter=${file}`));
+    const tests = await terraform.run('test', '-no-color', ...(file === undefined ? [] : [`-filter=${file}`]));
     const [, passed = '0', failures = '1'] = /(\d+) passed, (\d+) failed/.exec(tests.stdout) ?? [];
-    const allPassed = tests.code === 0 && failures === '0';
-    const unformatted = (format.stdout + format.stderr).split('\n').filter(Boolean);
-    return [
-      check(`terraform fmt: ${unformatted.length} files to format`, unformatted),
-      check(
-        `terraform test: ${passed} passed${allPassed ? '' : `, ${failures} failed`}`,
-        allPassed ? [] : [(tests.stderr + tests.stdout).slice(0, 3_000)],
-      ),
-    ];
+    const allPassed = tests.code === 0 && failures === '0' && passed !== '0';
+    return check(
+      `terraform test: ${passed} passed${allPassed ? '' : `, ${failures} failed`}`,
+      allPassed ? [] : [(tests.stderr + tests.stdout).slice(0, 3_000)],
+    );
   } finally {
     await provider.close();
     workspace.remove();
@@ -50,7 +61,7 @@ export async function formatAndTests(binary: string, tree: string, files: readon
 }
 
 /** One case from its first plan to its end. What does not apply is not planned again, but destroyed. */
-async function live(binary: string, tree: string, one: Case): Promise<Lived> {
+export async function applyAndDestroy(binary: string, tree: string, one: Case): Promise<Lived> {
   const workspace = copyOf(tree);
   const provider = await startProvider({ existing: one.existing ?? [] });
   try {

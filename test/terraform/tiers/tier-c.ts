@@ -9,17 +9,17 @@ import { type Check, type Lived, lineOf, type Say, together } from './check.ts';
 import { deploymentOf } from './deployment.ts';
 
 /** The toolkit on what Terraform made of a tree: each case is applied into the emulators, messages go through, everything is destroyed. */
-export async function tierC(binary: string, tree: string, cases: readonly Case[], say: Say = () => {}): Promise<Lived> {
+export async function tierC(binary: string, tree: string, cases: readonly Case[], seed: number, say: Say = () => {}): Promise<Lived> {
   const lives: Lived[] = [];
   for (const one of cases) {
-    const lived = await live(binary, tree, one);
+    const lived = await live(binary, tree, one, seed);
     say(lineOf(`${one.name}, with messages`, lived));
     lives.push(lived);
   }
   return together(lives);
 }
 
-async function live(binary: string, tree: string, one: Case): Promise<Lived> {
+async function live(binary: string, tree: string, one: Case, seed: number): Promise<Lived> {
   const check = (name: string, findings: readonly string[]): Check => ({ tier: 'C', name: `${one.name}: ${name}`, findings });
   const attempt = async (name: string, run: () => Promise<readonly string[]>): Promise<Check> => {
     try {
@@ -29,7 +29,7 @@ async function live(binary: string, tree: string, one: Case): Promise<Lived> {
     }
   };
   const workspace = copyOf(tree);
-  const stage = await startStage({ projectId, indexesFile: join(tree, 'firestore.indexes.json') });
+  const stage = await startStage({ projectId, seed, indexesFile: join(tree, 'firestore.indexes.json') });
   try {
     const deployment = deploymentOf(binary, workspace.root, one, stage.provider);
     const refused = [...(await deployment.init()), ...(await deployment.apply())];
@@ -49,12 +49,14 @@ async function live(binary: string, tree: string, one: Case): Promise<Lived> {
         await attempt('what can never be handled is kept with the dead letters', () => deadLetters({ projectId, outputs, stage })),
         await attempt('every schedule is answered', async () => {
           const jobs = stage.cloud.all('google_cloud_scheduler_job').map(({ values }) => text(values.name));
+          const { fifo_out: fifoOut } = outputs.topics as Record<string, string>;
+          if (fifoOut && jobs.length === 0) return ['the fifo function has no schedule'];
           const answers = await Promise.all(jobs.map(async (job) => ({ job, ...(await stage.fire(job)) })));
           return answers
             .filter(({ status }) => status !== 200)
             .map(({ job, status, text: body }) => `${job} is answered ${status}: ${body.slice(0, 300)}`);
         }),
-        check('every function takes its own calls', refusals(stage.fronts)),
+        check('every function takes its own calls', stage.fronts.size === 0 ? ['there is no function'] : refusals(stage.fronts)),
       );
     }
     checks.push(check('destroy', await deployment.destroy()));

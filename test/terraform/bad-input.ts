@@ -1,27 +1,10 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { isLong } from '../support/long-form.ts';
 import { projectId } from './cases.ts';
 import { type Provider, startProvider } from './provider/server.ts';
 import { needTerraform, terraform } from './terraform-needed.ts';
 import { deploymentOf } from './tiers/deployment.ts';
 import { treeOfRepository } from './tiers/tier-b.ts';
 import { copyOf, type Workspace } from './workspace.ts';
-
-let provider: Provider;
-let workspace: Workspace;
-const withVariables = (variables: Readonly<Record<string, unknown>>) => {
-  const deployed = { name: 'bad input', folder: '.', variables: { project_id: projectId, ...variables } };
-  return deploymentOf(needTerraform(), workspace.root, deployed, provider);
-};
-beforeAll(async () => {
-  provider = await startProvider();
-  workspace = copyOf(treeOfRepository);
-  if (terraform) await withVariables({}).init();
-});
-afterAll(async () => {
-  await provider.close();
-  workspace.remove();
-});
 
 const delay = { features: { delay: true } };
 const tooOldRedis = (version: string) => ({
@@ -30,8 +13,6 @@ const tooOldRedis = (version: string) => ({
   says: `cache.version is ${version}, and the functions speak RESP3, which came with Redis 6: set it to REDIS_6_X, REDIS_7_0 or REDIS_7_2, or leave it out.`,
 });
 
-/** Each takes a plan. In short: a limit of a variable, what only the files tell, and a setting of the code. */
-const sample = ['a variable out of its range', 'a missing archive', 'a setting out of its range'];
 const mistakes = [
   {
     what: 'a variable out of its range',
@@ -77,10 +58,31 @@ const mistakes = [
   ...['REDIS_5_0', 'REDIS_4_0', 'REDIS_3_2'].map(tooOldRedis),
 ];
 
-test.each(mistakes.filter(({ what }) => isLong || sample.includes(what)))(
-  '$what is an error of the plan that says what may be',
-  async ({ variables, says }) => {
+/** One of each kind: a limit of a variable, a file that is missing, and a setting of the code. */
+const sampled = ['a variable out of its range', 'a missing archive', 'a setting out of its range'];
+export const sampleOfMistakes = mistakes.filter(({ what }) => sampled.includes(what));
+export const otherMistakes = mistakes.filter(({ what }) => !sampled.includes(what));
+
+/** Defines one test for each mistake. Each runs a plan. */
+export function testBadInput(chosen: typeof mistakes): void {
+  let provider: Provider;
+  let workspace: Workspace;
+  const withVariables = (variables: Readonly<Record<string, unknown>>) => {
+    const deployed = { name: 'bad input', folder: '.', variables: { project_id: projectId, ...variables } };
+    return deploymentOf(needTerraform(), workspace.root, deployed, provider);
+  };
+  beforeAll(async () => {
+    provider = await startProvider();
+    workspace = copyOf(treeOfRepository);
+    if (terraform) await withVariables({}).init();
+  });
+  afterAll(async () => {
+    await provider.close();
+    workspace.remove();
+  });
+
+  test.each(chosen)('$what is an error of the plan that says what may be', async ({ variables, says }) => {
     const errors = (await withVariables(variables).plan()).map((error) => error.replaceAll(/\s+/g, ' '));
     expect(errors).toEqual([expect.stringContaining(says)]);
-  },
-);
+  });
+}

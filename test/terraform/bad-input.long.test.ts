@@ -1,0 +1,3 @@
+import { sampleOfMistakes, testBadInput } from './bad-input.ts';
+
+testBadInput(sampleOfMistakes);

@@ -1,0 +1,3 @@
+import { otherMistakes, testBadInput } from './bad-input.ts';
+
+testBadInput(otherMistakes);

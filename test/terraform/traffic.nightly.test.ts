@@ -1,0 +1,4 @@
+import { redisCase } from './cases.ts';
+import { testTraffic } from './traffic-test.ts';
+
+testTraffic(redisCase, { resourcesAbove: 40 });
