@@ -10,6 +10,9 @@ import { type Deployment, deploymentOf } from './tiers/deployment.ts';
 import { treeOfRepository } from './tiers/tier-b.ts';
 import { copyOf } from './workspace.ts';
 
+/** Each test applies several times. */
+const timeout = 600_000;
+
 /** What a project may hold before the first apply, under the names that ours would have. */
 const held = {
   database: {
@@ -51,7 +54,7 @@ async function inProject(existing: readonly Resource[], look: (deploy: Deploy) =
 /** The blocks of a guide that adopt something. */
 const importsIn = (guide: string) => readFileSync(join(treeOfRepository, '..', guide), 'utf8').match(/^import \{\n[^}]*\n\}$/gm) ?? [];
 
-test('a database that exists is told of by apply, and is used with create = false', async () => {
+test('a database that exists is told of by apply, and is used with create = false', { timeout }, async () => {
   await inProject([held.database], async ({ withVariables }) => {
     const refused = await withVariables({}).apply();
     expect(refused).toHaveLength(1);
@@ -62,7 +65,7 @@ test('a database that exists is told of by apply, and is used with create = fals
   });
 });
 
-test('what exists is adopted as the guide says, and then changed like anything else', async () => {
+test('what exists is adopted as the guide says, and then changed like anything else', { timeout }, async () => {
   const imports = importsIn('docs/deploy.md');
   expect(imports).toHaveLength(3);
   await inProject(Object.values(held), async ({ root, withVariables }) => {
@@ -78,7 +81,7 @@ test('what exists is adopted as the guide says, and then changed like anything e
   });
 });
 
-test('what a destroy leaves is deployed to again as the README says', async () => {
+test('what a destroy leaves is deployed to again as the README says', { timeout }, async () => {
   await inProject([], async ({ withVariables }) => {
     const features = { features: { dedup: true, fifo: true, delay: true } };
     const first = withVariables(features);
@@ -99,7 +102,9 @@ test('what a destroy leaves is deployed to again as the README says', async () =
   });
 });
 
-test('a Valkey of the first version gets a larger node in place, by a change of nothing else, and keeps its keys', async () => {
+test('a Valkey of the first version gets a larger node in place, by a change of nothing else, and keeps its keys', {
+  timeout,
+}, async () => {
   await inProject([], async ({ withVariables }) => {
     const valkey = { dedup_backend: 'valkey', features: { observability: false } };
     const cacheOf = async (deployment: Deployment) => {

@@ -1,0 +1,3 @@
+import { sampleOfRefusals, testRefusedChanges } from './changes.ts';
+
+testRefusedChanges(sampleOfRefusals);
