@@ -10,10 +10,13 @@ export const deployables = ['fifo', 'dedup', 'delay', 'release'] as const;
 
 const sink = (file: string) => `module:${fileURLToPath(new URL(file, import.meta.url))}`;
 
-/** The two ways in which an effect is there once though its process is killed: it commits with its record, or `reconcile` looks for it. */
+/**
+ * The two ways in which an effect is there once though its process is killed: it commits with its record, or `reconcile` looks for it.
+ * Only the second depends on a lease outlasting a live handler, so that lease is long. The others can end early without changing the result.
+ */
 const ownSettings: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   fifo: { SINK: sink('./firestore-sink.ts'), DEDUP_MODE: 'inbox' },
-  dedup: { SINK: sink('./redis-sink.ts'), STORE: 'redis', DEDUP_EFFECTS: 'external' },
+  dedup: { SINK: sink('./redis-sink.ts'), STORE: 'redis', DEDUP_EFFECTS: 'external', DEDUP_LEASE_MS: '60000' },
 };
 
 export type Deployment = Awaited<ReturnType<typeof deploy>>;

@@ -1,12 +1,13 @@
 /**
  * `npm run soak`: a million messages through the built deployables, 5 % of them delivered twice and 5 % late, with a `kill -9` each minute.
+ * `--kills N` spreads N kills evenly over the messages instead, whatever the speed of the machine. `--seed N` seeds the faults.
  *
  * A kill would hide a leak, so two deployments take half of the messages each: the processes of one are killed in turn, those of the other are weighed.
  */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
+import waitFor from 'p-wait-for';
 import { createClient } from 'redis';
 import { environmentOf, projectId } from '../../bench/delay/stack.ts';
 import { startOurs } from '../../bench/emulator/servers.ts';
@@ -16,11 +17,18 @@ import { system } from '../../src/shared/core/time.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
 import { startRedisServer } from '../support/redis-server.ts';
+import { seed as defaultSeed, seedOf } from '../support/seed.ts';
+import { until } from '../support/until.ts';
 import { type Faults, faultsOf, grown, type Line, linesOfOrder, wayOf } from './decide.ts';
 import { type Deployment, deploy, deployables } from './deployment.ts';
 
 const { values } = parseArgs({
-  options: { messages: { type: 'string', default: '1000000' }, 'kill-every': { type: 'string', default: '60' } },
+  options: {
+    messages: { type: 'string', default: '1000000' },
+    'kill-every': { type: 'string', default: '60' },
+    kills: { type: 'string' },
+    seed: { type: 'string' },
+  },
 });
 /** Each step publishes one order to each deployment. */
 const step = 2 * linesOfOrder;
@@ -28,18 +36,25 @@ const [messages, killEveryMs] = [Number(values.messages), Number(values['kill-ev
 if (!(messages > 0 && messages % (2 * step) === 0))
   throw new Error(`--messages is ${values.messages}; it must be a multiple of ${2 * step}`);
 if (!(killEveryMs >= 1_000)) throw new Error(`--kill-every is ${values['kill-every']}; it must be a number of seconds from 1`);
+const plannedKills = values.kills === undefined ? undefined : Number(values.kills);
+if (plannedKills !== undefined && !(/^\d+$/.test(values.kills ?? '') && plannedKills < messages / step))
+  throw new Error(`--kills is ${values.kills}; it must be a whole number below ${messages / step}`);
+const seed = values.seed === undefined ? defaultSeed : seedOf(values.seed);
+console.log(`seed ${seed}`);
 const firstLook = Math.min(10_000, messages / 2);
 const mostBacklog = 800;
+const messagesPerSweep = 2_000;
 /** What is not booked when nothing has moved for so long is lost. */
 const patienceMs = 180_000;
 
 process.once('SIGTERM', () => process.exit(1));
 // Its Firestore keeps a record and an outbox entry of each numbered message.
-const emulator = await startOurs(['--max-old-space-size=4000']);
+const emulator = await startOurs(['--max-old-space-size=4000'], [`--seed=${seed}`]);
 const redisServer = await startRedisServer();
 process.once('exit', () => void redisServer.kill());
 const redis = await createClient({ url: redisServer.url }).connect();
 const environment = { ...environmentOf(emulator), REDIS_URL: redisServer.url, METADATA_SERVER_DETECTION: 'none' };
+// Google's clients read the emulators' addresses only from process.env.
 Object.assign(process.env, environment);
 const ask = async <T>(path: string, init?: RequestInit) =>
   (await fetch(`http://${emulator.addresses.pubsub}${path}`, init)).json() as Promise<T>;
@@ -58,8 +73,7 @@ const beganAtMs = performance.now();
 const seconds = () => Math.round((performance.now() - beganAtMs) / 1_000);
 let published = 0;
 let kills = 0;
-void every(5_000, () => Promise.all(both.map(({ sweep }) => sweep())));
-void every(killEveryMs, killNext);
+const sweepAll = () => Promise.all(both.map(({ sweep }) => sweep()));
 
 await runUntil(firstLook);
 const before = await weighed.heapsMb();
@@ -77,8 +91,10 @@ console.log(
 // Every process that was started ends with this one.
 process.exit(leaking.length + faults.lost + faults.doubled + faults.outOfOrder > 0 ? 1 : 0);
 
-async function every(ms: number, work: () => Promise<unknown>): Promise<never> {
-  for (await pause(ms); ; ) await Promise.all([work(), pause(ms)]);
+/** Asked after each step, so that a kill meets messages in flight. */
+function isKillDue(): boolean {
+  if (plannedKills === undefined) return performance.now() - beganAtMs >= (kills + 1) * killEveryMs;
+  return kills < plannedKills && published + step >= ((kills + 1) * messages) / (plannedKills + 1);
 }
 
 async function killNext(): Promise<void> {
@@ -96,17 +112,25 @@ async function runUntil(count: number): Promise<Faults> {
   for (; published < count; published += step) {
     await backlogBelow(mostBacklog);
     await Promise.all(both.map((deployment) => publishOrder(deployment, published / step)));
+    if (isKillDue()) await killNext();
+    // Not awaited: it runs beside the traffic, as a scheduler's call does, and never rejects.
+    if (published % messagesPerSweep === 0) void sweepAll();
   }
-  for (const untilMs = performance.now() + patienceMs; ; await pause(1_000)) {
-    await backlogBelow(1);
-    const found = await audit();
-    if (found.lost === 0 || performance.now() > untilMs) return found;
-  }
+  await backlogBelow(1);
+  const isBooked = async () => {
+    await sweepAll();
+    return (await audit()).lost === 0;
+  };
+  // On a timeout the audit below reports what is missing.
+  await waitFor(isBooked, { interval: 1_000, timeout: { milliseconds: patienceMs, fallback: () => {} } });
+  // Copies that are still in flight could book a line twice.
+  await backlogBelow(1);
+  return audit();
 }
 
-async function backlogBelow(limit: number): Promise<void> {
-  for (const untilMs = performance.now() + patienceMs; (await ask<{ messages: number }>('/backlog')).messages >= limit; await pause(50))
-    if (performance.now() > untilMs) throw new Error(`the subscriptions have had ${limit} messages or more for ${patienceMs} ms`);
+function backlogBelow(limit: number): Promise<void> {
+  const isBelow = async () => (await ask<{ messages: number }>('/backlog')).messages < limit;
+  return until(`the subscriptions have fewer than ${limit} messages`, isBelow, patienceMs);
 }
 
 function publishOrder({ name, topicOf }: Deployment, number: number): Promise<unknown> {
