@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seedOf } from '../support/seed.ts';
 import { type Book, createBook } from './book.ts';
 import { type Cell, cellsOfRound, walkedCells } from './delay/cells.ts';
 import { judge, messagesIn, repeatsIn } from './delay/judge.ts';
@@ -30,15 +30,14 @@ export const crashTest: CrashTest = async (args) => {
       short: { type: 'boolean', default: false },
     },
   });
-  const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 32));
+  const seed = seedOf(values.seed);
   console.log(`seed ${seed}`);
-  const random = seededRandom(seed);
   const isTried = ({ name }: Situation) => values.situation === undefined || name === values.situation;
   const walked = walkedCells.filter(({ given }) => isTried(given));
   if (walked.length === 0) throw new Error(`there is no situation "${values.situation}"`);
   const tried = controls.filter(({ situation }) => isTried(situation));
   const protections = values.cells === '' ? [...new Set(tried.map(({ without }) => without))] : [];
-  const stage = await openStage();
+  const stage = await openStage(seed);
   const book: Book<Cell> = createBook({
     judge: (cell) => judge(cell, stage.published(cell.cell)),
     effects: ({ cell }) => messagesIn(stage.published(cell)).length,
@@ -55,12 +54,12 @@ export const crashTest: CrashTest = async (args) => {
     stage.front.leadOthers(heirs);
     await playRound({ stage, book, name: 'walk', cells: walked, crew: walkingCrew(stage, walker, walked) });
     mark('every way gone once');
-    await stage.setFaults(faults);
+    stage.setFaults(faults);
     const ways = waysOf(walker, walked);
     const all: Cell[] = [...walked];
     for (let round = 0; round < (values.short ? 1 : rounds); round++) {
       const cells = cellsOfRound(ways, round, values.short).filter(({ cell }) => cell.includes(values.cells));
-      const killing = { stage, book, cells, round, processes: values.short ? oneProcess : processes, random };
+      const killing = { stage, book, cells, round, processes: values.short ? oneProcess : processes };
       await playRound({ stage, book, name: `round ${round}`, cells, crew: killedCrew(killing) });
       all.push(...cells);
       mark(`round ${round} of ${cells.length} cells over, ${stage.kills()} kills`);
@@ -69,7 +68,7 @@ export const crashTest: CrashTest = async (args) => {
     mark('late writes landed, and frozen releases thawed');
     for (const cell of all) book.judge(cell);
     book.print();
-    console.log(`answers: ${stage.front.answers()}; faults: ${await stage.faulted()}`);
+    console.log(`answers: ${stage.front.answers()}; faults: ${stage.faulted()}`);
     const controlsCaught = book.printControls(protections);
     const { lost, repeated } = book.broken();
     const cells = all.filter(({ without, role }) => without === 'nothing' && role !== 'nobody').length;

@@ -1,4 +1,4 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import { randomUUID } from 'node:crypto';
 import type { RecordStore, Revised, Scheduler } from '../../../src/shared/core/ports.ts';
 import type { DelayLedger } from '../../../src/shared/delay/ledger.ts';
 
@@ -13,19 +13,18 @@ export type Protection =
 
 type Without = Protection | 'nothing';
 
-const ackedWithinMs = 100;
-
 /** Every try makes a task of its own. */
 export const unprotectedNames = (scheduler: Scheduler, without: Without): Scheduler =>
   without === 'hashed task names'
-    ? { ...scheduler, schedule: (task) => scheduler.schedule({ ...task, id: `${task.id}-${Math.random().toString(36).slice(2)}` }) }
+    ? { ...scheduler, schedule: (task) => scheduler.schedule({ ...task, id: `${task.id}-${randomUUID()}` }) }
     : scheduler;
 
-/** The message is acked first, and its task is made then. */
-export const unprotectedAck = (scheduler: Scheduler, without: Without): Scheduler =>
-  without === 'the task before the ack'
-    ? { ...scheduler, schedule: async (task) => void pause(ackedWithinMs).then(() => scheduler.schedule(task)) }
-    : scheduler;
+/**
+ * The message is acked first, and its task is made then.
+ * @param afterAck takes work that is to start once the push has been answered
+ */
+export const unprotectedAck = (scheduler: Scheduler, without: Without, afterAck: (work: () => Promise<void>) => void): Scheduler =>
+  without === 'the task before the ack' ? { ...scheduler, schedule: async (task) => afterAck(() => scheduler.schedule(task)) } : scheduler;
 
 /** Nobody knows what was released before. */
 export const unprotectedDedup = <R extends Revised>(store: RecordStore<R>, without: Without): RecordStore<R> =>

@@ -4,7 +4,7 @@ import { createApp } from '../../../appengine/app.ts';
 import { calendar } from '../../../src/shared/calendar.ts';
 import type { VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import type { Publisher, RecordStore, System } from '../../../src/shared/core/ports.ts';
-import { system } from '../../../src/shared/core/time.ts';
+import { system as machine } from '../../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDelays } from '../../../src/shared/delay/client.ts';
 import { createDelay } from '../../../src/shared/delay/on-message.ts';
@@ -19,9 +19,10 @@ import { createPush, type PushAnswer, type PushRequest } from '../../../src/shar
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { createQueue } from '../queue.ts';
 import { startWalk } from '../steps.ts';
+import { workerClock } from './clock.ts';
 import { unprotectedAck, unprotectedDedup, unprotectedLedger, unprotectedNames } from './controls.ts';
 import type { Call, CallAnswer, Line, Task, Trouble, WorkerPlan } from './plan.ts';
-import { dataOf, givesUpAfterMs, leaseMs, oldMs, queues, quickness, topics } from './plan.ts';
+import { dataOf, frozenMs, givesUpAfterMs, leaseMs, oldMs, queues, topics } from './plan.ts';
 import { troubledLedger } from './troubles.ts';
 
 export type DelayingParts = Pick<WorkerPlan, 'mode'> & {
@@ -38,6 +39,8 @@ export type DelayingParts = Pick<WorkerPlan, 'mode'> & {
 /** The function, the release, the client and the repair, with the same protections. */
 export type Delaying = {
   push(task: Task, request: PushRequest): Promise<PushAnswer>;
+  /** Called once the answer to a push has been written to its socket. */
+  pushAnswered(): void;
   readonly app: ReturnType<typeof createApp>;
   call(call: Call): Promise<CallAnswer>;
   repair(): Promise<Repaired>;
@@ -49,10 +52,12 @@ const optionsFor = (trouble: Trouble) => ({
   storeTimeoutMs: trouble.startsWith('late') ? givesUpAfterMs : 60_000,
 });
 
-const quick: System = { ...system, clock: { ...system.clock, monotonicMs: () => system.clock.monotonicMs() * quickness } };
-
 export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say }: DelayingParts, given: Task): Delaying {
   const { cell, role, without, trouble } = given;
+  const clock = workerClock();
+  const system: System = { ...machine, clock };
+  // Registered before the walk waits for the same promise, so the time has passed when the walk resumes.
+  if (trouble === 'frozen') void goesOn.then(() => clock.advance(frozenMs));
   const stop = mode === 'walk' ? 'nowhere' : given.stop;
   const stopped = () => say({ said: 'stopped', cell, role });
   const walk = mode === 'work' ? undefined : startWalk(stop, stopped, given.goesOn ? goesOn : undefined);
@@ -62,9 +67,17 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
   const dedup = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
   const deadLetters = deadLetterTopic(publisher, topics.dead);
   const landed = (isApplied: boolean) => say({ said: 'landed', cell, isApplied });
-  const ledger = troubledLedger(firestoreDelayLedger(db, system.clock, prefix), trouble, lands, landed);
+  const timesOutThenLands = () => {
+    // The caller sets its timeout after it has made the call.
+    setImmediate(() => clock.advance(givesUpAfterMs));
+    return lands();
+  };
+  const ledger = troubledLedger(firestoreDelayLedger(db, system.clock, prefix), trouble, timesOutThenLands, landed);
+  const afterAck: (() => Promise<void>)[] = [];
+  const scheduler = through(named, 'task');
   const parts = {
-    scheduler: unprotectedAck(through(named, 'task'), without),
+    // Only in a process that is killed: the driver cannot see work that a survivor does after its answer.
+    scheduler: mode === 'stop' ? unprotectedAck(scheduler, without, (work) => afterAck.push(work)) : scheduler,
     queues,
     ledger: through(unprotectedLedger(ledger, without), 'entry'),
     payloads: through(firestorePayloadStore(db, system.clock, prefix), 'payload'),
@@ -72,7 +85,7 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
     finalTopic: topics.plain,
     targets: [topics.lossy],
     calendar,
-    system: trouble === 'frozen' ? quick : system,
+    system,
     log: silentLog,
     options: optionsFor(trouble),
   };
@@ -138,6 +151,10 @@ export function createDelaying({ db, publisher, tasks, mode, goesOn, lands, say 
       const push = createPush({ handle: handled(task), deadLetters, log: silentLog });
       const { attributes = {} } = (request.body as { message?: { attributes?: Record<string, string> } }).message ?? {};
       return walk ? pushes(Number(attributes.index), () => push(request)) : push(request);
+    },
+    pushAnswered() {
+      // A failure loses the message, which the judge reports.
+      for (const work of afterAck.splice(0)) work().catch(() => {});
     },
     app: createApp({ release: walk ? (task) => dispatches(0, () => released(task)) : released, queues, log: silentLog }),
     async call(call) {

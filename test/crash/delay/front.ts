@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage, request as requestTo, type ServerResponse } from 'node:http';
 import { type Cell, taskFor } from './cells.ts';
-import { cellOfKey, type Role, taskHeader } from './plan.ts';
+import { cellOfKey, goOnPath, type Role, taskHeader } from './plan.ts';
 import type { Worker } from './worker-process.ts';
 
 /** Where Pub/Sub pushes to and Cloud Tasks dispatches to, as if it were the front of both platforms: it chooses the process. */
@@ -16,14 +16,17 @@ export type Front = {
   post<Answer>(cell: Cell, path: '/call' | '/repair', body?: object): Promise<Answer | undefined>;
   /** Answers in its place what it has under way, as a platform does, and sends it nothing any more; it may go on. */
   left(worker: Worker): void;
-  /** No push and no task is under way. */
-  isIdle(): boolean;
+  /** Tells a worker to continue with the cells that go on after their stop. */
+  goOn(worker: Worker): Promise<void>;
+  /** The role of each request that a worker holds at a stop. These make no progress until the driver acts. */
+  parked(): readonly Role[];
   /** How often which answer was given on which path. */
   answers(): string;
   close(): void;
 };
 
 type Asked = { readonly cell: string; readonly role: Role };
+type Held = { readonly worker: Worker; readonly cell: Cell; readonly role: Role };
 
 export async function openFront(): Promise<Front> {
   const cells = new Map<string, Cell>();
@@ -31,8 +34,8 @@ export async function openFront(): Promise<Front> {
   const statuses = new Map<string, number>();
   let others: readonly Worker[] = [];
   let turn = 0;
-  let underWay = 0;
-  const held = new Map<() => void, Worker>();
+  const held = new Map<() => void, Held>();
+  const goingOn = new Set<Worker>();
   const wayOf = ({ cell, role }: Asked) => ways.get(`${role} ${cell}`) ?? others[turn++ % others.length];
   const headerOf = (cell: Cell, role: Role) => ({ [taskHeader]: JSON.stringify(taskFor(cell, role)) });
 
@@ -40,24 +43,27 @@ export async function openFront(): Promise<Front> {
     for (const [way, leadsTo] of ways) if (leadsTo === worker) ways.delete(way);
   };
 
+  const isParked = ({ worker, cell: { cell, given }, role }: Held) =>
+    ways.get(`${role} ${cell}`) === worker &&
+    !(given.goesOn && goingOn.has(worker)) &&
+    worker.lines.some((line) => (line.said === 'stopped' || line.said === 'given up') && line.cell === cell);
+
   const forward = (incoming: IncomingMessage, body: Buffer, answer: ServerResponse) => {
     const { url: path = '', method, headers } = incoming;
     const asked = askedOf(path, JSON.parse(body.toString()));
     const cell = cells.get(asked.cell);
     const worker = wayOf(asked);
-    underWay += 1;
     let isOver = false;
     const end = (status: number) => {
       if (isOver) return;
       isOver = true;
       held.delete(giveUp);
-      underWay -= 1;
       statuses.set(`${path} ${status}`, (statuses.get(`${path} ${status}`) ?? 0) + 1);
       answer.writeHead(status).end();
     };
     const giveUp = () => end(502);
     if (!cell || !worker) return end(502);
-    held.set(giveUp, worker);
+    held.set(giveUp, { worker, cell, role: asked.role });
     const { 'transfer-encoding': _, ...kept } = headers;
     const given = { ...kept, ...headerOf(cell, asked.role), 'content-length': body.length };
     const outgoing = requestTo(new URL(path, worker.url), { method, headers: given, agent: false }, (response) => {
@@ -88,7 +94,7 @@ export async function openFront(): Promise<Front> {
     killed,
     left(worker) {
       killed(worker);
-      for (const [giveUp, by] of [...held]) if (by === worker) giveUp();
+      for (const [giveUp, by] of [...held]) if (by.worker === worker) giveUp();
     },
     async post<Answer>(cell: Cell, path: string, body: object = {}) {
       const { url = '' } = wayOf({ cell: cell.cell, role: 'client' }) ?? {};
@@ -96,7 +102,11 @@ export async function openFront(): Promise<Front> {
       const response = await fetch(url + path, { method: 'POST', headers, body: JSON.stringify(body) }).catch(() => undefined);
       return response?.ok ? ((await response.json()) as Answer) : undefined;
     },
-    isIdle: () => underWay === 0,
+    async goOn(worker) {
+      goingOn.add(worker);
+      await fetch(worker.url + goOnPath);
+    },
+    parked: () => [...held.values()].filter(isParked).map(({ role }) => role),
     answers: () => [...statuses].map(([answer, count]) => `${answer} ${count}`).join(', '),
     close() {
       server.closeAllConnections();

@@ -1,7 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Book } from '../book.ts';
 import type { Cell, Ways } from './cells.ts';
-import { goOnPath, type Role } from './plan.ts';
+import type { Role } from './plan.ts';
 import type { Stage } from './stage.ts';
 import type { Worker } from './worker-process.ts';
 
@@ -51,21 +50,18 @@ type Killing = {
   readonly round: number;
   /** How many processes the cells of each role are dealt to. */
   readonly processes: Readonly<Record<Role, number>>;
-  readonly random: () => number;
 };
-
-const longestPauseMs = 500;
 
 /** Until all that goes on after its stop has come to its end. */
 async function goOn(stage: Stage, { worker, cells, role }: Life): Promise<void> {
   const going = cells.filter(({ given }) => given.goesOn);
   if (going.length === 0) return;
-  await fetch(worker.url + goOnPath);
+  await stage.front.goOn(worker);
   await stage.until('gone on after their stops', () => areIn(going, worker, role, ['ended']));
 }
 
-/** Each process is killed a moment of the seed after all of its cells have stopped. */
-export function killedCrew({ stage, book, cells, round, processes, random }: Killing): Crew {
+/** Each process is killed once all of its cells have stopped or ended, and every answer that it sent has arrived. */
+export function killedCrew({ stage, book, cells, round, processes }: Killing): Crew {
   return {
     async open(role) {
       const ofRole = cells.filter((cell) => cell.role === role);
@@ -79,11 +75,10 @@ export function killedCrew({ stage, book, cells, round, processes, random }: Kil
       return Promise.all(starting);
     },
     async end(lives) {
+      for (const life of lives) await goOn(stage, life);
+      await stage.settle();
       await Promise.all(
-        lives.map(async (life) => {
-          const { worker, cells: own } = life;
-          await goOn(stage, life);
-          await pause(100 + random() * longestPauseMs);
+        lives.map(async ({ worker, cells: own }) => {
           await stage.kill(worker);
           const stopped = new Set(worker.lines.flatMap((line) => (line.said === 'stopped' ? [line.cell] : [])));
           for (const cell of own) if (!stopped.has(cell.cell)) book.unreached(cell);

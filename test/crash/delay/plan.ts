@@ -8,12 +8,13 @@ const topicOf = (name: string) => `projects/${projectId}/topics/${name}`;
 /** Full names. What comes twice in `plain` was published twice; the answers of `lossy` may be lost. */
 export const topics = { plain: topicOf('final'), lossy: topicOf('lossy-final'), dead: topicOf('dead') } as const;
 
+/** Where the clocks of the emulator and of the workers start. All of them are manual: no duration in this file is real time. */
+export const startAtMs = Date.UTC(2026, 0, 1);
 export const leaseMs = 20_000;
-/** By the clock of whoever is frozen, which is as quick as the emulator's, that is longer than a lease. */
-export const frozenMs = 1_500;
-export const quickness = 20;
-/** Of a process whose write lands late: so soon it gives a write up. */
-export const givesUpAfterMs = 2_000;
+/** How far the clock of a frozen worker has moved when it resumes: longer than a lease, shorter than its store timeout. */
+export const frozenMs = 30_000;
+/** The store timeout of a worker whose write lands late: shorter than a lease. */
+export const givesUpAfterMs = 10_000;
 const dayMs = 86_400_000;
 /** As long as one task may wait in a chain of hops. */
 const hopMs = 18 * dayMs;

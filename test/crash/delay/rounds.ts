@@ -20,7 +20,7 @@ const tries = 10;
 export async function playRound(round: Round): Promise<void> {
   const { stage, cells, crew } = round;
   const { front } = stage;
-  const beginMs = await stage.nowMs();
+  const beginMs = stage.nowMs();
   const at = (name: keyof typeof instants) => beginMs + instants[name];
   const quiet = (what: string) => stage.until(`${round.name}: ${what}`, stage.isQuiet);
   front.know(cells);
@@ -58,9 +58,9 @@ export async function playRound(round: Round): Promise<void> {
   await Promise.all(before.map((cell) => cancelLate(round, cell)));
   await crew.end(releases);
   // Other processes meet what the dead ones hold, and only then its lease ends.
-  await stage.pass(700);
+  await stage.retryTasks();
   await Promise.all(after.map((cell) => cancelLate(round, cell)));
-  await stage.leapTo((await stage.nowMs()) + leaseMs);
+  await stage.leapTo(stage.nowMs() + leaseMs);
   await quiet('all is released');
 
   await stage.leapTo(at('nextOccurrence'));

@@ -1,27 +1,31 @@
 import { createHash } from 'node:crypto';
-import { setTimeout as pause } from 'node:timers/promises';
 import { PubSub } from '@google-cloud/pubsub';
-import type { FaultRule } from '../../../src/emulator/faults.ts';
+import { type FaultRule, type ManualTime, manualTime, startEmulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/google/tasks.ts';
-import { startEmulatorProcess } from '../emulator-process.ts';
-import { holds } from '../timing.ts';
+import { until } from '../../support/until.ts';
 import { type Front, openFront } from './front.ts';
-import { cellOfKey, location, projectId, queues, topics, type WorkerPlan } from './plan.ts';
+import { cellOfKey, location, projectId, queues, startAtMs, topics, type WorkerPlan } from './plan.ts';
 import { startWorker, type Worker } from './worker-process.ts';
 
-/** The services that all workers use, in a process of their own; their time stands still until it is moved here. */
+/**
+ * The emulator that all workers use. Its time moves only while every request in flight is parked at a stop, and only as far as a retry needs
+ * it to. So the speed of the machine does not decide when a lease ends or a task is due.
+ */
 export type Stage = {
   readonly front: Front;
-  nowMs(): Promise<number>;
+  nowMs(): number;
   /** Time goes on to an instant, and stops 1 ms before it for what comes too early; what is due then is dispatched at once. */
   leapTo(atMs: number): Promise<void>;
-  /** Time goes on by small steps until it is so. @throws Error when it is not */
+  /** Waits for a condition, and moves time in small steps while only backoffs are left to wait for. @throws Error on a hang */
   until(what: string, isSo: () => boolean | Promise<boolean>): Promise<void>;
-  /** Time goes on by small steps, as long as that. */
-  pass(ms: number): Promise<void>;
-  /** No message is without an ack and no task is due, or has a time at all. */
-  isQuiet(): Promise<boolean>;
-  isEmpty(): Promise<boolean>;
+  /** Waits until every request in flight is parked. Time does not move. */
+  settle(): Promise<void>;
+  /** Waits until every task that has failed so far has been dispatched and answered once more. */
+  retryTasks(): Promise<void>;
+  /** Nothing is in flight, no message is unacked, and no task is due or waits for a retry. */
+  isQuiet(): boolean;
+  /** Quiet, and there is no task at all. */
+  isEmpty(): boolean;
   /** A topic whose messages are pushed. */
   openSource(name: string): Promise<void>;
   publish(source: string, data: Buffer, attributes: Record<string, string>): Promise<void>;
@@ -29,10 +33,10 @@ export type Stage = {
   published(cell: string): readonly Published[];
   start(name: string, mode: WorkerPlan['mode']): Promise<Worker>;
   kill(worker: Worker): Promise<void>;
-  setFaults(rules: readonly FaultRule[]): Promise<void>;
+  setFaults(rules: readonly FaultRule[]): void;
   kills(): number;
   /** How often which fault has happened. */
-  faulted(): Promise<string>;
+  faulted(): string;
   close(): Promise<void>;
 };
 
@@ -55,10 +59,9 @@ export const faults: readonly FaultRule[] = [
   { kind: 'double-dispatch', probability: 0.2 },
 ];
 
-const longestWaitMs = 120_000;
+/** Only ends a hang: one step of a round takes hundreds of cells through several processes. */
+const longestWaitMs = 300_000;
 const stepMs = 200;
-/** While something is under way, time here passes no faster than the workers' own. */
-const busyStepMs = 50;
 /** Longer than anything here is held. */
 const ackDeadlineSeconds = 600;
 const shortBackoff = { minBackoff: { nanos: 100_000_000 }, maxBackoff: { seconds: 1 } };
@@ -66,101 +69,126 @@ const shortPushBackoff = { minimumBackoff: { nanos: 100_000_000 }, maximumBackof
 
 export const digestOf = (data: Buffer): string => createHash('sha256').update(data).digest('hex');
 
-export async function openStage(): Promise<Stage> {
+/** Manual time that counts the emulator's pushes and dispatches in flight. An advance does not wait for them, since parked ones never end. */
+function countingTime(): ManualTime & { inFlight(): number } {
+  let inFlight = 0;
+  const ended = () => {
+    inFlight -= 1;
+  };
+  return {
+    ...manualTime(startAtMs),
+    inFlight: () => inFlight,
+    track(work) {
+      inFlight += 1;
+      work.then(ended, ended);
+      return work;
+    },
+  };
+}
+
+/** A subscription that nobody pulls from: its backlog is everything that was published to the topic. */
+const recorderOf = (topic: string) => topic.replace('/topics/', '/subscriptions/recorded-');
+
+/** @param seed of the emulator's faults */
+export async function openStage(seed: number): Promise<Stage> {
+  // Keeps Google's clients from looking for the metadata server. They read this only from process.env.
+  process.env.METADATA_SERVER_DETECTION = 'none';
   const front = await openFront();
-  const emulator = await startEmulatorProcess('--time', 'manual', '--app-engine-url', front.url);
-  const { addresses } = emulator;
-  const pubsub = new PubSub({ projectId, apiEndpoint: addresses.pubsub, emulatorMode: true });
-  const tasks = cloudTasksClient(projectId, addresses.tasks);
-  const published = new Map<string, Map<string, Published>>();
+  const time = countingTime();
+  const emulator = await startEmulator({ time, appEngineUrl: front.url, faults: { seed, rules: [] } });
+  const pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address, emulatorMode: true });
+  const tasks = cloudTasksClient(projectId, emulator.tasks.address);
+  const sources: string[] = [];
   const workers: Worker[] = [];
   let kills = 0;
 
-  const record = async (topic: string) => {
-    const [created] = await pubsub.createTopic(topic);
-    const [subscription] = await created.createSubscription(`recorded-${topic.slice(topic.lastIndexOf('/') + 1)}`);
-    subscription.on('message', (message) => {
-      const key = message.attributes['ptk-key'] ?? '';
-      const ofCell = published.get(cellOfKey(key)) ?? new Map<string, Published>();
-      published.set(cellOfKey(key), ofCell);
-      // By its id, since a message may be delivered twice.
-      ofCell.set(`${topic} ${message.id}`, {
-        messageId: message.id,
-        topic,
-        key,
-        atMs: message.publishTime.getTime(),
-        attributes: message.attributes,
-        sha256: digestOf(message.data),
-      });
-      message.ack();
-    });
-  };
-  await Promise.all(Object.values(topics).map(record));
+  for (const topic of Object.values(topics)) {
+    await pubsub.createTopic(topic);
+    await pubsub.createSubscription(topic, recorderOf(topic));
+  }
   await Promise.all(queues.map((name) => tasks.createQueue({ parent: location, queue: { name, retryConfig: shortBackoff } })));
 
-  const nowMs = async () => Date.parse(((await emulator.ask('GET', '/time')) as { now: string }).now);
-  const advance = (advanceMs: number) => emulator.ask('POST', '/time', { advanceMs });
+  const backlogOf = (subscriptions: readonly string[]) => subscriptions.reduce((sum, name) => sum + emulator.pubsub.backlog(name), 0);
+  const unfinishedTasks = () =>
+    emulator.tasks.pending().filter(({ dueAtMs, dispatchCount }) => dispatchCount > 0 || dueAtMs <= time.nowMs());
+  const isSettled = () => time.inFlight() === front.parked().length;
+  const isQuiet = () => time.inFlight() === 0 && backlogOf(sources) === 0 && unfinishedTasks().length === 0;
+  /** Some task or message is unfinished without being in flight: it waits for a backoff or for its queue's rate limit. */
+  const needsTime = () => {
+    const unfinished = unfinishedTasks();
+    return (
+      unfinished.some(({ dueAtMs }) => dueAtMs > time.nowMs()) ||
+      unfinished.length > emulator.tasks.dispatching() ||
+      backlogOf(sources) > front.parked().filter((role) => role === 'function').length
+    );
+  };
+  const settle = () => until('every request is answered or parked', isSettled, longestWaitMs);
+  const stepUntil: Stage['until'] = (what, isSo) => {
+    const step = async () => {
+      if (await isSo()) return true;
+      await time.advance(isSettled() && needsTime() ? stepMs : 0);
+      return false;
+    };
+    return until(what, step, longestWaitMs);
+  };
   /** Of all queues at once, so that what is due is not dispatched one after the other. */
   const leap = async (ms: number) => {
     await Promise.all(queues.map((name) => tasks.pauseQueue({ name })));
     // A lease must not end under whoever is alive.
-    if (!(await holds(longestWaitMs, front.isIdle))) throw new Error(`requests are under way after ${longestWaitMs} ms`);
-    await advance(ms);
+    await settle();
+    await time.advance(ms);
     await Promise.all(queues.map((name) => tasks.resumeQueue({ name })));
   };
-  const dueTimes = async (): Promise<readonly number[]> => {
-    const listed = await Promise.all(queues.map((parent) => tasks.listTasks({ parent })));
-    return listed.flatMap(([found]) =>
-      found.map(({ scheduleTime }) => Number(scheduleTime?.seconds) * 1_000 + Number(scheduleTime?.nanos) / 1e6),
+
+  let recorded = { count: 0, byCell: new Map<string, Published[]>() };
+  const publishedTo = (topic: string) =>
+    emulator.pubsub.messages(recorderOf(topic)).map(
+      ({ message: { messageId, attributes, data, publishTime } }): Published => ({
+        messageId,
+        topic,
+        key: attributes['ptk-key'] ?? '',
+        atMs: Number(publishTime.seconds) * 1_000 + Math.floor((publishTime.nanos ?? 0) / 1e6),
+        attributes,
+        sha256: digestOf(data),
+      }),
     );
-  };
 
   return {
     front,
-    nowMs,
+    nowMs: time.nowMs,
     async leapTo(atMs) {
-      await leap(Math.max(atMs - 1 - (await nowMs()), 0));
-      await leap(Math.max(atMs - (await nowMs()), 0));
+      await leap(Math.max(atMs - 1 - time.nowMs(), 0));
+      await leap(Math.max(atMs - time.nowMs(), 0));
     },
-    async until(what, isSo) {
-      const isNow = async () => {
-        if (await isSo()) return true;
-        await advance(front.isIdle() ? stepMs : busyStepMs);
-        return false;
-      };
-      if (!(await holds(longestWaitMs, isNow))) throw new Error(`${what}: not within ${longestWaitMs} ms`);
+    until: stepUntil,
+    settle,
+    async retryTasks() {
+      await settle();
+      const before = new Map(unfinishedTasks().map(({ name, dispatchCount }) => [name, dispatchCount]));
+      await stepUntil(
+        'every failed task was tried again',
+        () => isSettled() && unfinishedTasks().every(({ name, dispatchCount }) => dispatchCount > (before.get(name) ?? 0)),
+      );
     },
-    async pass(ms) {
-      for (let left = ms; left > 0; left -= busyStepMs) {
-        await advance(busyStepMs);
-        await pause(busyStepMs);
-      }
-    },
-    async isQuiet() {
-      if (!front.isIdle()) return false;
-      const [now, times, messages] = await Promise.all([nowMs(), dueTimes(), emulator.backlog()]);
-      return messages === 0 && times.every((time) => time > now);
-    },
-    async isEmpty() {
-      const [times, messages] = await Promise.all([dueTimes(), emulator.backlog()]);
-      return messages === 0 && times.length === 0;
-    },
+    isQuiet,
+    isEmpty: () => isQuiet() && emulator.tasks.pending().length === 0,
     async openSource(name) {
       await pubsub.createTopic(name);
       const pushConfig = { pushEndpoint: `${front.url}/push` };
       await pubsub.createSubscription(name, name, { ackDeadlineSeconds, pushConfig, retryPolicy: shortPushBackoff });
+      sources.push(`projects/${projectId}/subscriptions/${name}`);
     },
     async publish(source, data, attributes) {
       await pubsub.topic(source).publishMessage({ data, attributes });
     },
-    published: (cell) => [...(published.get(cell)?.values() ?? [])],
+    published(cell) {
+      const all = Object.values(topics);
+      const count = backlogOf(all.map(recorderOf));
+      if (count !== recorded.count) recorded = { count, byCell: Map.groupBy(all.flatMap(publishedTo), ({ key }) => cellOfKey(key)) };
+      return recorded.byCell.get(cell) ?? [];
+    },
     async start(name, mode) {
-      const env = {
-        PUBSUB_EMULATOR_HOST: addresses.pubsub,
-        FIRESTORE_EMULATOR_HOST: addresses.firestore,
-        CLOUD_TASKS_EMULATOR_HOST: addresses.tasks,
-      };
-      const worker = await startWorker({ name, mode }, env);
+      const worker = await startWorker({ name, mode }, emulator.env);
       workers.push(worker);
       return worker;
     },
@@ -169,11 +197,10 @@ export async function openStage(): Promise<Stage> {
       await worker.kill();
       kills += 1;
     },
-    setFaults: emulator.setFaults,
+    setFaults: emulator.faults.replace,
     kills: () => kills,
-    async faulted() {
-      const { counts } = (await emulator.ask('GET', '/faults')) as { counts: Record<string, number> };
-      return Object.entries(counts)
+    faulted() {
+      return Object.entries(emulator.faults.counts())
         .flatMap(([kind, count]) => (count > 0 ? [`${kind} ${count}`] : []))
         .join(', ');
     },
@@ -181,7 +208,7 @@ export async function openStage(): Promise<Stage> {
       await Promise.all(workers.map((worker) => worker.kill()));
       front.close();
       await Promise.all([pubsub.close(), tasks.close()]);
-      await emulator.kill();
+      await emulator.close();
     },
   };
 }

@@ -1,7 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Book } from '../book.ts';
 import { type Cell, expectedOf, troubledCells } from './cells.ts';
-import { frozenMs, goOnPath, instants, landPath, leaseMs } from './plan.ts';
+import { instants, landPath, leaseMs } from './plan.ts';
 import { callOf, publishAll, settleCall } from './rounds.ts';
 import type { Stage } from './stage.ts';
 import type { Worker } from './worker-process.ts';
@@ -16,9 +15,9 @@ export async function troubledPart(stage: Stage, book: Book<Cell>, chosen: (cell
   if (cells.length === 0) return cells;
   const { front } = stage;
   const quiet = (what: string) => stage.until(`${name}: ${what}`, stage.isQuiet);
-  await stage.setFaults([]);
+  stage.setFaults([]);
   const [giving, freezing] = await Promise.all([stage.start('giving-up', 'stop'), stage.start('freezing', 'stop')]);
-  const beginMs = await stage.nowMs();
+  const beginMs = stage.nowMs();
   front.know(cells);
   for (const cell of cells) cell.expected = expectedOf(cell, beginMs);
   const round = { stage, book, name, cells, crew: { open: async () => [], end: async () => {} } };
@@ -44,14 +43,13 @@ export async function troubledPart(stage: Stage, book: Book<Cell>, chosen: (cell
   front.left(freezing);
   await lands(giving, late);
   front.killed(giving);
-  await fetch(giving.url + goOnPath);
-  await pause(frozenMs);
-  await stage.pass(700);
-  await stage.leapTo((await stage.nowMs()) + leaseMs);
+  await front.goOn(giving);
+  await stage.retryTasks();
+  await stage.leapTo(stage.nowMs() + leaseMs);
   await quiet('others have released');
 
   // What it is told is there when it is thawed.
-  const told = fetch(freezing.url + goOnPath);
+  const told = front.goOn(freezing);
   freezing.resume();
   await told;
   await stage.until(`${name}: thawed`, said(freezing, 'ended', frozen));

@@ -1,8 +1,9 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { Firestore } from '@google-cloud/firestore';
-import { PubSub } from '@google-cloud/pubsub';
-import { pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
+import { PubSub, type v1 } from '@google-cloud/pubsub';
+import { type PublishingClient, pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
 import { cloudTasksClient } from '../../../src/shared/google/tasks.ts';
+import { hangMs } from '../../support/until.ts';
 import { createDelaying, type Delaying } from './delaying.ts';
 import { goOnPath, type Line, landPath, projectId, type Task, taskHeader, type WorkerPlan } from './plan.ts';
 
@@ -15,11 +16,21 @@ const fail = (error: unknown) => {
 };
 process.on('uncaughtException', fail);
 
+/** Replaces the publisher's real deadline of 15 s: a publish that outlasted it on a busy machine would be sent again and count as a repeat. */
+const withLongDeadline = (pubsub: PubSub): PublishingClient => ({
+  isOpen: true,
+  projectId,
+  async getClientAsync_() {
+    const client = (await pubsub.getClientAsync_({ client: 'PublisherClient' })) as unknown as v1.PublisherClient;
+    return { publish: (request: object) => client.publish(request, { timeout: hangMs }) };
+  },
+});
+
 const goOn = Promise.withResolvers<void>();
 const heldBack: (() => void)[] = [];
 const parts = {
   db: new Firestore({ projectId }),
-  publisher: pubsubPublisher(new PubSub({ projectId })),
+  publisher: pubsubPublisher(withLongDeadline(new PubSub({ projectId }))),
   tasks: cloudTasksClient(projectId, process.env.CLOUD_TASKS_EMULATOR_HOST),
   mode: plan.mode,
   goesOn: goOn.promise,
@@ -53,13 +64,13 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
     return;
   }
   const task: Task = JSON.parse(String(request.headers[taskHeader] ?? ''));
-  const { push, app, call, repair } = delayingOf(task);
+  const { push, pushAnswered, app, call, repair } = delayingOf(task);
   const body = async () => JSON.parse(await textOf(request));
   const send = (status: number, answered: unknown) => response.writeHead(status).end(JSON.stringify(answered));
   switch (request.url) {
     case '/push': {
       const { status } = await push(task, { headers: request.headers, body: await body() });
-      response.writeHead(status).end();
+      response.writeHead(status).end(pushAnswered);
       return;
     }
     case '/call':
