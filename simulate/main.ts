@@ -7,11 +7,12 @@ import { unpackReleased } from './released.ts';
 import recorded from './seeds.json' with { type: 'json' };
 import type { Done, Job, Tested } from './worker.ts';
 
-const usage = `npm run simulate -- [--seeds N] [--minutes M] [--seed S] [--without PROTECTION]
+const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--without PROTECTION]
 
 Runs the toolkit's own code in virtual time through disasters, and checks what it promises (docs/guarantees.md).
 
   --seeds N             so many runs, from seed 1 on; 1000 by default. Then each protection is taken out, and must be missed
+  --from S              the first seed of those runs, in place of 1
   --minutes M           runs that nobody has made before, for so long
   --seed S              one run, told as a story; one that breaks a promise is shortened first
   --record              writes to simulate/seeds.json which run missed each protection: that run is tried first from then on
@@ -60,6 +61,7 @@ async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
       seeds: text,
+      from: text,
       minutes: text,
       seed: text,
       without: text,
@@ -89,6 +91,7 @@ async function main(): Promise<number> {
   const threads = whole('threads', values.threads ?? String(availableParallelism()));
   return proof(
     whole('seeds', values.seeds ?? '1000'),
+    whole('from', values.from ?? '1'),
     threads,
     values.minutes === undefined ? undefined : whole('minutes', values.minutes),
     values.record === true,
@@ -102,14 +105,14 @@ async function tell(job: Job): Promise<number> {
   return broken.length > 0 ? 1 : 0;
 }
 
-async function proof(seeds: number, threads: number, minutes: number | undefined, records: boolean): Promise<number> {
+async function proof(seeds: number, firstSeed: number, threads: number, minutes: number | undefined, records: boolean): Promise<number> {
   const sum = { seeds: 0, messages: 0, kills: 0, faults: 0, promises: 0, broken: 0, planted: 0, found: 0 };
   const tests = new Map<string, Tested>();
   const missedBy = new Map<string, number | undefined>(protections.map(({ name }) => [name, undefined]));
   const untilMs = performance.now() + (minutes ?? 0) * 60_000;
   function* jobs(): Generator<Job> {
     // By the clock, so that no two such runs are the same.
-    const first = minutes === undefined ? 1 : Date.now();
+    const first = minutes === undefined ? firstSeed : Date.now();
     const isLeft = (from: number) => (minutes === undefined ? from < first + seeds : performance.now() < untilMs);
     for (let from = first; isLeft(from); from += seedsAtOnce)
       yield { seeds: range(from, minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce) };

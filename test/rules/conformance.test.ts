@@ -3,7 +3,7 @@ import { embeddedOnly, production } from '../../scripts/conformance/explanations
 import { callsIn, readNumberedTests } from '../../scripts/conformance/numbered-tests.ts';
 import { readStatements, rewritten } from '../../scripts/conformance/statements.ts';
 import { noteOf, readTable, renderTable } from '../../scripts/conformance/table.ts';
-import { textOf } from './source.ts';
+import { nonEmpty, textOf } from './source.ts';
 
 const statements = readStatements(textOf('docs/facts.md'));
 const numbers = [...statements.keys()];
@@ -40,7 +40,7 @@ describe('src/emulator/CONFORMANCE.md', () => {
     const differing = numbers.filter((number) => tests.get(number)?.differs.length);
     expect(Object.keys(production).map(Number)).toEqual(differing);
     const unasked = rows.filter(({ google }) => google === 'not applicable');
-    expect(unasked.filter(({ note }) => note === '')).toEqual([]);
+    expect(nonEmpty(unasked).filter(({ note }) => note === '')).toEqual([]);
     expect(rows.filter(({ google }) => !['pass', 'differs', 'not applicable'].includes(google))).toEqual([]);
     expect(
       Object.keys(embeddedOnly)

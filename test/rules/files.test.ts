@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { nameOf, nodesOf, ourFiles, textOf } from './source.ts';
+import { nameOf, nodesOf, nonEmpty, ourFiles, textOf } from './source.ts';
 
 const files = ourFiles();
 const typescript = files.filter((path) => path.endsWith('.ts'));
@@ -7,12 +7,12 @@ const typescript = files.filter((path) => path.endsWith('.ts'));
 const vague = /(^|\/)(utils?|helpers?|common|types|misc)(\/|\.[^/]*$)/;
 const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.((long|nightly)\.)?test|\.config|\.d)?\.ts$/;
 
-/** Calls by which a test is left out or waits: `test.only(…)`, `describe.skip.each(…)(…)`, `setTimeout(…)`. */
+/** Calls by which a test is left out: `test.only(…)`, `describe.skip.each(…)(…)`, `test.skipIf(…)`. */
 function forbiddenCalls(text: string): string[] {
   return nodesOf(text)
     .filter(({ type }) => type === 'CallExpression')
     .map(({ callee }) => nameOf(callee))
-    .filter((name) => /^(test|it|describe|suite)\..*?(only|skip)(\.|$)|(^|\.)setTimeout$/.test(name));
+    .filter((name) => /^(test|it|describe|suite)\..*?(only|skip|skipIf|runIf|todo)(\.|$)/.test(name));
 }
 
 describe('files', () => {
@@ -31,20 +31,17 @@ describe('files', () => {
 });
 
 describe('tests', () => {
-  test('are all run, and none sleeps', () => {
-    const tests = typescript.filter((path) => path.startsWith('test/') && path.endsWith('.test.ts'));
+  test('are all run, or end with the reason why not', () => {
+    const tests = nonEmpty(typescript.filter((path) => path.startsWith('test/') && path !== 'test/support/not-run.ts'));
     expect(tests.flatMap((path) => forbiddenCalls(textOf(path)).map((call) => `${path} calls ${call}`))).toEqual([]);
   });
 
-  test.each([
-    "test.only('a', f);",
-    "describe.skip('a', f);",
-    "test.skip.each([1])('a', f);",
-    'setTimeout(f, 1);',
-    'globalThis.setTimeout(f, 1);',
-  ])('%s is found', (text) => {
-    expect(forbiddenCalls(text)).toHaveLength(1);
-  });
+  test.each(["test.only('a', f);", "describe.skip('a', f);", "test.skip.each([1])('a', f);", "test.skipIf(a)('a', f);", "test.todo('a');"])(
+    '%s is found',
+    (text) => {
+      expect(forbiddenCalls(text)).toHaveLength(1);
+    },
+  );
 
   test.each(["test('a', f);", "test.each([1])('a', f);", 'only(f);', 'messages.skip;', "commands().skip('s', 1);"])(
     '%s is let through',

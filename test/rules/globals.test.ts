@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { nameOf, nodesOf, ourFiles, type SyntaxNode, textOf } from './source.ts';
+import { nameOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 /** Time, chance and settings come in as arguments; these are the machine's own. */
 const machines = new Set(['setTimeout', 'setInterval', 'setImmediate', 'performance', 'process', 'crypto', 'globalThis']);
@@ -33,15 +33,18 @@ function takenFromMachine(text: string): string[] {
   return nodes.filter(isTaken).map((node) => text.slice(Number(node.start), Number(node.end)));
 }
 
-const offences = (folder: string, except: readonly string[]) =>
-  ourFiles(folder)
-    .filter((path) => path.endsWith('.ts') && !except.includes(path))
-    .flatMap((path) => takenFromMachine(textOf(path)).map((what) => `${path} uses ${what}`));
+function offences(folder: string, except: readonly string[]): string[] {
+  const needless = except.filter((path) => takenFromMachine(textOf(path)).length === 0);
+  const checked = nonEmpty(ourFiles(folder).filter((path) => path.endsWith('.ts') && !except.includes(path)));
+  return [
+    ...needless.map((path) => `${path} needs no exception`),
+    ...checked.flatMap((path) => takenFromMachine(textOf(path)).map((what) => `${path} uses ${what}`)),
+  ];
+}
 
 describe('time, chance and environment', () => {
   test('come into the library as arguments; only core/time.ts asks the machine', () => {
     expect(offences('src/shared', ['src/shared/core/time.ts'])).toEqual([]);
-    expect(takenFromMachine(textOf('src/shared/core/time.ts'))).not.toEqual([]);
   });
 
   test('of the emulator are its Time; ids that it gives, and when the event loop turns, are the machine’s', () => {

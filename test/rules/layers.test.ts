@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type Import, importsOf, nodesOf, ourFiles, type SyntaxNode, textOf } from './source.ts';
+import { type Import, importsOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 /** From the inside out; the layer of a file is its folder. */
 const layers = {
@@ -45,20 +45,34 @@ const noSdks = new Set(['@grpc/grpc-js', 'canonicalize', 'json-p3']);
 
 const files = ourFiles().filter((path) => path.endsWith('.ts') && layerOf(path) !== undefined);
 const imports = new Map(files.map((path) => [path, importsOf(path)]));
-const packagesOf = (path: string) => new Set((imports.get(path) ?? []).map(({ target }) => target).filter((target) => !isOurs(target)));
+
+/** @throws Error for a file that is missing or of no layer */
+function importsIn(path: string): readonly Import[] {
+  const found = imports.get(path);
+  if (!found) throw new Error(`${path} is not a file of any layer`);
+  return found;
+}
+
+const filesOf = (layer: Layer) => nonEmpty(files.filter((path) => layerOf(path) === layer));
+const packagesOf = (path: string) =>
+  new Set(
+    importsIn(path)
+      .map(({ target }) => target)
+      .filter((target) => !isOurs(target)),
+  );
 
 /** One line for each import that the rule forbids. */
-function offences(layer: Layer, forbidden: (imported: Import, path: string) => boolean): string[] {
-  return files
-    .filter((path) => layerOf(path) === layer)
-    .flatMap((path) =>
-      (imports.get(path) ?? []).filter((imported) => forbidden(imported, path)).map(({ target }) => `${path} imports ${target}`),
-    );
+function offences(layer: Layer, forbidden: (imported: Import) => boolean): string[] {
+  return filesOf(layer).flatMap((path) =>
+    importsIn(path)
+      .filter(forbidden)
+      .map(({ target }) => `${path} imports ${target}`),
+  );
 }
 
 describe('imports', () => {
   test('every file of the library is of a layer, and every layer has files', () => {
-    expect(ourFiles('src/shared').filter((path) => layerOf(path) === undefined)).toEqual([]);
+    expect(ourFiles('src').filter((path) => layerOf(path) === undefined)).toEqual([]);
     for (const layer of Object.keys(layers)) expect(files.map(layerOf)).toContain(layer);
   });
 
@@ -77,12 +91,11 @@ describe('imports', () => {
   });
 
   test('ports are types alone', () => {
-    expect(offences('core', ({ typeOnly }, path) => path === 'src/shared/core/ports.ts' && !typeOnly)).toEqual([]);
+    expect(nonEmpty(importsIn('src/shared/core/ports.ts')).filter(({ typeOnly }) => !typeOnly)).toEqual([]);
   });
 
   test('a backend and a transport know one SDK at most', () => {
-    const several = files
-      .filter((path) => ['backend', 'transport'].includes(layerOf(path) ?? ''))
+    const several = [...filesOf('backend'), ...filesOf('transport')]
       .map((path) => [path, ...[...packagesOf(path)].filter((target) => !isNodes(target) && !noSdks.has(target))])
       .filter(([, ...sdks]) => sdks.length > 1);
     expect(several).toEqual([]);
@@ -92,7 +105,7 @@ describe('imports', () => {
     const own = (path: string) =>
       nodesOf(textOf(path)).some(({ type, body }) => type === 'Program' && !(body as SyntaxNode[]).every(isHandedOn));
     const isHandedOn = ({ type, source }: SyntaxNode) => type.startsWith('Export') && source !== null;
-    expect(files.filter((path) => layerOf(path) === 'entry' && own(path))).toEqual([]);
+    expect(filesOf('entry').filter(own)).toEqual([]);
   });
 
   test('the emulator shares the clock’s type with the library, and nothing else', () => {
@@ -108,13 +121,19 @@ describe('imports', () => {
 function loadedWith(path: string, seen = new Set<string>()): Set<string> {
   if (seen.has(path)) return seen;
   seen.add(path);
-  for (const { target, typeOnly, isDeferred } of imports.get(path) ?? []) if (!typeOnly && !isDeferred) loadedWith(target, seen);
+  if (!isOurs(path)) return seen;
+  for (const { target, typeOnly, isDeferred } of importsIn(path)) if (!typeOnly && !isDeferred) loadedWith(target, seen);
   return seen;
 }
 
-test.each(['src/shared/entry/index.ts', 'src/testing/doubles.ts', 'src/shared/transports/push.ts', 'src/shared/transports/pull.ts'])(
+test.each(['src/entry/index.ts', 'src/testing/doubles.ts', 'src/shared/transports/push.ts', 'src/shared/transports/pull.ts'])(
   '%s loads no package',
   (path) => {
     expect([...loadedWith(path)].filter((target) => !isOurs(target) && !isNodes(target))).toEqual([]);
   },
 );
+
+test('that rule sees a package behind other files, and fails for a file that does not exist', () => {
+  expect(loadedWith('src/entry/firestore.ts')).toContain('@google-cloud/firestore');
+  expect(() => loadedWith('src/shared/entry/index.ts')).toThrow('is not a file of any layer');
+});

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
-import { root, textOf } from './source.ts';
+import { nonEmpty, root, textOf } from './source.ts';
 
 const command = ['--no-warnings', '--conditions=source', 'scripts/message-way.ts'];
 const ways: Readonly<Record<string, readonly string[]>> = JSON.parse(
@@ -18,5 +18,5 @@ test.each([
 test('CONTRIBUTING.md names every file of the library that a numbered message runs through', () => {
   const [, section = ''] = textOf('CONTRIBUTING.md').split('## One message through the code');
   const files = (ways['fifo(dedup)'] ?? []).filter((file) => file.startsWith('src/shared/'));
-  expect(files.filter((file) => !section.includes(`\`${file}\``))).toEqual([]);
+  expect(nonEmpty(files).filter((file) => !section.includes(`\`${file}\``))).toEqual([]);
 });

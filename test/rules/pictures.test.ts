@@ -1,8 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { pictured, pictureSources, sourceOf } from '../../scripts/console-pictures.ts';
+import { nonEmpty } from './source.ts';
 
-test('no picture in docs/operate.md is older than the page that it shows: `npm run screenshots` takes them', () => {
+test('no picture in docs/ is older than the page that it shows: `npm run screenshots` takes them', () => {
   const made: unknown = JSON.parse(readFileSync(pictureSources, 'utf8'));
-  expect(made).toEqual(Object.fromEntries(pictured.map((page) => [page, sourceOf(page)])));
+  expect(made).toEqual(Object.fromEntries(nonEmpty(pictured).map((page) => [page, sourceOf(page)])));
 });

@@ -5,7 +5,7 @@ import { findReaders, options, pages, renderPage, tablesOf } from '../../scripts
 import { variablesIn } from '../../scripts/settings-read.ts';
 import { errorCodes } from '../../src/shared/core/errors.ts';
 import { settings } from '../../src/shell/settings.ts';
-import { ourFiles, textOf } from './source.ts';
+import { nonEmpty, ourFiles, textOf } from './source.ts';
 
 const files = ourFiles();
 const readers = await findReaders();
@@ -14,7 +14,7 @@ const tables = tablesOf(readers);
 /** The first cell of each row of a Markdown table, without its backticks. */
 const namesIn = (text: string) => [...text.matchAll(/^\| *`([^`]+)` *\|/gm)].map(([, name = '']) => name);
 
-test.each(pages)('%s has its examples as their files are, and its tables as the code has them', (page) => {
+test.each(nonEmpty(pages))('%s has its examples as their files are, and its tables as the code has them', (page) => {
   expect(renderPage(textOf(page), tables)).toBe(textOf(page));
 });
 
@@ -37,13 +37,17 @@ describe('docs/settings.md', () => {
   });
 
   test('says that fifo reads all that dedup reads', () => {
-    expect([...readers.dedup].filter((name) => !readers.fifo.has(name))).toEqual([]);
+    expect(nonEmpty([...readers.dedup]).filter((name) => !readers.fifo.has(name))).toEqual([]);
   });
 
   test('has every setting and option that there is', () => {
     const text = textOf('docs/settings.md');
     expect(Object.keys(settings).filter((name) => !listed.includes(name))).toEqual([]);
-    expect(options.filter(({ name }) => !text.includes(`\`${name}\``)).map(({ name }) => name)).toEqual([]);
+    expect(
+      nonEmpty(options)
+        .filter(({ name }) => !text.includes(`\`${name}\``))
+        .map(({ name }) => name),
+    ).toEqual([]);
   });
 
   test('is compared with every option table that there is', () => {
@@ -64,7 +68,7 @@ test('docs/operate.md has a row for every error code, which says where a message
   );
 });
 
-const documents = ourFiles().filter((path) => path.endsWith('.md'));
+const documents = nonEmpty(ourFiles().filter((path) => path.endsWith('.md')));
 
 /** The anchors that GitHub gives the headings of a page. */
 function anchorsOf(page: string): ReadonlySet<string> {
@@ -105,7 +109,7 @@ describe('documents', () => {
   test('those of the package link to nothing that it does not contain', () => {
     const contained = [...(JSON.parse(textOf('package.json')).files as string[]), 'README.md'];
     const isContained = (path: string) => contained.some((file) => path === file || path.startsWith(`${file}/`));
-    const outside = documents.filter(isContained).flatMap((page) =>
+    const outside = nonEmpty(documents.filter(isContained)).flatMap((page) =>
       linksOf(textOf(page))
         .filter((link) => !/^([a-z]+:|#)/.test(link))
         .map((link) => posix.join(posix.dirname(page), link.replace(/#.*/, '')))
@@ -120,9 +124,13 @@ describe('documents', () => {
     expect(deadLinksIn('README.md', text)).toEqual(['#begin', 'docs/fact.md']);
   });
 
-  test.each([...pages, 'CONTRIBUTING.md', 'DECISIONS.md'])('%s names no file that is not there', (page) => {
-    const named = [...textOf(page).matchAll(/`((?:src|test|functions|appengine|terraform|docs|examples|scripts)\/[\w./-]+\.\w+)`/g)];
-    expect(named.flatMap(([, path = '']) => (files.includes(path) ? [] : [path]))).toEqual([]);
+  test.each(documents)('%s names no file that is not there', (page) => {
+    const named = [
+      ...textOf(page).matchAll(/`((?:src|test|functions|appengine|terraform|docs|examples|scripts|bench|simulate)\/[\w./-]+\.\w+)`/g),
+    ];
+    expect(
+      named.flatMap(([, path = '']) => (files.includes(path) || files.includes(posix.join(posix.dirname(page), path)) ? [] : [path])),
+    ).toEqual([]);
   });
 
   test.each(pages.filter((page) => page !== 'docs/api.md'))(

@@ -1,12 +1,16 @@
 import { expect, test } from 'vitest';
 import { promises } from '../../simulate/promises.ts';
 import { protections } from '../../simulate/protections.ts';
-import { textOf } from './source.ts';
+import { nonEmpty, textOf } from './source.ts';
 
 test('each promise that the simulator checks begins a row of docs/guarantees.md', () => {
   const rows = textOf('docs/guarantees.md').matchAll(/^\| ([^|]+) \|/gm);
   const guaranteed = [...rows].map(([, cell = '']) => cell);
-  expect(promises.filter(({ row }) => !guaranteed.some((cell) => cell.startsWith(row))).map(({ row }) => row)).toEqual([]);
+  expect(
+    nonEmpty(promises)
+      .filter(({ row }) => !guaranteed.some((cell) => cell.startsWith(row)))
+      .map(({ row }) => row),
+  ).toEqual([]);
 });
 
 test('each protection that `npm run simulate` takes out is one line of the toolkit', () => {
@@ -18,5 +22,9 @@ test('each protection that `npm run simulate` takes out is one line of the toolk
 
 test('docs/guarantees.md says of each of them how often it was put to the test', () => {
   const [, simulated = ''] = textOf('docs/guarantees.md').split('## Simulated runs');
-  expect(promises.filter(({ row }) => !simulated.includes(`| ${row} | `)).map(({ row }) => row)).toEqual([]);
+  expect(
+    nonEmpty(promises)
+      .filter(({ row }) => !simulated.includes(`| ${row} | `))
+      .map(({ row }) => row),
+  ).toEqual([]);
 });

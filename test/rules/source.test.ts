@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { importsOf, nameOf, nodesOf } from './source.ts';
+import { importsOf, nameOf, nodesOf, nonEmpty, ourFiles } from './source.ts';
 
 test.each([
   ["import { a } from './b.ts';", 'src/b.ts', false],
@@ -22,4 +22,10 @@ test.each([
 test('a member is named with what it belongs to', () => {
   const names = nodesOf("Date.now(); globalThis['setTimeout'](f); a.b.c;").map(nameOf);
   expect(names).toEqual(expect.arrayContaining(['Date.now', 'globalThis.setTimeout', 'a.b.c', 'f']));
+});
+
+test('a rule over an empty set or a missing folder fails', () => {
+  expect(() => nonEmpty([])).toThrow('checks nothing');
+  expect(() => ourFiles('src/shared/entry')).toThrow('ENOENT');
+  expect(nonEmpty([1])).toEqual([1]);
 });

@@ -6,14 +6,22 @@ export const root = dirname(dirname(import.meta.dirname));
 
 const notOurs = new Set(['node_modules', 'dist']);
 
-/** Paths of every file of the repository that we wrote, from its root, with `/`. */
-export function ourFiles(folder = ''): readonly string[] {
+/** The items that a rule looks at. @throws Error if there are none, since the rule would then check nothing */
+export function nonEmpty<Item>(items: readonly Item[]): readonly Item[] {
+  if (items.length === 0) throw new Error('a rule is applied to an empty set, so it checks nothing');
+  return items;
+}
+
+function filesIn(folder: string): readonly string[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = posix.join(folder, entry.name);
     if (entry.isFile()) return [path];
-    return entry.isDirectory() && !entry.name.startsWith('.') && !notOurs.has(entry.name) ? ourFiles(path) : [];
+    return entry.isDirectory() && !entry.name.startsWith('.') && !notOurs.has(entry.name) ? filesIn(path) : [];
   });
 }
+
+/** Paths of every file of the repository that we wrote, from its root, with `/`. @throws Error if the folder is missing or empty */
+export const ourFiles = (folder = ''): readonly string[] => nonEmpty(filesIn(folder));
 
 export const textOf = (path: string): string => readFileSync(join(root, path), 'utf8');
 
@@ -23,11 +31,13 @@ const isNode = (value: unknown): value is SyntaxNode => typeof value === 'object
 
 /** Every node of a TypeScript text, outermost first. */
 export function nodesOf(text: string): readonly SyntaxNode[] {
-  const within = (value: unknown): readonly SyntaxNode[] => {
-    if (Array.isArray(value)) return value.flatMap(within);
-    return isNode(value) ? [value, ...Object.values(value).flatMap(within)] : [];
+  const nodes: SyntaxNode[] = [];
+  const visit = (value: unknown): void => {
+    if (isNode(value)) nodes.push(value);
+    if (isNode(value) || Array.isArray(value)) for (const child of Object.values(value)) visit(child);
   };
-  return within(parseAst(text, { lang: 'ts' }));
+  visit(parseAst(text, { lang: 'ts' }));
+  return nodes;
 }
 
 /** What an expression is called: `Date.now` for a member, `setTimeout` for a name, `''` for anything else. */

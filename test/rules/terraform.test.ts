@@ -4,7 +4,7 @@ import { grants } from '../../scripts/terraform-grants.ts';
 import { readConfigurations, resourcesOf, terraformFolder } from '../../scripts/terraform-hcl.ts';
 import { grantRows, renderTerraformReadme } from '../../scripts/terraform-readme.ts';
 import { renderSettings } from '../../scripts/terraform-settings.ts';
-import { importsOf, ourFiles, textOf } from './source.ts';
+import { importsOf, nonEmpty, ourFiles, textOf } from './source.ts';
 
 const configurations = await readConfigurations();
 const readme = readFileSync(`${terraformFolder}README.md`, 'utf8');
@@ -52,12 +52,6 @@ describe('terraform/README.md', () => {
     expect(renderTerraformReadme(readme, configurations)).toBe(readme);
   });
 
-  test('names no folder or file that is not there', () => {
-    const files = new Set(ourFiles());
-    const linked = [...readme.matchAll(/\]\(([\w./-]+\.md)\)/g)].map(([, path = '']) => path.replace(/^\.\.\//, ''));
-    expect(linked.filter((path) => !files.has(path))).toEqual([]);
-  });
-
   test('cannot leave out a grant, nor give it to another than the code does', () => {
     expect(() => grantRows(configurations, grants.slice(1))).toThrow(
       'scripts/terraform-grants.ts does not say what these are for: modules/functions google_cloud_run_v2_service_iam_member.invoker',
@@ -85,7 +79,9 @@ describe('terraform/firestore.indexes.json', () => {
   test('exempts every field of each collection that the code has', () => {
     const named = [...source.matchAll(/refix\}(ptk-[a-z]+)`/g)].map(([, collection]) => collection);
     const exempt = fieldOverrides.filter(({ fieldPath }: Record<string, string>) => fieldPath === '*');
-    expect(exempt.map(({ collectionGroup }: Record<string, string>) => collectionGroup).sort()).toEqual([...new Set(named)].sort());
+    expect(exempt.map(({ collectionGroup }: Record<string, string>) => collectionGroup).sort()).toEqual(
+      [...new Set(nonEmpty(named))].sort(),
+    );
   });
 });
 

@@ -1,4 +1,5 @@
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
+import { seedOf } from './seed.ts';
 
 /** Why tests did not run, and how many for each reason; empty where all ran. */
 function reasonsOf(tests: readonly TestCase[]): string {
@@ -27,8 +28,15 @@ function officialTotals(tests: readonly TestCase[]): string {
   return `On Google's emulators: ${totals} (${reasonsOf(own)})`;
 }
 
+/** Read late: the configuration draws the nightly seed. */
+const seedLine = () => `Seed of random input: TEST_SEED=${seedOf(process.env.TEST_SEED)}`;
+
 /** The last line of a run: `N passed, N failed, N skipped`, counted from the results themselves. */
 export default class TotalsReporter implements Reporter {
+  onTestRunStart(): void {
+    console.log(seedLine());
+  }
+
   onTestRunEnd(modules: readonly TestModule[], errors: readonly unknown[]): void {
     const tests = modules.flatMap((module) => [...module.children.allTests()]);
     // A file that could not be loaded has no tests and would not count.
@@ -37,6 +45,7 @@ export default class TotalsReporter implements Reporter {
     const skipped = tests.length - passed - countOf(tests, 'failed');
     if (process.env.EMULATORS === 'official') console.log(officialTotals(tests));
     else if (skipped > 0) console.log(`Not run: ${reasonsOf(tests)}`);
+    if (failed > 0) console.log(seedLine());
     console.log(`${passed} passed, ${failed} failed, ${skipped} skipped`);
   }
 }

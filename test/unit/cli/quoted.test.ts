@@ -12,5 +12,5 @@ test.each([
   ["\u202e'\\", `$'\\xe2\\x80\\xae\\'\\\\'`],
 ])('%j is written as %s, which a shell reads as it was', (word, written) => {
   expect(quoted(word)).toBe(written);
-  expect(execFileSync('bash', ['-c', `printf %s ${written}`]).toString()).toBe(word);
+  expect(execFileSync('bash', ['--norc', '-c', `printf %s ${written}`]).toString()).toBe(word);
 });

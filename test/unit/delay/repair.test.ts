@@ -1,4 +1,4 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
 import { createRepair, type Repaired } from '../../../src/shared/delay/repair.ts';
@@ -109,7 +109,7 @@ describe('a repair', () => {
     scheduler.schedule = async (task) => {
       await schedule(task);
       void dispatched(task);
-      await vi.waitFor(async () => expect(await ledger.count('releasing')).toBe(1), { interval: 1 });
+      await expect.poll(() => ledger.count('releasing'), { interval: 1 }).toBe(1);
     };
     expect(await repair()).toEqual(found({ checked: 1, rearmed: 1 }));
   });

@@ -5,6 +5,9 @@ import { describe, expect, test } from 'vitest';
 import { hash } from '../../../src/shared/core/message.ts';
 import { attributeKey, payloadKey } from '../../../src/shared/keys/keys.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
+import { searchSize, seed } from '../../support/seed.ts';
+
+const runs = (usual: number) => searchSize({ usual, nightly: usual * 10 });
 
 /** In a list, since a text that is empty, and null, are refused as keys. */
 const keyOf = (text: string) => payloadKey()(testMessage({ data: `[${text}]` }));
@@ -25,6 +28,7 @@ describe('payloadKey', () => {
       fc.property(jsonValue, fc.gen(), (value, gen) => {
         expect(keyOf(shuffled(value, gen))).toBe(keyOf(JSON.stringify(value)));
       }),
+      { seed, numRuns: runs(100) },
     );
   });
 
@@ -37,7 +41,7 @@ describe('payloadKey', () => {
       fc.property(few, few, (one, other) => {
         expect(keyOf(JSON.stringify(one)) === keyOf(JSON.stringify(other))).toBe(sameValue(one, other));
       }),
-      { numRuns: 1_000 },
+      { seed, numRuns: runs(1_000) },
     );
   });
 
@@ -48,6 +52,7 @@ describe('payloadKey', () => {
         fc.pre(!text.includes('"\\u0000'));
         expect(keyOf(text)).toBe(`sha256:${hash(canonicalize([value]) ?? '')}`);
       }),
+      { seed, numRuns: runs(100) },
     );
   });
 
@@ -60,7 +65,7 @@ describe('payloadKey', () => {
       fc.property(written, written, (one, other) => {
         expect(keyOf(text(one)) === keyOf(text(other))).toBe(thousandfold(one) === thousandfold(other));
       }),
-      { numRuns: 2_000 },
+      { seed, numRuns: runs(2_000) },
     );
   });
 });
@@ -75,6 +80,6 @@ test('attributeKey differs where a value differs', () => {
         one.x === other.x && one.y === other.y,
       );
     }),
-    { numRuns: 1_000 },
+    { seed, numRuns: runs(1_000) },
   );
 });

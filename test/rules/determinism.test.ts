@@ -1,0 +1,89 @@
+import { describe, expect, test } from 'vitest';
+import { checks, linesBreaking, type Rule } from './determinism.ts';
+import { nonEmpty, ourFiles, textOf } from './source.ts';
+
+/** The rules quote what they forbid. */
+const files = nonEmpty(ourFiles('test').filter((path) => /\.[cm]?[jt]s$/.test(path) && !path.startsWith('test/rules/')));
+const breaking = new Map(files.map((path) => [path, linesBreaking(textOf(path))]));
+
+/** Files that may break a rule, each with its reason. */
+const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {};
+
+const examples: Record<Rule, { readonly found: readonly string[]; readonly allowed: readonly string[] }> = {
+  sleeps: {
+    found: [
+      'setTimeout(f, 1);',
+      'globalThis.setInterval(f, 1);',
+      "import { setTimeout as pause } from 'node:timers/promises';",
+      'await page.waitForTimeout(1);',
+      'await scheduler.wait(1);',
+      "run('setTimeout(f, 1)');",
+    ],
+    allowed: ['setImmediate(f);', 'await time.advance(1);'],
+  },
+  'sleeps by the machine’s clock': {
+    found: ['await pause(system.clock, 1);', 'system.clock.after(1, f);'],
+    allowed: ['await pause(time, 1);'],
+  },
+  'draws random values without a seed': {
+    found: ['Math.random();', 'f(Math.random);', 'randomInt(9);', 'fc.assert(property);', 'fc.assert(property, { numRuns: 9 });'],
+    allowed: ['seededRandom(seed)();', 'fc.assert(property, { seed });', 'fc.assert(property, fuzzing(9));'],
+  },
+  'retries a test': {
+    found: ["test('a', { retry: 2 }, f);", "test.concurrent.each([1])('a', { retry: 2 }, f);", "describe('a', { retry: 1 }, f);"],
+    allowed: ['publish(message, { retry: null });'],
+  },
+  'has a time limit that a busy machine can reach': {
+    found: [
+      'vi.waitFor(f);',
+      'vi.waitFor(f, 5_000);',
+      'vi.waitUntil(f, { interval: 1 });',
+      'expect.poll(f, { timeout: 5_000 });',
+      "test('a', { timeout: 5_000 }, f);",
+      "test('a', f, 5_000);",
+      'AbortSignal.timeout(5_000);',
+    ],
+    allowed: ['vi.waitFor(f, { timeout: hangMs });', 'expect.poll(f);', "test('a', { timeout: 600_000 }, f);"],
+  },
+  'asserts on speed': {
+    found: ['expect(performance.now() - startMs).toBeLessThan(9);', 'expect(answer.tookMs).toBeLessThanOrEqual(9);'],
+    allowed: ['expect(time.nowMs() - startMs).toBeLessThan(9);'],
+  },
+  'depends on garbage collection': {
+    found: ['globalThis.gc();', 'new WeakRef(a);', "run('--expose-gc');"],
+    allowed: ['new WeakMap();'],
+  },
+  'changes the environment of its process': {
+    found: [
+      "process.env.A = 'a';",
+      'process.env[name] ??= a;',
+      'delete process.env.A;',
+      'Object.assign(process.env, a);',
+      "vi.stubEnv('A', 'a');",
+    ],
+    allowed: ['run({ env: { ...process.env, A } });', 'const a = process.env.A;'],
+  },
+  'counts the backlog of a whole emulator': {
+    found: ['emulator.pubsub.backlog();', 'emulator().pubsub.backlog();'],
+    allowed: ['emulator.pubsub.backlog(subscription);'],
+  },
+};
+
+describe.each(Object.keys(checks) as Rule[])('no file under test/ %s', (rule) => {
+  const excepted = Object.keys(exceptions[rule] ?? {});
+  const linesOf = (path: string) => breaking.get(path)?.(rule) ?? [];
+
+  test('unless it is listed with a reason', () => {
+    expect(files.filter((path) => !excepted.includes(path)).flatMap((path) => linesOf(path).map((line) => `${path}:${line}`))).toEqual([]);
+    expect(
+      excepted.filter((path) => linesOf(path).length === 0),
+      'these exceptions are no longer needed',
+    ).toEqual([]);
+  });
+
+  test('and the rule tells such code from similar code', () => {
+    const isFound = (text: string) => linesBreaking(text)(rule).length > 0;
+    const { found, allowed } = examples[rule];
+    expect([...found, ...allowed].filter(isFound)).toEqual(nonEmpty(found));
+  });
+});
