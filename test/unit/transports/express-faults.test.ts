@@ -1,21 +1,30 @@
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import type { Context } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { documentId, hash } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
-import { system } from '../../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { type GuardOptions, guardedApp, type Served, serve } from '../../support/express-app.ts';
-import { gate } from '../../support/manual-system.ts';
+import { gate, manualSystem } from '../../support/manual-system.ts';
+
+let system: ReturnType<typeof manualSystem>;
+beforeEach(() => {
+  system = manualSystem();
+});
 
 const records = () => memoryRecordStore<DedupRecord>(system.clock);
-const withStore = (store: RecordStore<DedupRecord>, options = {}): GuardOptions => ({ over: { store, options } });
-const down = () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'Redis: connect ECONNREFUSED 10.0.0.3:6379'));
+const withStore = (store: RecordStore<DedupRecord>, options = {}): GuardOptions => ({ over: { store, system, options } });
+
+/** A call fails, and the time in which it may be retried passes. */
+function down(): Promise<never> {
+  void system.time.advance(100);
+  return Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'Redis: connect ECONNREFUSED 10.0.0.3:6379'));
+}
 
 /** A route that begins, tells, and waits until it may answer. */
 async function waiting(options?: GuardOptions) {
@@ -184,6 +193,7 @@ test('a run that another one outlived is told by its signal, and answers 409', a
   const current = await store.get(id);
   if (!current) throw new Error('nothing is claimed');
   await store.put(id, { ...current.record, rev: current.record.rev + 1, runId: 'other' }, current.version, 'forever');
+  await system.time.advance(100);
   await aborted;
   hold.open();
   expect((await answer).status).toBe(409);
