@@ -5,6 +5,7 @@ import { millionRssRatio, rssMb100k } from './emulator/memory.ts';
 import { printProfiles } from './emulator/profile.ts';
 import { openPubsubLoad } from './emulator/pubsub-load.ts';
 import { readyMs } from './emulator/ready.ts';
+import { openRefusals } from './emulator/refusals.ts';
 import { startOurs } from './emulator/servers.ts';
 import { openTasksLoad } from './emulator/tasks-load.ts';
 import { type Benchmark, type Figures, measureParts, type Target } from './measure/figures.ts';
@@ -19,6 +20,8 @@ const targets = {
   contendedCounterRatioToOfficial: { atLeast: 3 },
   rssMb100k: { atMost: 400 },
   tasksPerSecond: { atLeast: 800 },
+  refusalMs: { atMost: 100 },
+  oversizedRefusalMs: { atMost: 100 },
   millionRssRatio: { atMost: 1.1 },
 } satisfies Record<string, Target>;
 
@@ -78,6 +81,16 @@ const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
     await load.close();
     await ours.stop();
     return { tasksPerSecond };
+  },
+
+  refusals: async (repeats) => {
+    const ours = await startOurs();
+    const refusals = await openRefusals(ours.addresses);
+    const { ours: refusalMs } = await sideBySide('refusalMs', repeats, { ours: refusals.invalidMs });
+    const { ours: oversizedRefusalMs } = await sideBySide('oversizedRefusalMs', repeats, { ours: refusals.oversizedMs });
+    refusals.close();
+    await ours.stop();
+    return { refusalMs, oversizedRefusalMs };
   },
 
   million: async () => ({ millionRssRatio: await millionRssRatio() }),
