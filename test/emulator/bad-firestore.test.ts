@@ -1,14 +1,16 @@
 import { afterAll, beforeAll, describe } from 'vitest';
 import { readProtos } from '../../src/emulator/grpc.ts';
+import { manualTime } from '../../src/emulator/time.ts';
+import { newProjectId } from '../support/unique-names.ts';
 import { asking, prepare, type Refused, refuses, type Taken, takes } from './bad-input.ts';
 import { embeddedFirestore, firestoreTargets } from './firestore-targets.ts';
 import { methodsOf, wireClient } from './wire-client.ts';
 
-const embedded = await embeddedFirestore();
+const embedded = await embeddedFirestore(manualTime(Date.now()));
 afterAll(embedded.stop);
 
 const methods = methodsOf(readProtos('@google-cloud/firestore', 'v1.json'), 'google.firestore.v1.Firestore');
-const database = `projects/ptk-bad-${process.pid}/databases/(default)`;
+const database = `projects/${newProjectId()}/databases/(default)`;
 const root = `${database}/documents`;
 const [there, missing] = [`${root}/c/there`, `${root}/c/missing`];
 
@@ -82,7 +84,6 @@ const refused: Refused[] = [
     what: 'writes of 10,485,761 bytes',
     ...payload(10_485_761),
     says: ['10485761 bytes', '10485760'],
-    withinMs: 1_000,
     google: smallMessages,
   },
   { what: 'a text of 1,048,488 bytes', ...stored('a', text(1_048_488)), says: ['1048488 bytes', '1048487'] },

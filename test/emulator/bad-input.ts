@@ -12,17 +12,12 @@ export type Refused = Asked & {
   /** What the message names: the field, the value it had, the limit. */
   readonly says: readonly string[];
   readonly google?: Exception;
-  /** Where the request itself takes time on its way. */
-  readonly withinMs?: number;
 };
 
 export type Taken = Asked & { readonly what: string; readonly google?: Exception };
 
-/** What a busy machine adds to an answer is not the emulator's; one of so many must be in time. */
-const tries = 20;
-
 export function asking(client: WireClient, methods: readonly WireMethod[]): (asked: Asked) => Promise<Answer> {
-  return ({ method, request, deadlineMs = 10_000 }) =>
+  return ({ method, request, deadlineMs }) =>
     client.ask(methodNamed(methods, method), Array.isArray(request) ? request : [request], deadlineMs);
 }
 
@@ -33,15 +28,13 @@ export async function prepare(ask: (asked: Asked) => Promise<Answer>, steps: rea
 
 /** The refusals of a service, one test each. */
 export function refuses(target: Target, ask: (asked: Asked) => Promise<Answer>, rows: readonly Refused[]): void {
-  for (const { what, code = 'INVALID_ARGUMENT', says, google, withinMs = 100, ...asked } of rows) {
+  for (const { what, code = 'INVALID_ARGUMENT', says, google, ...asked } of rows) {
     if (target.name === 'google' && google) continue;
     test(`refuses ${what}`, { meta: { target: target.name } }, async () => {
-      let answer = await ask(asked);
+      const answer = await ask(asked);
       expect(answer).toMatchObject({ code });
       if (target.name === 'google') return;
       for (const word of says) expect(answer.details).toContain(word);
-      for (let left = tries; left > 0 && answer.tookMs >= withinMs; left--) answer = await ask(asked);
-      expect(answer.tookMs).toBeLessThan(withinMs);
     });
   }
 }

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe } from 'vitest';
 import { readProtos } from '../../src/emulator/grpc.ts';
 import type { Exception } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
 import { asking, prepare, type Refused, refuses, takes } from './bad-input.ts';
 import { embeddedPubsub, pubsubTargets } from './pubsub-targets.ts';
 import { methodsOf, wireClient } from './wire-client.ts';
@@ -9,7 +10,7 @@ const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 
 const methods = methodsOf(readProtos('@google-cloud/pubsub', 'protos.json'), 'google.pubsub.v1.Publisher');
-const project = `projects/ptk-publish-${process.pid}`;
+const project = `projects/${newProjectId()}`;
 const topic = `${project}/topics/orders`;
 
 const published = (...messages: object[]) => ({ method: 'Publish', request: { topic, messages } });
@@ -28,7 +29,6 @@ const refused: Refused[] = [
     what: '10,000,001 bytes',
     ...published({ data: Buffer.alloc(10_000_000) }, { data }),
     says: ['messages', '10000001 bytes', '10000000'],
-    withinMs: 1_000,
     google: { differs: 'takes up to 10 MiB' },
   },
   { what: '101 attributes', ...published({ attributes: attributes(101) }), says: ['attributes', '101', '100'], google: accepted },

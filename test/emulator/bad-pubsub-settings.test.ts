@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe } from 'vitest';
 import { readProtos } from '../../src/emulator/grpc.ts';
 import type { Exception } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
 import { asking, prepare, type Refused, refuses, takes } from './bad-input.ts';
 import { embeddedPubsub, pubsubTargets } from './pubsub-targets.ts';
 import { methodsOf, wireClient } from './wire-client.ts';
@@ -10,7 +11,7 @@ afterAll(embedded.stop);
 
 const protos = readProtos('@google-cloud/pubsub', 'protos.json');
 const methods = ['Publisher', 'Subscriber'].flatMap((service) => methodsOf(protos, `google.pubsub.v1.${service}`));
-const project = `projects/ptk-settings-${process.pid}`;
+const project = `projects/${newProjectId()}`;
 const [topic, dead, gone] = ['orders', 'dead', 'gone'].map((id) => `${project}/topics/${id}`);
 const worker = `${project}/subscriptions/worker`;
 const seconds = (count: number, nanos = 0) => ({ seconds: String(count), nanos });

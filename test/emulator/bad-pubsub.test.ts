@@ -1,7 +1,9 @@
 import { afterAll, beforeAll, describe } from 'vitest';
 import { readProtos } from '../../src/emulator/grpc.ts';
+import { newProjectId } from '../support/unique-names.ts';
 import { asking, prepare, type Refused, refuses, type Taken, takes } from './bad-input.ts';
 import { embeddedPubsub, pubsubTargets } from './pubsub-targets.ts';
+import { refusingAddress } from './refusing-port.ts';
 import { methodsOf, wireClient } from './wire-client.ts';
 
 const embedded = await embeddedPubsub();
@@ -9,11 +11,11 @@ afterAll(embedded.stop);
 
 const protos = readProtos('@google-cloud/pubsub', 'protos.json');
 const methods = ['Publisher', 'Subscriber'].flatMap((service) => methodsOf(protos, `google.pubsub.v1.${service}`));
-const project = `projects/ptk-bad-${process.pid}`;
+const project = `projects/${newProjectId()}`;
 const [topic, gone] = [`${project}/topics/orders`, `${project}/topics/gone`];
 const subscription = (id: string) => `${project}/subscriptions/${id}`;
 const [worker, once, pushed, detached, missing] = ['worker', 'once', 'pushed', 'detached', 'missing'].map(subscription);
-const pushConfig = { pushEndpoint: 'http://127.0.0.1:1/' };
+const pushConfig = { pushEndpoint: `http://${await refusingAddress()}/` };
 /** In ids of the length that they have, for a long one would break Google's connection. */
 const ackIds = (bytes: number) => [...Array<string>(4_095).fill(`0-${'1'.repeat(126)}`), '0-'.padEnd(bytes - 4_095 * 128, '1')];
 const ofItsOwn = { notApplicable: 'it has ack ids of its own' };

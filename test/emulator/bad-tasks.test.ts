@@ -1,6 +1,7 @@
 import { beforeAll, describe } from 'vitest';
 import type { Target } from '../support/targets.ts';
 import { asking, prepare, type Refused, refuses, type Taken, takes } from './bad-input.ts';
+import { refusingAddress } from './refusing-port.ts';
 import { embeddedTasks } from './tasks-targets.ts';
 import { wireService } from './wire-client.ts';
 
@@ -12,7 +13,7 @@ const ask = asking(client, methods);
 const location = 'projects/ptk-test/locations/europe-west1';
 const [queue, missing, deleted] = ['busy', 'missing', 'deleted'].map((id) => `${location}/queues/${id}`);
 const [live, gone, never] = ['live', 'gone', 'never'].map((id) => `${queue}/tasks/${id}`);
-const url = 'http://127.0.0.1:1/';
+const url = `http://${await refusingAddress()}/`;
 /** The instant 720 h ahead of the emulator's clock. */
 const furthest = 1_769_817_600;
 const later = { scheduleTime: { seconds: furthest } };
@@ -101,7 +102,11 @@ const refused: Refused[] = [
     ...appEngine({ body: Buffer.alloc(102_400) }),
     says: ['Task size', '102401 bytes', '102400'],
   },
-  { what: 'an HTTP task of 1,048,577 bytes', ...http({ body: Buffer.alloc(1_048_558) }), says: ['Task size', '1048577 bytes', '1048576'] },
+  {
+    what: 'an HTTP task of 1,048,577 bytes',
+    ...http({ body: Buffer.alloc(1_048_577 - url.length) }),
+    says: ['Task size', '1048577 bytes', '1048576'],
+  },
   { what: 'headers of 81,920 bytes', ...http({ headers: { 'x-a': 'a'.repeat(81_917) } }), says: ['headers', '81920 bytes', '81920'] },
   { what: 'a header with a line break', ...http({ headers: { 'x-a': 'a\nb' } }), says: ['headers', 'x-a: a'] },
   { what: 'a URL of 2,084 characters', ...http({ url: longUrl(2_084) }), says: ['HttpRequest.url', '2084', '2083'] },
@@ -145,7 +150,7 @@ const refused: Refused[] = [
   },
   { what: 'a negative page size', method: 'ListTasks', request: { parent: queue, pageSize: -1 }, says: ['page_size', '-1'] },
   { what: 'a page token of no page', method: 'ListTasks', request: { parent: queue, pageToken: 'x!' }, says: ['page_token', '"x!"'] },
-  { what: 'a call with a deadline 31 s ahead', ...named('GetQueue', queue), deadlineMs: 31_000, says: ['deadline', '30000 ms'] },
+  { what: 'a call with a deadline 2 min ahead', ...named('GetQueue', queue), deadlineMs: 120_000, says: ['deadline', '30000 ms'] },
 ];
 
 const taken: Taken[] = [
@@ -156,7 +161,7 @@ const taken: Taken[] = [
   ...[15, 1_800].map((each) => ({ what: `an HTTP deadline of ${each} s`, ...http({}, { dispatchDeadline: seconds(each) }) })),
   ...[15, 86_415].map((each) => ({ what: `an App Engine deadline of ${each} s`, ...appEngine({}, { dispatchDeadline: seconds(each) }) })),
   { what: 'an App Engine task of 102,400 bytes', ...appEngine({ body: Buffer.alloc(102_399) }) },
-  { what: 'an HTTP task of 1,048,576 bytes', ...http({ body: Buffer.alloc(1_048_557) }) },
+  { what: 'an HTTP task of 1,048,576 bytes', ...http({ body: Buffer.alloc(1_048_576 - url.length) }) },
   { what: 'headers of 81,919 bytes', ...http({ headers: { 'x-a': 'a'.repeat(81_916) } }) },
   { what: 'a URL of 2,083 characters', ...http({ url: longUrl(2_083) }) },
   { what: '500 dispatches a second, 5,000 at once', ...rate({ maxDispatchesPerSecond: 500, maxConcurrentDispatches: 5_000 }) },

@@ -5,7 +5,7 @@ import { tasksClient } from '../support/emulator-tasks.ts';
 import { consolePages } from './console-page.ts';
 
 const hourMs = 3_600_000;
-const { emulator, connectedAnew } = connections({ time: manualTime(Date.UTC(2026, 0, 1)) });
+const { emulator, backlog, connectedAnew } = connections({ time: manualTime(Date.UTC(2026, 0, 1)) });
 afterEach(() => emulator().reset());
 // A line for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
@@ -38,12 +38,13 @@ describe('a delayed message, from its page', () => {
     expect(await pages.again()).toMatchObject({ kind: 'nothing', text: expect.stringContaining('is due at') });
     await advance(0);
     await until(1);
+    await expect.poll(() => backlog('reminders')).toBe(0);
     expect(await pages.pressOn(old, 'delayed', 'Due now')).toMatchObject({
       kind: 'nothing',
       text: expect.stringMatching(/^It was published as \d+\.$/),
     });
     await advance(3 * hourMs);
-    expect(got).toEqual(['call back']);
+    expect([backlog('reminders'), got]).toEqual([0, ['call back']]);
     expect(await pages.text('delayed')).toContain('No message waits for its time.');
   });
 
@@ -58,7 +59,8 @@ describe('a delayed message, from its page', () => {
       text: expect.stringContaining('2026-01-31'),
     });
     await advance(30 * 24 * hourMs - 1);
-    expect(got).toEqual([]);
+    // The backlog too: a message that was released may not have reached the handler yet.
+    expect([backlog('reminders'), got]).toEqual([0, []]);
     await advance(1);
     await until(1);
   });
@@ -79,7 +81,8 @@ describe('a delayed message, from its page', () => {
     expect(await pages.press(page, 'Cancel')).toMatchObject({ kind: 'done' });
     expect(await pages.again()).toMatchObject({ kind: 'nothing', text: 'It is cancelled.' });
     await advance(3 * hourMs);
-    expect(got).toEqual([]);
+    // The backlog too: a message that was released may not have reached the handler yet.
+    expect([backlog('reminders'), got]).toEqual([0, []]);
   });
 
   test('is left as it is by a page that shows what it was', async () => {

@@ -4,7 +4,7 @@ import { connections, recorder } from '../support/connected.ts';
 import { consolePages } from './console-page.ts';
 
 const startMs = Date.UTC(2026, 0, 1);
-const { emulator, connected: connectedAgain, connectedAnew } = connections({ time: manualTime(startMs) });
+const { emulator, backlog, connected: connectedAgain, connectedAnew } = connections({ time: manualTime(startMs) });
 afterEach(() => emulator().reset());
 // A line for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
@@ -22,13 +22,13 @@ async function shop() {
 
 describe('the console on an emulator', () => {
   test('is there on each port, beside the health check', async () => {
-    await shop();
+    const { ptk } = await shop();
     const { pubsub, firestore, tasks } = emulator();
     for (const { address } of [pubsub, firestore, tasks]) {
       expect(await (await fetch(`http://${address}/`)).text()).toBe('Ok\n');
       const response = await fetch(`http://${address}/console`);
       expect([response.status, response.url]).toEqual([200, `http://${address}/console/`]);
-      expect(await response.text()).toContain('<title>Now · shop-');
+      expect(await response.text()).toContain(`<title>Now · ${ptk.projectId}</title>`);
     }
   });
 
@@ -77,8 +77,12 @@ describe('the console on an emulator', () => {
     expect(await pages.press('emulator', 'Publish', { body: 'later', due: '2h' })).toMatchObject({ kind: 'done' });
     const program = await connectedAgain();
     await program.publish('orders', { key: 'other', text: 'other', delayMs: 60_000 });
-    await emulator().time.advance(7_199_999);
+    await emulator().time.advance(60_000);
     await until(1);
+    // Moving on before the ack would end the leases of the message that is being handled.
+    await expect.poll(() => backlog('worker')).toBe(0);
+    await emulator().time.advance(7_139_999);
+    expect(backlog('worker')).toBe(0);
     expect(got).toEqual(['other']);
     await emulator().time.advance(1);
     await until(2);

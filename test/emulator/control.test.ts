@@ -9,6 +9,9 @@ import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/em
 import { manualTime } from '../../src/emulator/time.ts';
 import { tasksClient } from '../support/emulator-tasks.ts';
 import { firestoreClient, pubsubClient } from '../support/targets.ts';
+import { refusingAddress } from './refusing-port.ts';
+
+const [deadApp, leavingApp] = [`http://${await refusingAddress()}`, `http://${await refusingAddress()}`];
 
 let emulator: Emulator | undefined;
 afterEach(async () => {
@@ -141,15 +144,15 @@ describe('App Engine tasks', () => {
 
   test('go on to the app that the emulator was started with', async () => {
     const { ask, emulator: running } = await withTask({ appEngineUrl: urlOf(server) });
-    await ask('PUT', '/app-engine', '{"url":"http://127.0.0.1:1"}');
+    await ask('PUT', '/app-engine', JSON.stringify({ url: deadApp }));
     await expect.poll(() => running.tasks.pending().length).toBe(0);
     expect(taken).toEqual(['/tasks/release']);
   });
 
   test('go to the process before, once the last one has left or died', async () => {
     const { ask, emulator: running } = await started();
-    for (const url of [urlOf(server), 'http://127.0.0.1:1', 'http://127.0.0.1:2']) await ask('PUT', '/app-engine', JSON.stringify({ url }));
-    await ask('DELETE', '/app-engine', '{"url":"http://127.0.0.1:2"}');
+    for (const url of [urlOf(server), deadApp, leavingApp]) await ask('PUT', '/app-engine', JSON.stringify({ url }));
+    await ask('DELETE', '/app-engine', JSON.stringify({ url: leavingApp }));
     const client = tasksClient(running.tasks.address);
     await client.createQueue({ parent: 'projects/p/locations/l', queue: { name: queue } });
     await client.createTask({ parent: queue, task: { appEngineHttpRequest: { relativeUri: '/second' } } });

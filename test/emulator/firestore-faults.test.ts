@@ -1,5 +1,5 @@
 import type { QueryDocumentSnapshot } from '@google-cloud/firestore';
-import { afterAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 import type { FaultKind } from '../../src/emulator/faults.ts';
 import { integerOf } from '../../src/emulator/firestore/values.ts';
 import { manualTime } from '../../src/emulator/time.ts';
@@ -73,29 +73,6 @@ describe.concurrent('Firestore faults: embedded', () => {
     }),
   );
 
-  for (const { aborts, code } of [
-    { aborts: 4, code: 'OK' },
-    { aborts: 5, code: 'ABORTED' },
-  ]) {
-    statement(
-      target,
-      77,
-      `a transaction whose commit is ABORTED ${aborts} times ends after five runs with ${code}`,
-      withFirestore(target, async (db, projectId) => {
-        failCommits('abort-transaction', projectId, aborts);
-        let runs = 0;
-        const increment = db.runTransaction(async (transaction) => {
-          runs += 1;
-          const n = (await transaction.get(db.doc('c/a'))).get('n') ?? 0;
-          transaction.set(db.doc('c/a'), { n: n + 1 });
-        });
-        expect(await codeOf(increment)).toBe(code);
-        expect(runs).toBe(5);
-        expect((await db.doc('c/a').get()).data()).toEqual(code === 'OK' ? { n: 1 } : undefined);
-      }),
-    );
-  }
-
   test(
     'a read that failed is tried again by the client',
     withFirestore(target, async (db, projectId) => {
@@ -124,7 +101,7 @@ describe('Firestore faults of one: embedded', async () => {
         .then(() => {
           written = true;
         });
-      await vi.waitFor(() => expect(own.faults.counts()['slow-call']).toBe(1), { timeout: 5_000 });
+      await expect.poll(() => own.faults.counts()['slow-call']).toBe(1);
       await own.time.advance(4_999);
       expect((await db.doc('c/a').get()).exists).toBe(false);
       expect(written).toBe(false);

@@ -4,6 +4,7 @@ import { createDocuments, type StoredDocument } from '../../src/emulator/firesto
 import type { Filter } from '../../src/emulator/firestore/filters.ts';
 import { planQuery, queryAmong, runQuery, type StructuredQuery } from '../../src/emulator/firestore/query.ts';
 import { type Fields, integerOf, nullOf, referenceOf, type Value } from '../../src/emulator/firestore/values.ts';
+import { seed } from '../support/seed.ts';
 
 const parent = 'projects/p/databases/d/documents';
 const text = (stringValue: string): Value => ({ valueType: 'stringValue', stringValue });
@@ -15,7 +16,7 @@ const document = (id: number, fields: Fields, step: number): StoredDocument => (
 });
 
 test('a limited query finds by its order what a look at every document finds, while documents come, change and go', () => {
-  const random = seededRandom(1);
+  const random = seededRandom(seed);
   const below = (most: number) => Math.floor(random() * most);
   const pick = <T>(items: readonly T[]) => items[below(items.length)] as T;
   const value = () => pick([() => integerOf(below(50)), () => integerOf(below(50)), () => text(pick(['a', 'b'])), () => nullOf()])();

@@ -8,6 +8,7 @@ import type { Write } from '../../src/emulator/firestore/writes.ts';
 import { RpcError } from '../../src/emulator/grpc.ts';
 import { noJournal } from '../../src/emulator/journal.ts';
 import { manualTime } from '../../src/emulator/time.ts';
+import { seed } from '../support/seed.ts';
 
 const name = 'projects/p/databases/d';
 const parent = `${name}/documents`;
@@ -60,7 +61,7 @@ type Running = { readonly id: Buffer; readonly asked: { readonly question: Quest
 
 describe('Firestore transactions in any interleaving', () => {
   test('every commit that succeeds has read only what still holds, and no plain write waits for ever', async () => {
-    const random = seededRandom(7);
+    const random = seededRandom(seed);
     const pick = (count: number) => Math.floor(random() * count);
     const question = () => (random() < 0.5 ? documentQuestion(pick(12)) : queryQuestion(pick(20), 1 + pick(4), random() < 0.5));
     const write = () => (random() < 0.7 ? setOf(pick(12), pick(20)) : deleteOf(pick(12)));

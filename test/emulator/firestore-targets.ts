@@ -11,6 +11,7 @@ import { noJournal } from '../../src/emulator/journal.ts';
 import { listen } from '../../src/emulator/listen.ts';
 import { realTime, type Time } from '../../src/emulator/time.ts';
 import { firestoreClient, googleTarget, type Target } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 export type EmbeddedFirestore<T extends Time> = FirestoreEmulator & {
   readonly target: Target;
@@ -45,7 +46,8 @@ export function firestoreTargets(embedded: { readonly target: Target }): Target[
   return google ? [embedded.target, google] : [embedded.target];
 }
 
-let projects = 0;
+/** On Google's emulator competing transactions time each other out, so the client's five attempts may not be enough there. */
+export const attemptsOn = ({ name }: Target) => ({ maxAttempts: name === 'google' ? 50 : 5 });
 
 /** A test with a client and a project of its own. */
 export function withFirestore(
@@ -53,7 +55,7 @@ export function withFirestore(
   run: (db: Firestore, projectId: string) => Promise<void>,
 ): () => Promise<void> {
   return async () => {
-    const projectId = target.projectId ?? `ptk-${process.pid}-${projects++}`;
+    const projectId = target.projectId ?? newProjectId();
     const db = firestoreClient(target.address, projectId);
     try {
       await run(db, projectId);
@@ -91,7 +93,7 @@ export function withRawFirestore(target: Target, run: (raw: RawFirestore, databa
     try {
       await run(
         (method, request = {}, ...further) => callOnce(client, method, request, further),
-        `projects/ptk-${process.pid}-${projects++}/databases/(default)`,
+        `projects/${newProjectId()}/databases/(default)`,
       );
     } finally {
       client.close();

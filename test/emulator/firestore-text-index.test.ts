@@ -3,6 +3,7 @@ import { seededRandom } from '../../src/emulator/faults.ts';
 import { createDocuments, type StoredDocument } from '../../src/emulator/firestore/documents.ts';
 import { planQuery, queryAmong, type StructuredQuery } from '../../src/emulator/firestore/query.ts';
 import type { Fields } from '../../src/emulator/firestore/values.ts';
+import { seed } from '../support/seed.ts';
 
 const parent = 'projects/p/databases/(default)/documents';
 const text = (stringValue: string) => ({ valueType: 'stringValue', stringValue }) as const;
@@ -33,7 +34,7 @@ const queries = [
 
 describe('a query by the texts of fields', () => {
   test('finds what a look at every document finds, while documents come, change and go', () => {
-    const random = seededRandom(1);
+    const random = seededRandom(seed);
     const documents = createDocuments();
     const pick = <T>(items: readonly T[]) => items[Math.floor(random() * items.length)] as T;
     const draw = (): Fields => ({

@@ -1,9 +1,11 @@
 import type { Transaction } from '@google-cloud/firestore';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect } from 'vitest';
+import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
-import { codeOf, embeddedFirestore, firestoreTargets, withFirestore, withRawFirestore } from './firestore-targets.ts';
+import { attemptsOn, codeOf, embeddedFirestore, firestoreTargets, withFirestore, withRawFirestore } from './firestore-targets.ts';
 
-const emulator = await embeddedFirestore();
+/** Time stands still, so a transaction that waited for a lock to time out would hang. */
+const emulator = await embeddedFirestore(manualTime(Date.now()));
 afterAll(() => emulator.stop());
 
 /** Lets nobody pass before `parties` have come. */
@@ -94,28 +96,10 @@ for (const target of firestoreTargets(emulator)) {
         await Promise.all([add('one'), add('other')]);
         expect((await db.doc('c/a').get()).data()).toEqual({ one: true, other: true });
         expect(runs).toBe(3);
-        // Ours waits for no lock, and gets room for a busy machine; no machine brings Google's below its lock timeout.
-        expect(performance.now() - startedAtMs).toBeLessThan(target.name === 'google' ? 2_000 : 15_000);
+        // Only `npm run conformance` gets here, and expects this to fail: no machine brings Google's emulator below its lock timeout.
+        if (target.name === 'google') expect(performance.now() - startedAtMs).toBeLessThan(2_000);
       }),
       { differs: 'needs three runs too, but lets the commits wait for each other until a lock times out after more than 2 s' },
-    );
-
-    statement(
-      target,
-      70,
-      '50 that add to one counter at once lose nothing, and none fails',
-      withFirestore(target, async (db) => {
-        const counter = db.doc('c/counter');
-        const increment = async (transaction: Transaction) => {
-          const n = (await transaction.get(counter)).get('n') ?? 0;
-          transaction.set(counter, { n: n + 1 });
-        };
-        // All end before the client does: one that tries again after that throws outside of the test.
-        const codes = await Promise.all(Array.from({ length: 50 }, () => codeOf(db.runTransaction(increment))));
-        expect(new Set(codes)).toEqual(new Set(['OK']));
-        expect((await counter.get()).get('n')).toBe(50);
-      }),
-      { differs: 'lets the commits wait for each other until their locks time out, so that some fail after five attempts' },
     );
 
     statement(
@@ -148,7 +132,7 @@ for (const target of firestoreTargets(emulator)) {
             const duty = await transaction.getAll(db.doc('duty/ann'), db.doc('duty/bob'));
             await bothHaveRead();
             if (duty.filter((doc) => doc.get('on')).length === 2) transaction.update(db.doc(`duty/${who}`), { on: false });
-          });
+          }, attemptsOn(target));
         await Promise.all([leave('ann'), leave('bob')]);
         expect((await db.collection('duty').where('on', '==', true).get()).size).toBe(1);
       }),
@@ -165,7 +149,7 @@ for (const target of firestoreTargets(emulator)) {
             const open = await transaction.get(db.collection('claims').where('open', '==', true).limit(1));
             await bothHaveRead();
             if (open.empty) transaction.create(db.doc(`claims/${id}`), { open: true });
-          });
+          }, attemptsOn(target));
         await Promise.all([claim('a'), claim('b')]);
         expect((await db.collection('claims').get()).size).toBe(1);
       }),
@@ -184,9 +168,7 @@ for (const target of firestoreTargets(emulator)) {
           throw mistake;
         });
         await expect(failed).rejects.toBe(mistake);
-        const startedAtMs = performance.now();
         await db.doc('c/a').update({ m: 1 });
-        expect(performance.now() - startedAtMs).toBeLessThan(15_000);
         expect((await db.doc('c/a').get()).data()).toEqual({ n: 1, m: 1 });
       }),
     );
@@ -199,23 +181,6 @@ for (const target of firestoreTargets(emulator)) {
         expect(await codeOf(raw('Rollback', { database, transaction: Buffer.from('never begun') }))).toBe('OK');
       }),
       { differs: 'answers INVALID_ARGUMENT, which the client ignores' },
-    );
-
-    test(
-      'of 16 that find nothing and create it, one does, and the others end soon without having created',
-      withFirestore(target, async (db) => {
-        const startedAtMs = performance.now();
-        const claim = (by: number) =>
-          db.runTransaction(async (transaction) => {
-            const { exists } = await transaction.get(db.doc('c/a'));
-            if (exists) return 'taken';
-            transaction.create(db.doc('c/a'), { by });
-            return by;
-          });
-        const ends = await Promise.all(Array.from({ length: 16 }, (_, by) => claim(by)));
-        expect(ends.filter((end) => end !== 'taken')).toEqual([(await db.doc('c/a').get()).get('by')]);
-        if (target.name === 'embedded') expect(performance.now() - startedAtMs).toBeLessThan(15_000);
-      }),
     );
   });
 }

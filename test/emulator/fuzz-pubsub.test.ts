@@ -2,6 +2,7 @@ import { afterAll } from 'vitest';
 import { manualTime } from '../../src/emulator/time.ts';
 import { fuzzService } from './fuzz-service.ts';
 import { embeddedPubsub } from './pubsub-targets.ts';
+import { refusingAddress } from './refusing-port.ts';
 import { wireService } from './wire-client.ts';
 
 const embedded = await embeddedPubsub(manualTime());
@@ -9,7 +10,8 @@ afterAll(embedded.stop);
 const { client, methods, ask } = wireService('pubsub', embedded.target.address);
 
 const project = 'projects/fuzz';
-const [topic, dead, endpoint] = [`${project}/topics/orders`, `${project}/topics/dead`, 'http://127.0.0.1:1/'];
+const nobody = await refusingAddress();
+const [topic, dead, endpoint] = [`${project}/topics/orders`, `${project}/topics/dead`, `http://${nobody}/`];
 const [plain, ordered, once, pushed] = ['plain', 'ordered', 'once', 'pushed'].map((id) => `${project}/subscriptions/${id}`);
 const subscriptions = [plain, ordered, once, pushed].map(String);
 const snapshots = [`${project}/snapshots/kept`, `${project}/snapshots/new`];
@@ -39,7 +41,7 @@ fuzzService({
     project: [project],
     pageToken: ['', '1'],
     paths: [...masks, ...masks, 'filter', 'state', 'pushConfig'],
-    pushEndpoint: ['', endpoint, 'http://[', 'ftp://127.0.0.1/'],
+    pushEndpoint: ['', endpoint, 'http://[', `ftp://${nobody}/`],
     filter: ['', 'attributes:a', 'NOT attributes.a = "b"', 'hasPrefix(attributes.a, "")', '((attributes:a', 'attributes.a != "\\'],
     ackIds: ['1', '2', 'orders-1'],
     orderingKey: ['', 'k'],

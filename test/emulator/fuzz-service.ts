@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
+import { searchSize, seed } from '../support/seed.ts';
 import { type Exception, statement, type Target } from '../support/targets.ts';
 import { arbitraryRequest, type Plausible } from './arbitrary-requests.ts';
 import { type Answer, type WireClient, type WireMethod, wireClient } from './wire-client.ts';
@@ -23,9 +24,10 @@ export type FuzzedService = {
 const permanent = ['OK', 'INVALID_ARGUMENT', 'NOT_FOUND', 'ALREADY_EXISTS', 'FAILED_PRECONDITION', 'OUT_OF_RANGE', 'UNIMPLEMENTED'];
 const waitMs = 100;
 
-/** Always the same requests, unless asked for more of them or for others; a failure prints seed and path. */
-export function fuzzing(runs: number): fc.Parameters<unknown> {
-  return { numRuns: Number(process.env.FUZZ_RUNS ?? runs), seed: Number(process.env.FUZZ_SEED ?? 1) };
+/** Ten times as many runs at night. `FUZZ_RUNS` and `FUZZ_SEED` override both values; a failure prints seed and path. */
+export function fuzzing(runs: number): { readonly numRuns: number; readonly seed: number } {
+  const { FUZZ_RUNS, FUZZ_SEED } = process.env;
+  return { numRuns: Number(FUZZ_RUNS ?? searchSize({ usual: runs, nightly: 10 * runs })), seed: Number(FUZZ_SEED ?? seed) };
 }
 
 /** `FUZZ_RUNS` of a thousand and more take minutes. */

@@ -1,6 +1,7 @@
 import { test } from 'vitest';
 import { fuzzTimeoutMs } from './fuzz-service.ts';
 import { picked, type Steps, walks } from './fuzz-walk.ts';
+import { refusingAddress } from './refusing-port.ts';
 import { embeddedTasks } from './tasks-targets.ts';
 import { wireService } from './wire-client.ts';
 
@@ -13,7 +14,7 @@ const task = (queue: number, id: number) => `${picked(queues, queue)}/tasks/${id
 const spansMs = [1, 100, 1_000, 60_000, 3_600_000, 8 * 86_400_000];
 const views = ['BASIC', 'FULL'];
 /** Nobody listens there: every attempt fails, and few are made. */
-const httpRequest = { url: 'http://127.0.0.1:1/', body: Buffer.from('a') };
+const httpRequest = { url: `http://${await refusingAddress()}/`, body: Buffer.from('a') };
 const retryConfig = { maxAttempts: 3 };
 
 const steps: Steps = {

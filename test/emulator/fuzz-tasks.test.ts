@@ -1,10 +1,12 @@
 import { fuzzService } from './fuzz-service.ts';
+import { refusingAddress } from './refusing-port.ts';
 import { embeddedTasks } from './tasks-targets.ts';
 import { wireService } from './wire-client.ts';
 
 const { emulator, address } = await embeddedTasks();
 const { client, methods, ask } = wireService('tasks', address);
 
+const nobody = await refusingAddress();
 const location = 'projects/fuzz/locations/europe-west1';
 const queues = ['busy', 'paused', 'missing'].map((id) => `${location}/queues/${id}`);
 const tasks = queues.flatMap((queue) => [`${queue}/tasks/a`, `${queue}/tasks/b`]);
@@ -27,7 +29,7 @@ fuzzService({
     payloadType: [],
     resource: queues,
     paths: ['rate_limits', 'rate_limits.max_burst_size', 'retry_config.max_backoff', 'retry_config', 'state', 'name', 'rateLimits'],
-    url: ['http://127.0.0.1:1/', 'http://127.0.0.1:1/a?b#c', 'http://[', 'ftp://127.0.0.1/'],
+    url: [`http://${nobody}/`, `http://${nobody}/a?b#c`, 'http://[', `ftp://${nobody}/`],
     relativeUri: ['', '/', '/a?b', '//', '/%', 'a'],
     host: ['127.0.0.1'],
     'headers.key': ['a', 'content-type', 'x-cloudtasks-queuename', 'a b', ''],
@@ -41,7 +43,7 @@ fuzzService({
     for (const name of queues.slice(0, 2)) {
       await ask('CreateQueue', { parent: location, queue: { name } });
       for (const id of ['a', 'b']) {
-        await ask('CreateTask', { parent: name, task: { name: `${name}/tasks/${id}`, httpRequest: { url: 'http://127.0.0.1:1/' } } });
+        await ask('CreateTask', { parent: name, task: { name: `${name}/tasks/${id}`, httpRequest: { url: `http://${nobody}/` } } });
       }
     }
     await ask('PauseQueue', { name: queues[1] });

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect } from 'vitest';
+import { searchSize } from '../support/seed.ts';
 import { expectPermanent, fuzzing } from './fuzz-service.ts';
 import type { Answer } from './wire-client.ts';
 
@@ -32,5 +33,5 @@ export async function walks(steps: Steps, prepare: () => Promise<unknown>, alsoA
     // A walk that is refused at every turn would show nothing.
     expect(answered).toBeGreaterThan(length / 4);
   });
-  await fc.assert(property, { ...fuzzing(2), numRuns: Number(process.env.FUZZ_WALKS ?? 2) });
+  await fc.assert(property, { ...fuzzing(2), numRuns: Number(process.env.FUZZ_WALKS ?? searchSize({ usual: 2, nightly: 20 })) });
 }

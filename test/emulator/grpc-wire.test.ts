@@ -124,14 +124,14 @@ describe('a gRPC answer', () => {
   test('arrives whole at every size, beside others', async () => {
     const { client } = await start();
     const notes = [1, 4_087, 4_088, 20_000, 70_000, 1_000_000].map((bytes, index) => ({ text: String(index).repeat(bytes) }));
-    const answers = await Promise.all(notes.map((one) => client.ask(method('One'), [one], 15_000)));
+    const answers = await Promise.all(notes.map((one) => client.ask(method('One'), [one])));
     expect(answers).toMatchObject(notes.map((one) => ({ code: 'OK', messages: [one] })));
   });
 
   test('keeps every digit of an int64', async () => {
     const { client } = await start();
     const counts = ['1', '4294967296', '9007199254740991', '9007199254740993', '9223372036854775807'].flatMap((one) => [one, `-${one}`]);
-    expect((await client.ask(method('One'), [{ counts }], 15_000)).messages).toMatchObject([{ counts }]);
+    expect((await client.ask(method('One'), [{ counts }])).messages).toMatchObject([{ counts }]);
   });
 
   test('goes ahead of an error, which keeps its text and metadata', async () => {
@@ -183,10 +183,14 @@ describe('a gRPC call', () => {
 
   test('is cancelled at its deadline, and is not OK while answers are unsent', async () => {
     const { open, many } = await start();
+    // `Date` is frozen, so the deadline cannot pass before the answers are written.
+    vi.setSystemTime(Date.now());
+    onTestFinished(() => void vi.useRealTimers());
     const { read } = open('Many', { 'grpc-timeout': '20m' });
     const call = await many;
     for (let count = 0; count < 20; count++) call.write({ text: 'x'.repeat(100_000) });
     call.end();
+    vi.useRealTimers();
     await once(call, 'cancelled');
     expect((await read()).code).toBe('DEADLINE_EXCEEDED');
   });
@@ -247,7 +251,7 @@ describe('a gRPC call', () => {
 
   test('is UNAVAILABLE when the port closes', async () => {
     const { client, many, server } = await start();
-    const answer = client.ask(method('Many'), [], 15_000);
+    const answer = client.ask(method('Many'), []);
     await Promise.all([once(await many, 'cancelled'), server.close()]);
     expect((await answer).code).toBe('UNAVAILABLE');
   });

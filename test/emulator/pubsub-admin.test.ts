@@ -2,7 +2,9 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { statement } from '../support/targets.ts';
 import { rawPubsub, textsOf } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
+import { refusingAddress } from './refusing-port.ts';
 
+const nobody = await refusingAddress();
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 const { target: embeddedTarget } = embedded;
@@ -204,7 +206,7 @@ describe('Pub/Sub administration: what is missing', () => {
     'subscriptions with cloudStorageConfig': { cloudStorageConfig: { bucket: 'b' } },
     'subscriptions with bigtableConfig': { bigtableConfig: { table: 'a' } },
     'message transforms': { messageTransforms: [{ disabled: true }] },
-    'x-goog-version v1beta1 of push': { pushConfig: { pushEndpoint: 'http://127.0.0.1:9/', attributes: { 'x-goog-version': 'v1beta1' } } },
+    'x-goog-version v1beta1 of push': { pushConfig: { pushEndpoint: `http://${nobody}/`, attributes: { 'x-goog-version': 'v1beta1' } } },
   })) {
     test(
       `refuses by name: ${what}`,

@@ -9,6 +9,7 @@ import { createHistory } from '../../src/emulator/pubsub/history.ts';
 import { timestampOf } from '../../src/emulator/pubsub/messages.ts';
 import { normalized, type SubscriptionSettings } from '../../src/emulator/pubsub/settings.ts';
 import { manualTime } from '../../src/emulator/time.ts';
+import { searchSize, seed } from '../support/seed.ts';
 
 type Mode = { readonly ordered: boolean; readonly exactlyOnce: boolean; readonly retains: boolean; readonly keyBatch: number };
 type Step =
@@ -169,7 +170,7 @@ describe('Pub/Sub backlog', () => {
       expect([...came].sort()).toEqual(left);
       expect(backlog().size()).toBe(0);
     });
-    await fc.assert(property, { numRuns: 250, seed: 62 });
+    await fc.assert(property, { numRuns: searchSize({ usual: 250, nightly: 2_500 }), seed });
   });
 
   test('under exactly-once delivery no message comes again after an ack that counted, unless it is sought', async () => {
@@ -188,6 +189,6 @@ describe('Pub/Sub backlog', () => {
         }
       }
     });
-    await fc.assert(property, { numRuns: 200, seed: 50 });
+    await fc.assert(property, { numRuns: searchSize({ usual: 200, nightly: 2_000 }), seed });
   });
 });

@@ -1,11 +1,12 @@
-import { AckError, type Message, type PubSub, type SubscriberOptions, type Subscription } from '@google-cloud/pubsub';
+import { AckError, type Message, type PubSub, type Subscription } from '@google-cloud/pubsub';
 import { afterAll, describe, expect } from 'vitest';
+import { manualTime } from '../../src/emulator/time.ts';
 import { neverExtending, statement, type Target } from '../support/targets.ts';
 import { rawPubsub } from './pubsub-raw.ts';
 import { embeddedPubsub, withPubsub } from './pubsub-targets.ts';
 
 /** Google's emulator is not asked: it knows no exactly-once delivery. */
-const faithful = await embeddedPubsub();
+const faithful = await embeddedPubsub(manualTime());
 afterAll(faithful.stop);
 const clean = await embeddedPubsub(undefined, { exactlyOnce: 'clean' });
 afterAll(clean.stop);
@@ -16,11 +17,10 @@ const outcomeOf = (ack: Promise<string>) => ack.catch((error: unknown) => (error
 async function collected(
   pubsub: PubSub,
   settings: object = {},
-  options: SubscriberOptions = {},
 ): Promise<{ subscription: Subscription; received: Message[]; publish(text: string): Promise<unknown> }> {
   const [topic] = await pubsub.createTopic('orders');
   const [subscription] = await topic.createSubscription('worker', { enableExactlyOnceDelivery: true, ...settings });
-  subscription.setOptions({ ...neverExtending, ...options });
+  subscription.setOptions(neverExtending);
   const received: Message[] = [];
   subscription.on('message', (message) => received.push(message));
   return { subscription, received, publish: (text) => topic.publishMessage({ data: Buffer.from(text) }) };
@@ -34,7 +34,7 @@ async function nack(target: Target, { name }: Subscription, ackId: string | unde
 }
 
 describe('Pub/Sub exactly-once delivery: the client', () => {
-  const { target, faults, backlog, messages } = faithful;
+  const { target, faults, backlog, messages, time } = faithful;
 
   statement(
     target,
@@ -74,16 +74,18 @@ describe('Pub/Sub exactly-once delivery: the client', () => {
     51,
     'a delivery whose first extension fails for good never reaches the callback; the message comes by a later one',
     withPubsub(target, async (pubsub) => {
-      // Later than the first, so that the client does not extend both with one request, which would fail for both.
+      // The second delivery waits until the first extension has been refused.
       const retryPolicy = { minimumBackoff: { seconds: 2 }, maximumBackoff: { seconds: 2 } };
-      const { subscription, received, publish } = await collected(pubsub, { retryPolicy }, { batching: { maxMilliseconds: 1_000 } });
+      const { subscription, received, publish } = await collected(pubsub, { retryPolicy });
+      faults.add({ kind: 'slow-call', rpc: 'Subscriber.ModifyAckDeadline', resource: subscription.name, times: 1, delayMs: 1_000 });
       await expect.poll(() => faithful.openStreams()).toContain(subscription.name);
       await publish('a');
-      // The client collects its first extensions for that second; the nack overtakes them, on a busy machine too.
-      await expect.poll(() => messages(subscription.name)[0]?.lease?.ackId, { interval: 1 }).toBeDefined();
+      // The emulator holds the client's first extension back, so the nack overtakes it.
+      await expect.poll(() => faults.counts()['slow-call']).toBe(1);
       const [delivered] = messages(subscription.name);
       await nack(target, subscription, delivered?.lease?.ackId);
-      await expect.poll(() => received.length, { timeout: 10_000 }).toBe(1);
+      await time.advance(2_000);
+      await expect.poll(() => received.length).toBe(1);
       expect(received[0]?.ackId).not.toBe(delivered?.lease?.ackId);
       expect(messages(subscription.name)[0]?.deliveryAttempts).toBe(2);
       expect(received[0] && (await outcomeOf(received[0].ackWithResponse()))).toBe('SUCCESS');

@@ -1,10 +1,13 @@
 import { afterAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/emulator/faults.ts';
 import { manualTime } from '../../src/emulator/time.ts';
+import { seed } from '../support/seed.ts';
 import { statement } from '../support/targets.ts';
 import { type RawReceived, textsOf } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, withRawPubsub } from './pubsub-targets.ts';
+import { refusingAddress } from './refusing-port.ts';
 
+const nobody = await refusingAddress();
 /** Google's emulator is not asked: it knows no exactly-once delivery. */
 const manual = await embeddedPubsub(manualTime());
 afterAll(manual.stop);
@@ -59,7 +62,7 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
     50,
     'after an ack that counted none of 1,000 messages comes again, whatever is nacked, expires or is acked late',
     withRawPubsub(target, async (raw) => {
-      const random = seededRandom(50);
+      const random = seededRandom(seed);
       const topic = await raw.createTopic('orders');
       const subscription = await raw.createSubscription('worker', topic, exactlyOnce);
       await raw.publish(
@@ -107,7 +110,7 @@ describe('Pub/Sub exactly-once delivery: on the wire', () => {
     'is refused for push, when a subscription is made and later, and is not hit by duplicates',
     withRawPubsub(target, async (raw) => {
       const topic = await raw.createTopic('orders');
-      const pushConfig = { pushEndpoint: 'http://127.0.0.1:9/' };
+      const pushConfig = { pushEndpoint: `http://${nobody}/` };
       expect(await codeOf(raw.createSubscription('pusher', topic, { ...exactlyOnce, pushConfig }))).toBe('INVALID_ARGUMENT');
       const subscription = await raw.createSubscription('worker', topic, exactlyOnce);
       expect(await codeOf(raw.call('ModifyPushConfig', { subscription, pushConfig }))).toBe('INVALID_ARGUMENT');

@@ -1,11 +1,8 @@
-import { afterAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
 import { type RawPubsub, type RawReceived, textOf, textsOf } from './pubsub-raw.ts';
 import { embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
-
-/** 20,000 messages take their time on a busy machine. */
-vi.setConfig({ testTimeout: 60_000 });
 
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);

@@ -1,10 +1,13 @@
 import { afterAll, beforeEach, describe, expect } from 'vitest';
+import { realTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
 import { textsOf } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
 
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
+const onRealTime = await embeddedPubsub(realTime());
+afterAll(onRealTime.stop);
 const { faults } = embedded;
 beforeEach(() => faults.replace([]));
 
@@ -45,7 +48,7 @@ for (const target of pubsubTargets(embedded)) {
       target,
       13,
       'publish times are near now and never go back within a key',
-      withRawPubsub(target, async (raw) => {
+      withRawPubsub(target === embedded.target ? onRealTime.target : target, async (raw) => {
         const topic = await raw.createTopic('orders');
         const subscription = await raw.createSubscription('worker', topic, { enableMessageOrdering: true });
         const earliestMs = Date.now() - 1_000;

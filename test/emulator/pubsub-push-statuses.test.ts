@@ -1,13 +1,14 @@
 import { createServer } from 'node:http';
 import { afterAll, describe, expect } from 'vitest';
+import { realTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
-import type { RawPubsub } from './pubsub-raw.ts';
+import { longestAckSeconds, type RawPubsub } from './pubsub-raw.ts';
 import { embeddedPubsub, pubsubTargets, withRawPubsub } from './pubsub-targets.ts';
 
 type Push = { readonly message: Readonly<Record<string, unknown>>; readonly subscription: string };
 
 /** What other files show in manual time, here on any emulator. */
-const embedded = await embeddedPubsub();
+const embedded = await embeddedPubsub(realTime());
 const pushes: Push[] = [];
 const textOf = ({ message }: Push) => Buffer.from(String(message.data), 'base64').toString();
 const pushed = (text: string) => pushes.filter((push) => textOf(push) === text).length;
@@ -33,7 +34,12 @@ afterAll(async () => {
 async function pusher(raw: RawPubsub, settings: object = {}): Promise<string> {
   const topic = await raw.createTopic('orders');
   const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { nanos: 100_000_000 } };
-  await raw.createSubscription('pusher', topic, { pushConfig: { pushEndpoint }, retryPolicy, ...settings });
+  await raw.createSubscription('pusher', topic, {
+    pushConfig: { pushEndpoint },
+    ackDeadlineSeconds: longestAckSeconds,
+    retryPolicy,
+    ...settings,
+  });
   return topic;
 }
 
@@ -78,7 +84,7 @@ for (const target of pubsubTargets(embedded)) {
           // By the time this one came again, each of the others would have.
           const later = `${target.name}-after-${statuses} 500`;
           await raw.publish(topic, [later]);
-          await expect.poll(() => pushed(later), { timeout: 3_000 }).toBe(2);
+          await expect.poll(() => pushed(later)).toBe(2);
           expect(texts.map(pushed)).toEqual(texts.map(() => 1));
         }),
         google,
@@ -97,7 +103,7 @@ for (const target of pubsubTargets(embedded)) {
           const topic = await pusher(raw);
           const texts = statuses.map((status) => `${target.name}-nack ${status}`);
           await raw.publish(topic, texts);
-          await expect.poll(() => texts.map(pushed), { timeout: 3_000 }).toEqual(texts.map(() => 2));
+          await expect.poll(() => texts.map(pushed)).toEqual(texts.map(() => 2));
         }),
         google,
       );

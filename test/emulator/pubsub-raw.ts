@@ -57,6 +57,9 @@ export const definitions: grpc.ServiceDefinition = {
 };
 const RawClient = grpc.makeGenericClientConstructor(definitions, 'Pubsub');
 
+/** The longest ack deadline that Pub/Sub allows. A test times out before it ends. */
+export const longestAckSeconds = 600;
+
 export const textOf = ({ message }: RawReceived) => message.data.toString();
 export const textsOf = (received: readonly RawReceived[]) => received.map(textOf);
 const ackIdsOf = (received: readonly RawReceived[]) => received.map(({ ackId }) => ackId);
@@ -64,6 +67,10 @@ const ackIdsOf = (received: readonly RawReceived[]) => received.map(({ ackId }) 
 export function rawPubsub(target: Target, projectId: string): RawPubsub {
   const client = new RawClient(target.address, grpc.credentials.createInsecure());
   const project = `projects/${projectId}`;
+  // Google's emulator runs in real time, where a busy machine could outlast the default deadline of 10 s.
+  const isGoogle = target.name === 'google';
+  const defaults = isGoogle ? { ackDeadlineSeconds: longestAckSeconds } : {};
+  const streamAckDeadlineSeconds = isGoogle ? longestAckSeconds : 10;
   const call = (method: string, request: object, deadlineMs = Number.POSITIVE_INFINITY) => callOnce(client, method, request, deadlineMs);
   return {
     project,
@@ -75,7 +82,7 @@ export function rawPubsub(target: Target, projectId: string): RawPubsub {
     },
     async createSubscription(id, topic, settings = {}) {
       const name = `${project}/subscriptions/${id}`;
-      await call('CreateSubscription', { name, topic, ...settings });
+      await call('CreateSubscription', { name, topic, ...defaults, ...settings });
       return name;
     },
     async publish(topic, texts, orderingKey = '') {
@@ -90,7 +97,7 @@ export function rawPubsub(target: Target, projectId: string): RawPubsub {
     acknowledge: (subscription, received) => call('Acknowledge', { subscription, ackIds: ackIdsOf(received) }),
     modifyDeadline: (subscription, received, ackDeadlineSeconds) =>
       call('ModifyAckDeadline', { subscription, ackIds: ackIdsOf(received), ackDeadlineSeconds }),
-    stream: (subscription, settings = {}) => openStream(client, { subscription, streamAckDeadlineSeconds: 10, ...settings }),
+    stream: (subscription, settings = {}) => openStream(client, { subscription, streamAckDeadlineSeconds, ...settings }),
     close: () => client.close(),
   };
 }

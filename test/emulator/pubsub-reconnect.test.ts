@@ -3,11 +3,11 @@ import { createFaults } from '../../src/emulator/faults.ts';
 import { noJournal } from '../../src/emulator/journal.ts';
 import { listen } from '../../src/emulator/listen.ts';
 import { createPubsubEmulator } from '../../src/emulator/pubsub/service.ts';
-import { realTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/time.ts';
 import { statement, type Target } from '../support/targets.ts';
 import { acking, withPubsub } from './pubsub-targets.ts';
 
-const time = realTime();
+const time = manualTime();
 const emulator = createPubsubEmulator({ time, faults: createFaults(), journal: noJournal });
 let server = await listen(emulator.register, 0);
 const target: Target = { name: 'embedded', address: server.address };
@@ -27,12 +27,12 @@ describe('Pub/Sub reconnect', () => {
       const { texts, errors } = await acking(topic);
       await topic.publishMessage({ data: Buffer.from('before') });
       await expect.poll(() => texts).toEqual(['before']);
-      await expect.poll(() => emulator.backlog()).toBe(0);
+      await expect.poll(() => emulator.backlog(`projects/${pubsub.projectId}/subscriptions/worker`)).toBe(0);
       await server.close();
       await expect.poll(() => emulator.openStreams()).toEqual([]);
       server = await listen(emulator.register, Number(target.address.split(':').at(-1)));
       await topic.publishMessage({ data: Buffer.from('after') });
-      await expect.poll(() => texts, { timeout: 10_000 }).toEqual(['before', 'after']);
+      await expect.poll(() => texts).toEqual(['before', 'after']);
       expect(errors).toEqual([]);
     }),
     { notApplicable: 'no test shuts it down' },

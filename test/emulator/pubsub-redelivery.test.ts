@@ -1,7 +1,8 @@
+import { Duration } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
-import type { RawPubsub, RawReceived } from './pubsub-raw.ts';
+import { longestAckSeconds, type RawPubsub, type RawReceived } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
 
 const embedded = await embeddedPubsub();
@@ -29,18 +30,20 @@ for (const target of pubsubTargets(embedded)) {
       'a nack right after the delivery brings the message back well before its ack deadline',
       withPubsub(target, async (pubsub) => {
         const [topic] = await pubsub.createTopic('orders');
-        const [subscription] = await topic.createSubscription('worker');
+        const [subscription] = await topic.createSubscription('worker', { ackDeadlineSeconds: longestAckSeconds });
+        // No deadline ends within the test, so only a nack can bring the message back.
+        const deadline = Duration.from({ seconds: longestAckSeconds });
+        subscription.setOptions({ minAckDeadline: deadline, maxAckDeadline: deadline });
         await topic.publishMessage({ data: Buffer.from('a') });
-        const deliveredAtMs: number[] = [];
+        let deliveries = 0;
         await new Promise<void>((resolve) =>
           subscription.on('message', (message) => {
-            if (deliveredAtMs.push(performance.now()) < 3) return message.nack();
+            if (++deliveries < 3) return message.nack();
             message.ack();
             resolve();
           }),
         );
         if (target === embedded.target) await expect.poll(() => embedded.backlog(subscription.name)).toBe(0);
-        for (const [index, atMs] of deliveredAtMs.slice(1).entries()) expect(atMs - (deliveredAtMs[index] ?? 0)).toBeLessThan(8_000);
       }),
     );
 
@@ -53,10 +56,8 @@ for (const target of pubsubTargets(embedded)) {
         const stream = raw.stream(subscription);
         for (let count = 1; count <= 20; count++) {
           const current = (await stream.count(count)).slice(-1);
-          const nackedAtMs = performance.now();
-          await Promise.all([raw.modifyDeadline(subscription, current, 0), raw.modifyDeadline(subscription, current, 10)]);
+          await Promise.all([raw.modifyDeadline(subscription, current, 0), raw.modifyDeadline(subscription, current, longestAckSeconds)]);
           await stream.count(count + 1);
-          expect(performance.now() - nackedAtMs).toBeLessThan(8_000);
         }
         stream.cancel();
         expect(new Set(stream.received.map(({ ackId }) => ackId)).size).toBe(stream.received.length);

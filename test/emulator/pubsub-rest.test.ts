@@ -4,6 +4,7 @@ import { type RawReceived, worker } from './pubsub-raw.ts';
 import { embeddedPubsub, pubsubTargets, withRawPubsub } from './pubsub-targets.ts';
 import { askRest, json, publishPath, refusal } from './rest-publish.ts';
 
+const startedAtMs = Date.now();
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 
@@ -111,7 +112,7 @@ for (const target of pubsubTargets(embedded)) {
         const [received] = await raw.pull(subscription);
         expect(received && contentOf(received)).toEqual({ data, attributes, orderingKey });
         expect(received?.message.messageId).not.toBe('mine');
-        expect(Number(received?.message.publishTime.seconds)).toBeGreaterThan(Date.now() / 1_000 - 60);
+        expect(Number(received?.message.publishTime.seconds)).toBeGreaterThan(startedAtMs / 1_000 - 60);
       })();
     });
 

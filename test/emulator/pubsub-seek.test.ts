@@ -21,6 +21,8 @@ async function ackNext(subscription: Subscription, count: number): Promise<strin
   );
   subscription.removeAllListeners('message');
   await subscription.close();
+  // A stream that the server still knows would take what a seek brings back.
+  await expect.poll(() => embedded.openStreams()).not.toContain(subscription.name);
   return received.map(({ data }) => data.toString()).sort();
 }
 

@@ -4,8 +4,9 @@ import { createFaults, type Faults } from '../../src/emulator/faults.ts';
 import { noJournal } from '../../src/emulator/journal.ts';
 import { listen } from '../../src/emulator/listen.ts';
 import { createPubsubEmulator, type PubsubEmulator, type PubsubOptions } from '../../src/emulator/pubsub/service.ts';
-import { realTime, type Time } from '../../src/emulator/time.ts';
+import { manualTime, type Time } from '../../src/emulator/time.ts';
 import { googleTarget, pubsubClient, type Target } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
 import { type RawPubsub, rawPubsub } from './pubsub-raw.ts';
 
 export type EmbeddedPubsub<T extends Time> = PubsubEmulator & {
@@ -17,8 +18,9 @@ export type EmbeddedPubsub<T extends Time> = PubsubEmulator & {
 
 export type EmbeddedOptions = Partial<Omit<PubsubOptions, 'time' | 'faults'>> & { readonly port?: number };
 
+/** Time stands still by default, so no ack deadline runs out on a busy machine. */
 export async function embeddedPubsub<T extends Time = Time>(
-  time: T = realTime() as Time as T,
+  time: T = manualTime(Date.now()) as Time as T,
   { port = 0, ...options }: EmbeddedOptions = {},
 ): Promise<EmbeddedPubsub<T>> {
   const faults = createFaults();
@@ -43,13 +45,10 @@ export function pubsubTargets(embedded: { readonly target: Target }): Target[] {
   return google ? [embedded.target, google] : [embedded.target];
 }
 
-let projects = 0;
-const nextProject = () => `ptk-${process.pid}-${projects++}`;
-
 /** A test through the real client, with a project of its own. */
 export function withPubsub(target: Target, run: (pubsub: PubSub) => Promise<void>): () => Promise<void> {
   return async () => {
-    const pubsub = pubsubClient(target, nextProject());
+    const pubsub = pubsubClient(target, newProjectId());
     try {
       await run(pubsub);
     } finally {
@@ -61,7 +60,7 @@ export function withPubsub(target: Target, run: (pubsub: PubSub) => Promise<void
 /** A test below the client: every field of a request and an answer in the open, nothing tried again. */
 export function withRawPubsub(target: Target, run: (raw: RawPubsub) => Promise<void>): () => Promise<void> {
   return async () => {
-    const raw = rawPubsub(target, nextProject());
+    const raw = rawPubsub(target, newProjectId());
     try {
       await run(raw);
     } finally {

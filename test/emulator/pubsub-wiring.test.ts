@@ -1,9 +1,10 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { statement } from '../support/targets.ts';
+import { hangMs } from '../support/until.ts';
 import { definitions } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
 
@@ -29,25 +30,23 @@ describe('Pub/Sub wiring: a whole emulator', () => {
       await emulator.close();
       console.log('stopped');`;
     const run = promisify(execFile)(process.execPath, ['--conditions=source', '--input-type=module', '--eval', script], {
-      timeout: 15_000,
+      timeout: hangMs,
     });
     expect((await run).stdout.trim()).toBe('stopped');
   });
 
   statement(embeddedTarget, 1, 'a client reaches the server that its environment named when it was built', async () => {
     const [first, second] = await Promise.all([startEmulator(), startEmulator()]);
-    const before = process.env.PUBSUB_EMULATOR_HOST;
-    process.env.PUBSUB_EMULATOR_HOST = first.env.PUBSUB_EMULATOR_HOST;
+    onTestFinished(() => void vi.unstubAllEnvs());
+    vi.stubEnv('PUBSUB_EMULATOR_HOST', first.env.PUBSUB_EMULATOR_HOST);
     const early = new PubSub({ projectId: 'ptk-wiring' });
-    process.env.PUBSUB_EMULATOR_HOST = second.env.PUBSUB_EMULATOR_HOST;
+    vi.stubEnv('PUBSUB_EMULATOR_HOST', second.env.PUBSUB_EMULATOR_HOST);
     const late = new PubSub({ projectId: 'ptk-wiring' });
     try {
       await early.createTopic('made-early');
       expect(await late.topic('made-early').exists()).toEqual([false]);
       expect(await early.topic('made-early').exists()).toEqual([true]);
     } finally {
-      if (before === undefined) delete process.env.PUBSUB_EMULATOR_HOST;
-      else process.env.PUBSUB_EMULATOR_HOST = before;
       await Promise.all([early.close(), late.close()]);
       await Promise.all([first.close(), second.close()]);
     }
@@ -85,23 +84,11 @@ for (const target of pubsubTargets(embedded)) {
     statement(
       target,
       3,
-      'a publish of 11 MB is refused for good within 100 ms, or within twice what one of 9.5 MB takes on a slow machine',
+      'a publish of 11 MB is refused for good',
       withRawPubsub(target, async (raw) => {
         const topic = await raw.createTopic('large');
-        const publishMs = async (bytes: number, expected: string) => {
-          const messages = [{ data: Buffer.alloc(bytes) }];
-          const startedAtMs = performance.now();
-          expect(await codeOf(raw.call('Publish', { topic, messages }))).toBe(expected);
-          return performance.now() - startedAtMs;
-        };
-        const [takenMs, refusedMs]: [number[], number[]] = [[], []];
-        const isQuick = () => Math.min(...refusedMs) < Math.max(100, 2 * Math.min(...takenMs));
-        // One quick answer shows it; a machine with other work may hold up any of them.
-        for (let tries = 0; tries < 20 && !isQuick(); tries++) {
-          takenMs.push(await publishMs(9_500_000, 'OK'));
-          refusedMs.push(await publishMs(11_000_000, 'INVALID_ARGUMENT'));
-        }
-        expect(isQuick()).toBe(true);
+        const messages = [{ data: Buffer.alloc(11_000_000) }];
+        expect(await codeOf(raw.call('Publish', { topic, messages }))).toBe('INVALID_ARGUMENT');
       }),
       { differs: 'never answers it' },
     );

@@ -2,6 +2,7 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { createAppEngineFront } from '../../src/emulator/tasks/app-engine-front.ts';
 import { startTasksStack } from '../support/emulator-tasks.ts';
 import { statement } from '../support/targets.ts';
+import { refusingAddress } from './refusing-port.ts';
 
 const stack = await startTasksStack();
 const { app, createQueue, createTask, faults, target, time } = stack;
@@ -9,6 +10,7 @@ const front = await createAppEngineFront({ target: app.url });
 afterAll(stack.close);
 afterAll(front.close);
 
+const nobody = await refusingAddress();
 const agent = 'AppEngine-Google; (+http://code.google.com/appengine)';
 const headersOf = (path: string) => app.received(path)[0]?.headers ?? {};
 
@@ -129,7 +131,7 @@ describe('the front of the App Engine app', () => {
     const answer = await fetch(`${front.url}/large`, { method: 'POST', body });
     expect((await answer.text()).length).toBe(3_000_000);
     expect(app.received('/large')[0]?.body.length).toBe(3_000_000);
-    const lost = await createAppEngineFront({ target: 'http://127.0.0.1:1' });
+    const lost = await createAppEngineFront({ target: `http://${nobody}` });
     expect((await fetch(lost.url)).status).toBe(502);
     await lost.close();
   });

@@ -11,6 +11,8 @@ afterAll(other.close);
 const headersOf = (path: string) => app.received(path)[0]?.headers ?? {};
 const createHttpTask = (queue: string, url: string, httpRequest: TaskRequest['httpRequest'] = {}, id?: string) =>
   createTask(queue, '', { ...(id !== undefined && { id }), appEngineHttpRequest: null, httpRequest: { url, ...httpRequest } });
+/** Tokens are signed on another thread, which an advance does not wait for on a busy machine. */
+const drained = (queue: string) => expect.poll(() => stack.emulator.pending(queue)).toEqual([]);
 const gaps = (path: string) => {
   const atMs = app.received(path).map((request) => request.atMs);
   return atMs.slice(1).map((ms, index) => (ms - (atMs[index] ?? 0)) / 1000);
@@ -43,9 +45,8 @@ describe('Cloud Tasks, HTTP requests', () => {
     const headers = { Authorization: 'Basic mine' };
     await createHttpTask(queue, `${app.url}/token?a=b`, { headers, oidcToken: { serviceAccountEmail } });
     await createHttpTask(queue, `${app.url}/audience`, { oidcToken: { serviceAccountEmail, audience: 'https://release.example' } });
-    // Made once; on a busy machine that takes longer than an advance waits for a task.
     const [key] = (await identity.jwks()).keys;
-    await time.advance(0);
+    await drained(queue);
     const publicKey = createPublicKey({ key: { ...key } as JsonWebKey, format: 'jwk' });
     const claimsOf = (path: string) => {
       const [, header = '', claims = '', signature = ''] = /^Bearer (.+)\.(.+)\.(.+)$/.exec(String(headersOf(path).authorization)) ?? [];
@@ -131,7 +132,7 @@ describe('Cloud Tasks, redirects of HTTP targets', () => {
     app.answer('/origins/home', (answer) => void answer.writeHead(307, { location: '/origins/away' }).end());
     app.answer('/origins/away', (answer) => void answer.writeHead(307, { location: `${other.app.url}/origins` }).end());
     await createHttpTask(queue, `${app.url}/origins/home`, { oidcToken: { serviceAccountEmail: 'a@b.example' } });
-    await time.advance(0);
+    await drained(queue);
     expect(headersOf('/origins/away')).toHaveProperty('authorization');
     expect(other.app.received('/origins')).toHaveLength(1);
     expect(other.app.received('/origins')[0]?.headers).not.toHaveProperty('authorization');
@@ -141,7 +142,7 @@ describe('Cloud Tasks, redirects of HTTP targets', () => {
     const queue = await createQueue('circles', { retryConfig: { maxAttempts: 1 } });
     app.answer('/circle', (answer) => void answer.writeHead(302, { location: '/circle' }).end());
     app.answerStatus('/nowhere', 302);
-    app.answer('/scheme', (answer) => void answer.writeHead(302, { location: 'ftp://host/' }).end());
+    app.answer('/scheme', (answer) => void answer.writeHead(302, { location: other.app.url.replace('http:', 'ftp:') }).end());
     for (const path of ['/circle', '/nowhere', '/scheme']) await createHttpTask(queue, app.url + path);
     await time.advance(0);
     expect(['/circle', '/nowhere', '/scheme'].map((path) => app.received(path).length)).toEqual([11, 1, 1]);

@@ -32,14 +32,14 @@ describe('Cloud Tasks, seen from a test', () => {
       id: 'http',
       scheduleTime: atTime(startMs + 60_000),
       appEngineHttpRequest: null,
-      httpRequest: { url: 'http://127.0.0.1:1/', body, headers: { 'X-Mine': 'kept' } },
+      httpRequest: { url: `${app.url}/http`, body, headers: { 'X-Mine': 'kept' } },
     });
     await createTask(queue, '/fails', { id: 'fails' });
     await createTask(other, '/other', { scheduleTime: atTime(startMs + 5_000), id: 'other' });
     await time.advance(0);
     const http = {
       name: `${queue}/tasks/http`,
-      url: 'http://127.0.0.1:1/',
+      url: `${app.url}/http`,
       body,
       headers: { 'X-Mine': 'kept' },
       dueAtMs: startMs + 60_000,

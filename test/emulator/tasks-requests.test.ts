@@ -1,5 +1,5 @@
 import grpc from '@grpc/grpc-js';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { atTime, codeOf, seconds, startTasksStack, type TaskRequest } from '../support/emulator-tasks.ts';
 import { statement } from '../support/targets.ts';
 
@@ -8,6 +8,7 @@ const { client, createQueue, createTask, location, target, time } = stack;
 afterAll(stack.close);
 
 const kilobyte = 1024;
+const url = `${stack.app.url}/`;
 
 describe('Cloud Tasks, requests', () => {
   statement(target, 4, 'an empty request to any method answers a permanent code, and the server lives on', async () => {
@@ -47,7 +48,7 @@ describe('Cloud Tasks, requests', () => {
     const http = (request: TaskRequest['httpRequest'], task: TaskRequest = {}): TaskRequest => ({
       ...task,
       appEngineHttpRequest: null,
-      httpRequest: { url: 'http://127.0.0.1:1/', ...request },
+      httpRequest: { url, ...request },
     });
     const scheduleTime = atTime(time.nowMs() + 60_000);
     const ms = (count: number) => ({ seconds: Math.floor(count / 1000), nanos: (count % 1000) * 1_000_000 });
@@ -66,13 +67,16 @@ describe('Cloud Tasks, requests', () => {
       'a header with a line break': [appEngine({ headers: { 'X-A': 'a\nb' } }), /headers hold .*"X-A: /],
       'a header that HTTP cannot carry': [appEngine({ headers: { 'X-A': '\u0001' } }), /headers hold .*"X-A: /],
       'an App Engine task a byte above 100 KB': [appEngine({ body: Buffer.alloc(100 * kilobyte) }), /102401 bytes, the limit is 102400/],
-      'an HTTP task a byte above 1 MB': [http({ body: Buffer.alloc(1024 * kilobyte - 18) }), /1048577 bytes, the limit is 1048576/],
+      'an HTTP task a byte above 1 MB': [
+        http({ body: Buffer.alloc(1024 * kilobyte + 1 - url.length) }),
+        /1048577 bytes, the limit is 1048576/,
+      ],
       'HTTP headers of 80 KB': [
         http({ headers: { 'X-A': 'a'.repeat(80 * kilobyte - 3) } }),
         /headers have 81920 bytes, the limit is 81920/,
       ],
       'a URL of another scheme': [http({ url: 'ftp://host/' }), /url must be .*"ftp:\/\/host\/"/],
-      'a URL of 2084 characters': [http({ url: `http://host/${'a'.repeat(2084 - 12)}` }), /url must be .*2083 characters/],
+      'a URL of 2084 characters': [http({ url: url.padEnd(2084, 'a') }), /url must be .*2083 characters/],
       'a dispatch deadline of 14 s': [{ dispatchDeadline: seconds(14) }, /dispatchDeadline .*15s and 86415s.* 14s/],
       'a dispatch deadline of 14,999 ms': [{ dispatchDeadline: ms(14_999) }, /dispatchDeadline .*15s.* 14\.999s/],
       'a dispatch deadline of 24 h 15,001 ms': [{ dispatchDeadline: ms(86_415_001) }, /dispatchDeadline .*86415s.* 86415\.001s/],
@@ -98,9 +102,9 @@ describe('Cloud Tasks, requests', () => {
       'an id of 500 characters': { id: 'a_-9'.repeat(125) },
       'a relative URI of 2083 characters': appEngine({ relativeUri: `/${'a'.repeat(2082)}` }),
       'an App Engine task of 100 KB': appEngine({ body: Buffer.alloc(100 * kilobyte - 1) }),
-      'an HTTP task of 1 MB': http({ body: Buffer.alloc(1024 * kilobyte - 19) }),
+      'an HTTP task of 1 MB': http({ body: Buffer.alloc(1024 * kilobyte - url.length) }),
       'HTTP headers a byte below 80 KB': http({ headers: { 'X-A': 'a'.repeat(80 * kilobyte - 4) } }),
-      'a URL of 2083 characters': http({ url: `http://host/${'a'.repeat(2083 - 12)}` }),
+      'a URL of 2083 characters': http({ url: url.padEnd(2083, 'a') }),
       'a dispatch deadline of 15 s': { dispatchDeadline: seconds(15) },
       'a dispatch deadline of 24 h 15 s': { dispatchDeadline: seconds(86_415) },
       'a dispatch deadline of 30 min for HTTP': http({}, { dispatchDeadline: seconds(1800) }),
@@ -113,6 +117,9 @@ describe('Cloud Tasks, requests', () => {
 
   statement(target, 84, 'a call with a deadline more than 30 s ahead is an invalid argument', async () => {
     const name = await createQueue('patient');
+    // With `Date` frozen, the time that a call spends on its way does not shorten its deadline.
+    vi.setSystemTime(Date.now());
+    onTestFinished(() => void vi.useRealTimers());
     expect(await codeOf(client.getQueue({ name }, { timeout: 30_000 }))).toBe('OK');
     await expect(client.getQueue({ name }, { timeout: 31_000 })).rejects.toThrow(
       /INVALID_ARGUMENT.*deadline is 3\d{4} ms ahead.* 30000 ms/,

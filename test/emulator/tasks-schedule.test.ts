@@ -154,8 +154,7 @@ describe('Cloud Tasks, schedule', () => {
     await time.advance(1000);
     expect(arrivals('/single')).toHaveLength(1);
     held[0]?.();
-    await time.advance(0);
-    expect(arrivals('/single')).toHaveLength(2);
+    await expect.poll(() => arrivals('/single')).toHaveLength(2);
     held[1]?.();
     await time.advance(0);
   });

@@ -16,7 +16,6 @@ export type Answer = {
   readonly code: string | undefined;
   readonly details: string;
   readonly messages: readonly Record<string, unknown>[];
-  readonly tookMs: number;
 };
 
 /** Below the codecs of grpc-js: bodies are bytes, so that they need not be messages at all. */
@@ -46,20 +45,18 @@ const encoded = ({ requestType }: WireMethod, request: object): Uint8Array => re
 
 const asBytes = (bytes: Uint8Array) => Buffer.from(bytes);
 
-export function wireClient(address: string): WireClient {
+/** @param usualDeadlineMs only ends a hang */
+export function wireClient(address: string, usualDeadlineMs = 60_000): WireClient {
   const client = new grpc.Client(address, grpc.credentials.createInsecure());
   // On the wire a call of one message is a stream of one message.
-  const send: WireClient['send'] = ({ path, responseType }, bodies, deadlineMs = 2_000) =>
+  const send: WireClient['send'] = ({ path, responseType }, bodies, deadlineMs = usualDeadlineMs) =>
     new Promise((resolve) => {
-      const startedAtMs = performance.now();
       const call = client.makeBidiStreamRequest(path, asBytes, asBytes, new grpc.Metadata(), { deadline: Date.now() + deadlineMs });
       const messages: Record<string, unknown>[] = [];
       call.on('data', (bytes: Buffer) => messages.push(responseType.toObject(responseType.decode(bytes), { longs: String, arrays: true })));
       // The code comes with `status`.
       call.on('error', () => undefined);
-      call.on('status', ({ code, details }) =>
-        resolve({ code: grpc.status[code], details, messages, tookMs: performance.now() - startedAtMs }),
-      );
+      call.on('status', ({ code, details }) => resolve({ code: grpc.status[code], details, messages }));
       for (const body of bodies) call.write(body);
       call.end();
     });
@@ -92,7 +89,8 @@ export function wireService(name: keyof typeof services, address: string): WireS
   const [packageName, file, ...names] = services[name];
   const protos = readProtos(packageName, file);
   const methods = names.flatMap((service) => methodsOf(protos, service));
-  const client = wireClient(address);
+  // Cloud Tasks refuses a deadline of more than 30 s, and accepts a call without one.
+  const client = name === 'tasks' ? wireClient(address, Number.POSITIVE_INFINITY) : wireClient(address);
   afterAll(() => client.close());
   return { client, methods, ask: (method, request) => client.ask(methodNamed(methods, method), [request]) };
 }

@@ -1,5 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { connections, recorder } from '../support/connected.ts';
+import { hangMs } from '../support/until.ts';
 import { consolePages } from './console-page.ts';
 
 const { emulator, connectedAnew } = connections();
@@ -25,7 +26,7 @@ async function conflict() {
       .some((made) => made.name === name)
       ? emulator().pubsub.backlog(name)
       : 0;
-  await vi.waitUntil(() => letters() === 1, { timeout: 10_000 });
+  await vi.waitUntil(() => letters() === 1, { timeout: hangMs });
   return { got, until, letters, pages: consolePages(`http://${emulator().tasks.address}/console/`) };
 }
 

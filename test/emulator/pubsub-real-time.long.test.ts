@@ -1,15 +1,18 @@
 import { AckError, type Message } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, vi } from 'vitest';
+import { realTime } from '../../src/emulator/time.ts';
 import { neverExtending, statement } from '../support/targets.ts';
-import { type RawPubsub, rawPubsub, textsOf, worker } from './pubsub-raw.ts';
+import { hangMs } from '../support/until.ts';
+import { longestAckSeconds, type RawPubsub, rawPubsub, textsOf, worker } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
 
 /** What other files show in manual time, here on any emulator: with real waits, which is why they run all at once. */
-const embedded = await embeddedPubsub();
+const embedded = await embeddedPubsub(realTime());
 afterAll(embedded.stop);
 
 const seconds = (count: number) => ({ seconds: String(count), nanos: 0 });
-const exactlyOnce = { enableExactlyOnceDelivery: true };
+const unhurried = { ackDeadlineSeconds: longestAckSeconds };
+const exactlyOnce = { ...unhurried, enableExactlyOnceDelivery: true };
 const noRetryPolicy = { differs: 'applies no retry policy to a pull' };
 
 /** Pulls until something comes. */
@@ -20,9 +23,10 @@ const pullSome = (raw: RawPubsub, subscription: string) =>
       expect(received).not.toEqual([]);
       return received;
     },
-    { timeout: 15_000, interval: 20 },
+    { timeout: hangMs, interval: 20 },
   );
 
+/** For lower bounds only. The call includes what starts the wait, so a busy machine can only lengthen the result. */
 async function msOf(call: () => Promise<unknown>): Promise<number> {
   const startedAtMs = performance.now();
   await call();
@@ -33,7 +37,7 @@ for (const target of pubsubTargets(embedded)) {
   // No `expect.poll` in concurrent tests: it would take another's for its own.
   describe.concurrent(`Pub/Sub in real time: ${target.name}`, () => {
     for (const { number, title, ackDeadlineSeconds } of [
-      { number: 29, title: 'the deadline of a stream wins over that of the subscription', ackDeadlineSeconds: 60 },
+      { number: 29, title: 'the deadline of a stream wins over that of the subscription', ackDeadlineSeconds: longestAckSeconds },
       { number: 32, title: 'an unacked message comes again after the deadline and not before', ackDeadlineSeconds: 10 },
     ]) {
       statement(
@@ -43,9 +47,10 @@ for (const target of pubsubTargets(embedded)) {
         withRawPubsub(target, async (raw) => {
           const { topic, subscription } = await worker(raw, { ackDeadlineSeconds });
           const stream = raw.stream(subscription, { streamAckDeadlineSeconds: 10 });
-          await raw.publish(topic, ['1']);
-          await stream.count(1);
-          const tookMs = await msOf(() => stream.count(2));
+          const tookMs = await msOf(async () => {
+            await raw.publish(topic, ['1']);
+            await stream.count(2);
+          });
           stream.cancel();
           expect(tookMs).toBeGreaterThan(9_500);
         }),
@@ -57,12 +62,15 @@ for (const target of pubsubTargets(embedded)) {
       36,
       'under a retry policy of 1 s to 4 s a nacked message stays away for 1 s, then for 2 s',
       withRawPubsub(target, async (raw) => {
-        const { topic, subscription } = await worker(raw, { retryPolicy: { minimumBackoff: seconds(1), maximumBackoff: seconds(4) } });
+        const { topic, subscription } = await worker(raw, {
+          ...unhurried,
+          retryPolicy: { minimumBackoff: seconds(1), maximumBackoff: seconds(4) },
+        });
         await raw.publish(topic, ['1']);
         let received = await pullSome(raw, subscription);
         for (const gapMs of [1_000, 2_000]) {
-          await raw.modifyDeadline(subscription, received, 0);
           const tookMs = await msOf(async () => {
+            await raw.modifyDeadline(subscription, received, 0);
             received = await pullSome(raw, subscription);
           });
           expect(tookMs).toBeGreaterThan(gapMs - 100);
@@ -76,14 +84,14 @@ for (const target of pubsubTargets(embedded)) {
       46,
       'other keys and messages without a key come while one key waits out its back-off',
       withRawPubsub(target, async (raw) => {
-        const retryPolicy = { minimumBackoff: seconds(2), maximumBackoff: seconds(2) };
+        // The back-off outlasts the test; pubsub-ordering.test.ts shows its end in manual time.
+        const retryPolicy = { minimumBackoff: seconds(600), maximumBackoff: seconds(600) };
         const { topic, subscription } = await worker(raw, { enableMessageOrdering: true, retryPolicy });
         await raw.publish(topic, ['k1', 'k2'], 'k');
         await raw.modifyDeadline(subscription, await raw.pull(subscription, 1), 0);
         await raw.publish(topic, ['l1'], 'l');
         await raw.publish(topic, ['free']);
         expect(textsOf(await raw.pull(subscription)).sort()).toEqual(['free', 'l1']);
-        expect(textsOf(await pullSome(raw, subscription))).toEqual(['k1', 'k2']);
       }),
       noRetryPolicy,
     );
@@ -99,11 +107,11 @@ for (const target of pubsubTargets(embedded)) {
         const received: Message[] = [];
         subscription.on('message', (message) => received.push(message));
         await topic.publishMessage({ data: Buffer.from('a') });
-        await vi.waitFor(() => expect(received.length).toBe(1), { timeout: 5_000 });
+        await vi.waitFor(() => expect(received.length).toBe(1), { timeout: hangMs });
         const raw = rawPubsub(target, pubsub.projectId);
         await raw.call('ModifyAckDeadline', { subscription: subscription.name, ackIds: [received[0]?.ackId], ackDeadlineSeconds: 0 });
         raw.close();
-        await vi.waitFor(() => expect(received.length).toBe(2), { timeout: 10_000 });
+        await vi.waitFor(() => expect(received.length).toBe(2), { timeout: hangMs });
         const refused = await received[0]?.ackWithResponse().catch((error: unknown) => error);
         expect(refused instanceof AckError ? refused.errorCode : refused).toBe('INVALID');
       }),
