@@ -3,8 +3,10 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Running, run } from '../../src/cli/processes.ts';
+import { refusingAddress } from '../emulator/refusing-port.ts';
 import { installed } from './installed.ts';
 
+const nobody = await refusingAddress();
 let folder: string;
 let command: string;
 let emulator: Running;
@@ -27,10 +29,15 @@ beforeAll(async () => {
 });
 afterAll(() => emulator.kill());
 
+const longTimeLimits = new URL('programs/long-time-limits.mjs', import.meta.url).href;
+
 /** What a command prints and with which code it ends. */
 async function told(line: string, more: Readonly<Record<string, string>> = {}): Promise<string> {
   const own = { ...more, GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'billing', TASK_QUEUES: 'projects/shop/locations/local/queues/q' };
-  const child = spawn(process.execPath, [command, ...line.split(' ')], { cwd: folder, env: { ...process.env, ...own, ...env } });
+  const child = spawn(process.execPath, ['--import', longTimeLimits, command, ...line.split(' ')], {
+    cwd: folder,
+    env: { ...process.env, ...own, ...env },
+  });
   let text = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (text += chunk));
   const code = await new Promise((resolve) => child.once('close', resolve));
@@ -53,8 +60,7 @@ const uses: readonly (readonly [string, string])[] = [
   ['help', '0: Usage: pubsub-toolkit'],
 ];
 
-// A command gives a store five seconds to answer, which a busy machine may take.
-test.each(uses)('from the archive `pubsub-toolkit %s` runs', { retry: 2 }, async (line, wanted) => {
+test.each(uses)('from the archive `pubsub-toolkit %s` runs', async (line, wanted) => {
   expect(await told(line)).toContain(wanted);
 });
 
@@ -84,7 +90,7 @@ test('from the archive the console serves its pages', async () => {
 });
 
 test('a command that keeps keys in Redis names the package that is not installed', async () => {
-  expect(await told('redrive --subscription dead --as keep-old --store redis', { REDIS_URL: 'redis://127.0.0.1' })).toContain(
+  expect(await told('redrive --subscription dead --as keep-old --store redis', { REDIS_URL: `redis://${nobody}` })).toContain(
     'keys in Redis need the package redis, which is not installed: npm install redis',
   );
 });

@@ -2,7 +2,6 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, test } from 'vitest';
-import { inForm } from '../support/long-form.ts';
 import { type End, installed, root } from './installed.ts';
 
 const programs = join(import.meta.dirname, 'programs');
@@ -14,7 +13,7 @@ function run(folder: string, ...args: string[]): string {
   return status === 0 ? stdout.trim() : `ended with ${status}: ${stdout}${stderr}`;
 }
 
-const tried: readonly End[] = inForm({ short: ['newest'], long: ['newest', 'oldest'] });
+const tried: readonly End[] = ['newest', 'oldest'];
 
 describe.each(tried)('installed beside the %s of Google’s clients that it allows', (end) => {
   let folder: string;
