@@ -32,7 +32,7 @@ describe('a compact sequencer', () => {
     await Promise.all([publish(draft('k2')), publish(draft('k3'))]);
     expect(await counter()).toMatchObject({ rev: 2, carried: { messages: [{ data: Buffer.from('k2') }, { data: Buffer.from('k3') }] } });
     await manual.time.advance(handoffMs / 3);
-    await vi.waitFor(async () => expect(await counter()).toMatchObject({ rev: 3, next: 4, carried: null }));
+    await expect.poll(counter).toMatchObject({ rev: 3, next: 4, carried: null });
     await close();
     const { docs } = await db.collection('ptk-outbox').get();
     expect(docs.map((one) => [one.createTime.isEqual(one.updateTime), one.get('message')])).toEqual(upTo(3).map(() => [true, null]));

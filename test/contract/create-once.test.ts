@@ -1,11 +1,14 @@
 import { FieldValue, Timestamp } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
-import { createOnce } from '../../src/documents/create-once.ts';
+import { createOnce as createOnceWithDefaults } from '../../src/documents/create-once.ts';
 import { ack, type Verdict } from '../../src/shared/core/delivery.ts';
+import { patientSystem } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { manualSystem, settled } from '../support/manual-system.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 
+const createOnce: typeof createOnceWithDefaults = (ref, data, options) =>
+  createOnceWithDefaults(ref, data, { system: patientSystem, ...options });
 const databases = await firestoreDatabases();
 const second = secondFirestore(databases, databases.open().projectId);
 const order = { customer: 'c', total: 10 };

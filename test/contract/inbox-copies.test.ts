@@ -3,12 +3,12 @@ import { describe, expect, test } from 'vitest';
 import { ack, type Handler, type Verdict } from '../../src/shared/core/delivery.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import type { System } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createInbox, type InboxContext, type InboxParts } from '../../src/shared/dedup/inbox.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { shortestTimeoutMs, patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
-import { manualSystem } from '../support/manual-system.ts';
+import { gate, manualSystem } from '../support/manual-system.ts';
 import { isOfficial, notRun } from '../support/official.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 
@@ -70,14 +70,17 @@ describe('copies of one message at the inbox', () => {
     const { client } = databases.open();
     const { balance } = await withAccount(client);
     const pausesMs: number[] = [];
+    const won = gate();
     const watched: System = {
       ...system,
       clock: {
         ...system.clock,
         after(delayMs, run) {
-          // Ten seconds are the bound on an answer of the store, and no pause.
-          if (delayMs < 10_000) pausesMs.push(delayMs);
-          return system.clock.after(delayMs, run);
+          if (delayMs >= shortestTimeoutMs) return system.clock.after(delayMs, run);
+          // A pause lasts until the winner has committed, however busy the machine is.
+          pausesMs.push(delayMs);
+          void won.opened.then(run);
+          return () => {};
         },
       },
     };
@@ -90,9 +93,10 @@ describe('copies of one message at the inbox', () => {
         { system: watched },
       )(paying(db)),
     );
-    const verdicts = await Promise.all(inboxes.map((deliver) => deliver(message, context())));
+    const verdicts = await Promise.all(inboxes.map((deliver) => deliver(message, context()).finally(won.open)));
     expect(counts(verdicts)).toEqual({ processed: 1, duplicate: 49, all: 50 });
     expect(await balance()).toBe(15);
+    expect(pausesMs.length).toBeGreaterThan(0);
     expect(pausesMs.length).toBeLessThanOrEqual(49);
     expect(Math.max(...pausesMs)).toBeLessThanOrEqual(200);
     // The client's own back-off, of a second and more, begins with its second attempt at a transaction.

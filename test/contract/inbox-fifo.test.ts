@@ -1,16 +1,14 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ack, deadLetter, nack } from '../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import type { Message } from '../../src/shared/core/message.ts';
-import { system } from '../../src/shared/core/time.ts';
-import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreFifoTransactions } from '../../src/shared/firestore/transactions.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
+import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { deliverAll, type InboxHandler, inboxFifo, summing, writing } from '../support/emulator-inbox-fifo.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
 import { losing } from '../support/losing-client.ts';
-import { gate } from '../support/manual-system.ts';
 import { context, numbered } from '../support/memory-fifo-processes.ts';
 
 const databases = await firestoreDatabases();
@@ -209,85 +207,6 @@ describe.concurrent('inboxFifo', () => {
     );
     expect(await deliverAll(handle, [2, 1])).toEqual(processed(2));
     expect([runs, (await cursor())?.last]).toEqual([2, 2]);
-  });
-
-  test('a process that dies in its transaction leaves no lock on the position: another goes on once its lease is over', async () => {
-    const { db, client, process, cursor } = inboxFifo(databases);
-    const dead = client();
-    const store = firestoreFifoStore(dead, system.clock);
-    let claims = 0;
-    const put: typeof store.put = (...args) => (++claims === 1 ? store.put(...args) : new Promise(() => {}));
-    const begun = gate();
-    const hangs = process(
-      async (_, { transaction }) => {
-        await transaction.get(db.doc('accounts/a'));
-        begun.open();
-        await new Promise(() => {});
-      },
-      { store: { ...store, put }, options: { leaseMs: 300 } },
-      dead,
-    );
-    void deliverAll(hangs, [1]);
-    await begun.opened;
-    const heir = process(writing(db));
-    await vi.waitFor(async () => expect(await deliverAll(heir, [1])).toEqual(processed(1)), 5_000);
-    expect((await cursor())?.last).toBe(1);
-  });
-
-  test('renewals while its transactions run, with their answers lost, never take the position back', async () => {
-    const { client, process, cursor } = inboxFifo(databases);
-    const over = client();
-    const store = firestoreFifoStore(over, system.clock);
-    let renewals = 0;
-    const put: typeof store.put = async (...args) => {
-      const answer = await store.put(...args);
-      if (++renewals > 1) throw new ToolkitError('STORE_UNAVAILABLE', 'no answer');
-      return answer;
-    };
-    const slow: InboxHandler = async (message, own) => {
-      await summing(over)(message, own);
-      await new Promise((resolve) => system.clock.after(300, () => resolve(undefined)));
-    };
-    const lasts: number[] = [];
-    const seen = over.doc('ptk-cursors/c~s').onSnapshot((snapshot) => lasts.push(snapshot.get('last') ?? 0));
-    const verdicts = await deliverAll(process(slow, { store: { ...store, put }, options: { leaseMs: 600 } }, over), [5, 4, 3, 2, 1]);
-    await vi.waitFor(() => expect(lasts.at(-1)).toBe(5), 10_000);
-    seen();
-    expect(verdicts).toEqual(processed(5));
-    expect([lasts.toSorted((a, b) => a - b), renewals > 4, (await cursor())?.runId]).toEqual([lasts, true, '']);
-  });
-
-  test('a renewal that was given up and lands before the commit is no failure of the number: it runs again, and is done', async () => {
-    const { client, process, cursor, effects } = inboxFifo(databases);
-    const over = client();
-    const store = firestoreFifoStore(over, system.clock);
-    const [late, landed] = [gate(), gate()];
-    const options = { leaseMs: 6_000, storeTimeoutMs: 1_500 };
-    let puts = 0;
-    const put: typeof store.put = async (...args) => {
-      if (++puts !== 2) return store.put(...args);
-      await late.opened;
-      return store.put(...args).finally(landed.open);
-    };
-    let runs = 0;
-    const handle = process(
-      async (message, own) => {
-        runs += 1;
-        if (runs === 1) {
-          await new Promise((resolve) => system.clock.after(options.leaseMs / 3 + options.storeTimeoutMs + 50, () => resolve(undefined)));
-          late.open();
-          await landed.opened;
-        }
-        await writing(over)(message, own);
-      },
-      {
-        store: { ...store, put },
-        options,
-      },
-      over,
-    );
-    expect(await deliverAll(handle, [1])).toEqual(processed(1));
-    expect([(await effects()).length, await cursor()]).toMatchObject([1, { last: 1, attempts: 0 }]);
   });
 
   test('what was parked is run in the same transactions, and leaves the park', async () => {

@@ -1,10 +1,10 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
 import { ack } from '../../src/shared/core/delivery.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createInbox } from '../../src/shared/dedup/inbox.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { manualSystem } from '../support/manual-system.ts';
 

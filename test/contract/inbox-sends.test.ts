@@ -3,13 +3,13 @@ import { describe, expect, test } from 'vitest';
 import { ack, type Handler, nack } from '../../src/shared/core/delivery.ts';
 import { fingerprintOf, hash } from '../../src/shared/core/message.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createInbox, type InboxContext, type InboxParts } from '../../src/shared/dedup/inbox.ts';
 import { decideRedrive } from '../../src/shared/dedup/redrive.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { sequencing } from '../support/emulator-sequencing.ts';
 

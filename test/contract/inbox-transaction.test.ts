@@ -1,13 +1,13 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import grpc from '@grpc/grpc-js';
-import { afterAll, describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { ack, type Handler, nack } from '../../src/shared/core/delivery.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createInbox, type InboxContext, type InboxParts } from '../../src/shared/dedup/inbox.ts';
 import { firestoreSettings } from '../../src/shared/firestore/client.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { losing } from '../support/losing-client.ts';
 import { firestoreClient } from '../support/targets.ts';
@@ -119,7 +119,7 @@ test('a client made with firestoreSettings passes a lost read on at once, though
     server.bindAsync('127.0.0.1:0', grpc.ServerCredentials.createInsecure(), (error, bound) => (error ? reject(error) : resolve(bound))),
   );
   const db = firestoreClient(`127.0.0.1:${port}`, 'p', firestoreSettings());
-  afterAll(async () => {
+  onTestFinished(async () => {
     await db.terminate();
     server.forceShutdown();
   });

@@ -4,10 +4,10 @@ import { ack, deadLetter, type Handler, nack } from '../../src/shared/core/deliv
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createInbox, type InboxContext, type InboxStore } from '../../src/shared/dedup/inbox.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { manualSystem } from '../support/manual-system.ts';
 

@@ -4,12 +4,13 @@ import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { FaultKind } from '../../src/emulator/faults.ts';
 import type { Time } from '../../src/emulator/time.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
-import { system } from '../../src/shared/core/time.ts';
+import type { System } from '../../src/shared/core/ports.ts';
 import type { InboxContext } from '../../src/shared/dedup/inbox.ts';
 import { createInboxFifo, type InboxFifoParts } from '../../src/shared/fifo/inbox-fifo.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreFifoTransactions, firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
+import { patientSystem } from './clocks.ts';
 import type { Databases } from './databases.ts';
 import { sequencing } from './emulator-sequencing.ts';
 import { numbered } from './memory-fifo-processes.ts';
@@ -17,7 +18,7 @@ import { numbered } from './memory-fifo-processes.ts';
 export type InboxHandler = Handler<InboxContext<Transaction>>;
 
 /** An empty database and any number of processes of one consumer over it. */
-export function inboxFifo(databases: Databases<Time>) {
+export function inboxFifo(databases: Databases<Time>, system: System = patientSystem) {
   const parts = sequencing(databases, system);
   const { db, client, failCommits } = parts;
   const deadLetters = keptDeadLetters();

@@ -4,7 +4,6 @@
  */
 
 import type { Time } from '../../src/emulator/time.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
@@ -14,6 +13,7 @@ import { createNextNumbers } from '../../src/shell/redrive/next-number.ts';
 import type { RedriveParts } from '../../src/shell/redrive/redriving.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../src/testing/memory.ts';
+import { patientSystem as system } from './clocks.ts';
 import type { Databases } from './databases.ts';
 import { draft, sequencing } from './emulator-sequencing.ts';
 import { redriving } from './memory-redriving.ts';

@@ -1,0 +1,97 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { ack } from '../../src/shared/core/delivery.ts';
+import { ToolkitError } from '../../src/shared/core/errors.ts';
+import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
+import { withoutPauses } from '../support/clocks.ts';
+import { firestoreDatabases } from '../support/databases.ts';
+import { deliverAll, type InboxHandler, inboxFifo, summing, writing } from '../support/emulator-inbox-fifo.ts';
+import { gate, manualSystem } from '../support/manual-system.ts';
+
+const { time, ...manual } = manualSystem();
+const system = { ...manual, clock: withoutPauses(time) };
+const databases = await firestoreDatabases(time);
+const processed = (count: number) => Array(count).fill(ack('processed'));
+
+/** Shorter than the 60 s after which Firestore ends an idle transaction and frees its locks. */
+const leaseMs = 15_000;
+const renewEveryMs = leaseMs / 3;
+
+test('a process that dies in its transaction leaves no lock on the position: another goes on once its lease is over', async () => {
+  const { db, client, process, cursor } = inboxFifo(databases, system);
+  const dead = client();
+  const begun = gate();
+  const hangs = process(
+    async (_, { transaction }) => {
+      await transaction.get(db.doc('accounts/a'));
+      begun.open();
+      await new Promise(() => {});
+    },
+    // Nobody advances this clock, so the process renews nothing.
+    { system: { ...system, clock: manualSystem().clock }, options: { leaseMs } },
+    dead,
+  );
+  void deliverAll(hangs, [1]);
+  await begun.opened;
+  expect(await cursor()).toMatchObject({ last: 0, leaseMs, runId: expect.stringMatching(/./) });
+  await time.advance(leaseMs + 1);
+  expect(await deliverAll(process(writing(db)), [1])).toEqual(processed(1));
+  expect((await cursor())?.last).toBe(1);
+});
+
+test('renewals while its transactions run, with their answers lost, never take the position back', async () => {
+  const { client, process, cursor } = inboxFifo(databases, system);
+  const over = client();
+  const store = firestoreFifoStore(over, system.clock);
+  let puts = 0;
+  let renewed = gate();
+  const put: typeof store.put = async (...args) => {
+    const answer = await store.put(...args);
+    if (++puts === 1) return answer;
+    renewed.open();
+    throw new ToolkitError('STORE_UNAVAILABLE', 'no answer');
+  };
+  const renewing: InboxHandler = async (message, own) => {
+    await summing(over)(message, own);
+    // One renewal in each transaction: during its first number, which follows the committed position.
+    if ((await cursor())?.last !== Number(message.attributes['ptk-seq']) - 1) return;
+    renewed = gate();
+    await time.advance(renewEveryMs);
+    await renewed.opened;
+  };
+  const lasts: number[] = [];
+  onTestFinished(over.doc('ptk-cursors/c~s').onSnapshot((snapshot) => lasts.push(snapshot.get('last') ?? 0)));
+  const handle = process(renewing, { store: { ...store, put }, options: { leaseMs } }, over);
+  expect(await deliverAll(handle, [5, 4, 3, 2, 1])).toEqual(processed(5));
+  await expect.poll(() => lasts.at(-1)).toBe(5);
+  expect([lasts.toSorted((a, b) => a - b), puts > 5, (await cursor())?.runId]).toEqual([lasts, true, '']);
+});
+
+test('a renewal that was given up and lands before the commit is no failure of the number: it runs again, and is done', async () => {
+  const { client, process, cursor, effects } = inboxFifo(databases, system);
+  const over = client();
+  const store = firestoreFifoStore(over, system.clock);
+  const [late, landed] = [gate(), gate()];
+  const storeTimeoutMs = 5_000;
+  let puts = 0;
+  const put: typeof store.put = async (...args) => {
+    if (++puts !== 2) return store.put(...args);
+    await late.opened;
+    return store.put(...args).finally(landed.open);
+  };
+  let runs = 0;
+  const handle = process(
+    async (message, own) => {
+      runs += 1;
+      if (runs === 1) {
+        await time.advance(renewEveryMs + storeTimeoutMs);
+        late.open();
+        await landed.opened;
+      }
+      await writing(over)(message, own);
+    },
+    { store: { ...store, put }, options: { leaseMs, storeTimeoutMs } },
+    over,
+  );
+  expect(await deliverAll(handle, [1])).toEqual(processed(1));
+  expect([runs, (await effects()).length, await cursor()]).toMatchObject([2, 1, { last: 1, attempts: 0 }]);
+});
