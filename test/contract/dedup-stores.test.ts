@@ -2,26 +2,28 @@ import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
 import { ack } from '../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
-import { createDedup } from '../../src/shared/dedup/dedup.ts';
+import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
+import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
-import { gate } from '../support/manual-system.ts';
+import { gate, manualSystem } from '../support/manual-system.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 
 const databases = await firestoreDatabases();
 let redis: Awaited<ReturnType<typeof connectRedis>>;
 const connectRedis = () => createClient({ url: inject('redisUrl') }).connect();
-const stores: Partial<Record<'memory' | 'redis' | 'firestore', RecordStore<DedupRecord>>> = {};
+const stores = {
+  memory: () => memoryRecordStore<DedupRecord>(system.clock),
+  redis: () => redisRecordStore<DedupRecord>(redis, newKeyPrefix()),
+  firestore: () => firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup'),
+};
 
 beforeAll(async () => {
   redis = await connectRedis();
-  stores.memory = memoryRecordStore(system.clock);
-  stores.redis = redisRecordStore(redis, 'ptk:dedup-stores:');
-  stores.firestore = firestoreRecordStore(databases.open().client(), system.clock, 'ptk-dedup');
 });
 
 afterAll(async () => {
@@ -29,17 +31,15 @@ afterAll(async () => {
 });
 
 /** Each worker has its own memory of what is running, as a process has. */
-function worker(store: RecordStore<DedupRecord> | undefined, leaseMs = 5_000) {
-  if (!store) throw new Error('the store is not connected');
-  return createDedup({ consumer: 'c', store, system, log: silentLog, options: { leaseMs, ttlSeconds: 60 } });
-}
+const worker = (store: RecordStore<DedupRecord>, more: Partial<DedupParts> = {}) =>
+  createDedup({ consumer: 'c', store, system, log: silentLog, ...more });
 
 const context = () => ({ signal: new AbortController().signal });
-const keyed = (key: string) => testMessage({ attributes: { 'ptk-key': `${key}-${performance.now()}` } });
+const message = testMessage({ attributes: { 'ptk-key': 'k' } });
 
 describe.each(['memory', 'redis', 'firestore'] as const)('dedup on %s', (name) => {
   test('of 50 deliveries at once on 10 workers one runs, and none of the others is acked before it is done', async () => {
-    const message = keyed('race');
+    const store = stores[name]();
     const [entered, hold] = [gate(), gate()];
     let runs = 0;
     let isDone = false;
@@ -49,50 +49,50 @@ describe.each(['memory', 'redis', 'firestore'] as const)('dedup on %s', (name) =
       entered.open();
       await hold.opened;
     };
-    const workers = Array.from({ length: 10 }, () => worker(stores[name])(handle));
+    const workers = Array.from({ length: 10 }, () => worker(store)(handle));
     const deliveries = workers.flatMap((deliver) => Array.from({ length: 5 }, () => deliver(message, context())));
     const watched = deliveries.map(async (delivery) => {
       const { kind } = await delivery;
       verdicts.push({ kind, beforeDone: !isDone });
     });
     await entered.opened;
+    // The other nine workers answer now. The copies in the running worker wait for its run.
+    await expect.poll(() => verdicts.length).toBeGreaterThanOrEqual(45);
     isDone = true;
     hold.open();
     await Promise.all(watched);
     expect(runs).toBe(1);
     expect(verdicts.filter(({ kind, beforeDone }) => kind === 'ack' && beforeDone)).toEqual([]);
-    expect(await worker(stores[name])(handle)(message, context())).toEqual(ack('duplicate'));
+    expect(await worker(store)(handle)(message, context())).toEqual(ack('duplicate'));
     expect(runs).toBe(1);
   });
 
   test('a run whose lease is over loses the key to the next one, and its late end changes nothing', async () => {
-    const message = keyed('outlived');
+    const store = stores[name]();
     const [entered, first, taken] = [gate(), gate(), gate()];
-    // The event loop of the first is blocked: it renews nothing.
-    const silent = stores[name];
-    if (!silent) throw new Error('the store is not connected');
+    // The lease expires by the store's real clock. The first worker has a manual one, so that nothing else depends on real time.
+    const manual = manualSystem();
+    const leaseMs = 120;
     const blocked: RecordStore<DedupRecord> = {
-      get: (key) => silent.get(key),
+      get: (key) => store.get(key),
       put: async (key, record, expected, keepMs) => {
         if (record.state === 'running' && expected !== 'absent') await taken.opened;
-        return silent.put(key, record, expected, keepMs);
+        return store.put(key, record, expected, keepMs);
       },
     };
     const run = () => {
       entered.open();
       return first.opened;
     };
-    const outlived = worker(blocked, 300)(run)(message, context());
+    const outlived = worker(blocked, { system: manual, options: { leaseMs } })(run)(message, context());
     await entered.opened;
-    const next = async (): Promise<string> => {
-      const verdict = await worker(silent, 300)(async () => 'second')(message, context());
-      return verdict.kind === 'nack' ? next() : verdict.reason;
-    };
-    expect(await next()).toBe('processed');
+    // Its renewal is sent, and reaches the store only after the takeover.
+    await manual.time.advance(leaseMs / 3);
+    await expect.poll(() => worker(store)(async () => 'second')(message, context())).toEqual(ack('processed'));
     taken.open();
     first.open();
     expect(await outlived).toMatchObject({ kind: 'nack', reason: 'leaseLost' });
-    expect(await worker(silent)(async () => 'third')(message, context())).toEqual(ack('duplicate'));
+    expect(await worker(store)(async () => 'third')(message, context())).toEqual(ack('duplicate'));
   });
 });
 
@@ -101,15 +101,18 @@ describe('dedup on firestore, when the service applies a commit and its answer i
     ['the claim', 1],
     ['claim and end', 2],
   ])('%s: the client reports its own write as a conflict, and the message still runs once', async (_, times) => {
-    databases.emulator.faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', times });
-    const message = keyed('lost');
+    const { projectId, client } = databases.open();
+    const store = firestoreRecordStore<DedupRecord>(client(), system.clock, 'ptk-dedup');
+    const { faults } = databases.emulator;
+    faults.reset();
+    faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', resource: projectId, times });
     let runs = 0;
     const handle = async () => {
       runs += 1;
     };
-    expect(await worker(stores.firestore)(handle)(message, context())).toEqual(ack('processed'));
-    expect(await worker(stores.firestore)(handle)(message, context())).toEqual(ack('duplicate'));
+    expect(await worker(store)(handle)(message, context())).toEqual(ack('processed'));
+    expect(await worker(store)(handle)(message, context())).toEqual(ack('duplicate'));
     expect(runs).toBe(1);
-    expect(databases.emulator.faults.counts()['answer-lost']).toBeGreaterThanOrEqual(times);
+    expect(faults.counts()['answer-lost']).toBe(times);
   });
 });

@@ -1,9 +1,12 @@
 import { Cluster, Redis } from 'ioredis';
-import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
 import { ioredisClient } from '../../src/shared/redis/client.ts';
 import { checkRedis, redisRecordStore } from '../../src/shared/redis/records.ts';
 import { type RedisCluster, startRedisCluster } from '../support/redis-cluster.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 import { type Note, note, recordStoreSuite } from './record-store.ts';
+
+const hourMs = 3_600_000;
 
 let cluster: RedisCluster;
 beforeAll(async () => {
@@ -20,7 +23,7 @@ for (const [name, connect] of Object.entries(clients)) {
   recordStoreSuite(name, async () => {
     const client = connect();
     return {
-      store: redisRecordStore(ioredisClient(client), `ptk:ioredis-${process.pid}:`),
+      store: redisRecordStore(ioredisClient(client), newKeyPrefix()),
       close: async () => void (await client.quit()),
     };
   });
@@ -29,16 +32,22 @@ for (const [name, connect] of Object.entries(clients)) {
 describe.each(Object.keys(clients) as (keyof typeof clients)[])('%s', (name) => {
   test('leaves a time to live, under the wire name, and is checked like a client of the redis package', async () => {
     const client = clients[name]();
-    const store = redisRecordStore<Note>(ioredisClient(client), 'ptk:dedup:');
-    await store.put('billing~io', note('r'), 'absent', 60_000);
-    await store.put('billing~io', note('r', 2), '1.r', 60_000);
-    expect(await client.pttl('ptk:dedup:billing:io')).toBeGreaterThan(50_000);
-    expect(await checkRedis(ioredisClient(client), 'ptk:dedup:')).toBe('noeviction');
-    await client.del('ptk:dedup:billing:io');
-    await client.quit();
+    onTestFinished(() => client.disconnect());
+    const prefix = `${newKeyPrefix()}ptk:dedup:`;
+    const store = redisRecordStore<Note>(ioredisClient(client), prefix);
+    await store.put('billing~io', note('r'), 'absent', hourMs);
+    await store.put('billing~io', note('r', 2), '1.r', hourMs);
+    expect(await client.pttl(`${prefix}billing:io`)).toBeGreaterThan(hourMs / 2);
+    expect(await checkRedis(ioredisClient(client), prefix)).toBe('noeviction');
   });
 });
 
 test('a cluster behind ioredis has keys on every node', async () => {
-  for (const keys of await cluster.sizes()) expect(keys).toBeGreaterThan(0);
+  const client = clients['ioredis cluster']();
+  onTestFinished(() => client.disconnect());
+  // The cluster belongs to this file. A fixed prefix gives fixed hash slots.
+  const store = redisRecordStore<Note>(ioredisClient(client), 'ptk:spread:');
+  const before = await cluster.sizes();
+  for (let key = 0; key < 30; key++) await store.put(`billing~${key}`, note('r'), 'absent', hourMs);
+  expect((await cluster.sizes()).map((keys, node) => keys > (before[node] ?? 0))).toEqual([true, true, true]);
 });

@@ -1,10 +1,8 @@
-import type { Firestore } from '@google-cloud/firestore';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
 import { ack, type Verdict } from '../../src/shared/core/delivery.ts';
 import type { Message } from '../../src/shared/core/message.ts';
 import type { RecordStore } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
@@ -12,40 +10,36 @@ import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { redisDoneCache, redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
-import { type FirestoreProcess, startFirestoreProcess } from '../support/firestore-process.ts';
-import { inForm } from '../support/long-form.ts';
+import { patientSystem as system } from '../support/clocks.ts';
+import { firestoreDatabases } from '../support/databases.ts';
 import { gate } from '../support/manual-system.ts';
-import { firestoreClient } from '../support/targets.ts';
+import { searchSize } from '../support/seed.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 
-const messages = inForm({ short: 10, long: 200 });
+const messages = searchSize({ usual: 6, nightly: 200 });
 const copies = 50;
 /** So many messages are raced for at the same time. */
 const atOnce = 5;
 
-let emulator: FirestoreProcess;
-let db: Firestore;
+const databases = await firestoreDatabases();
 const connect = () => createClient({ url: inject('redisUrl') }).connect();
 let redis: Awaited<ReturnType<typeof connect>>;
 beforeAll(async () => {
   redis = await connect();
-  emulator = await startFirestoreProcess();
-  db = firestoreClient(emulator.address, `ptk-races-${Date.now()}`);
 });
 afterAll(async () => {
   await redis.close();
-  await db.terminate();
-  await emulator.kill();
 });
 
-const firestore = (collection: string) => firestoreRecordStore<DedupRecord>(db, system.clock, collection);
+const firestore = () => firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup');
 const stores = {
   memory: () => memoryRecordStore<DedupRecord>(system.clock),
-  redis: () => redisRecordStore<DedupRecord>(redis, `ptk:races-${process.pid}:`),
-  firestore: () => firestore('ptk-dedup'),
+  redis: () => redisRecordStore<DedupRecord>(redis, newKeyPrefix()),
+  firestore,
   'two tiers': () =>
     twoTierRecordStore({
-      fast: redisDoneCache(redis, `ptk:done-races-${process.pid}:`),
-      truth: firestore('ptk-dedup-behind'),
+      fast: redisDoneCache(redis, newKeyPrefix()),
+      truth: firestore(),
       system,
       log: silentLog,
     }),
