@@ -4,8 +4,9 @@ import { firestoreClient } from '../../src/shared/firestore/client.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 
 /** Closes its client while a read waits to be tried again, and has nothing more to do. */
-const settings = { projectId: 'ptk-closing' };
-const db = process.argv[2] === 'own' ? new Firestore(settings) : firestoreClient(settings);
+const [made, projectId = ''] = process.argv.slice(2);
+const settings = { projectId };
+const db = made === 'own' ? new Firestore(settings) : firestoreClient(settings);
 const store = firestoreRecordStore(db, system.clock, 'a');
 setLogFunction((line) => {
   if (line.includes('Received initial error')) setImmediate(() => void db.terminate().then(() => console.log('closed')));

@@ -36,6 +36,7 @@ export function sequencing(databases: Databases<Time>, system: System) {
   const streams = (over: Firestore = db) => firestoreStreamStore(over, system.clock);
   const parts = { streams: streams(), publisher, system, log: silentLog };
   return {
+    projectId,
     db,
     client,
     publisher,

@@ -1,13 +1,14 @@
 import { beforeAll, expect, test } from 'vitest';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
+import { breakStreams } from '../support/broken-streams.ts';
 import { collected } from '../support/collected.ts';
 import { consoleWorlds } from '../support/emulator-console.ts';
 import { fill, pages } from '../support/full-console.ts';
 
 const { open, time, emulator } = await consoleWorlds();
-const { db, sources } = open();
-beforeAll(() => fill(db, { streams: 40, parked: 100, delayed: 120 }, time.nowMs()));
+const { db, projectId, sources } = open();
+beforeAll(() => fill(db, { streams: 95, parked: 100, delayed: 120 }, time.nowMs()));
 
 const finds: Record<string, () => Promise<unknown>> = {
   'a relay that looks for streams': () => collected(firestoreStreamStore(db, time).dueStreams(time.nowMs())),
@@ -15,16 +16,18 @@ const finds: Record<string, () => Promise<unknown>> = {
   ...Object.fromEntries(Object.entries(pages).map(([name, page]) => [`the page ${name}`, () => page(sources)])),
 };
 
+/** These pages only count, or look up one document. Their first query breaks before its response. */
+const hasNoList = /^the page (Message|Delayed, bars)/;
+
 /**
  * Google's client goes on behind the last document that it was told. Where a query is in order by a field that it does not read, it throws an error instead that
  * no caller can catch, and the process ends.
  */
-test.each(Object.entries(finds))('%s finds the same though a query breaks half way', async (_, find) => {
+test.each(Object.entries(finds))('%s finds the same though a query breaks half way', async (name, find) => {
   const whole = await find();
-  emulator.faults.add({ kind: 'close-stream', rpc: 'Firestore.RunQuery', probability: 0.1 });
-  try {
-    expect({ ...Object(await find()), reads: 0 }).toEqual({ ...Object(whole), reads: 0 });
-  } finally {
-    emulator.faults.reset();
-  }
+  const rpc = name.endsWith('bars') ? 'Firestore.RunAggregationQuery' : 'Firestore.RunQuery';
+  const stop = breakStreams(emulator.faults, { projectId, rpc }, ({ call, sent }) => (hasNoList.test(name) ? call === 0 : sent === 1));
+  const found = await find().finally(stop);
+  expect({ ...Object(found), reads: 0 }).toEqual({ ...Object(whole), reads: 0 });
+  expect(stop()).toBeGreaterThan(0);
 });
