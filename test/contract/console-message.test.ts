@@ -8,6 +8,7 @@ import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { consoleWorlds, minute, shippedIndexes } from '../support/emulator-console.ts';
 import { draft } from '../support/emulator-sequencing.ts';
+import { newKeyPrefix } from '../support/unique-names.ts';
 
 const { open, time } = await consoleWorlds();
 const second = 1_000;
@@ -189,11 +190,13 @@ describe('the life of a message', () => {
     const redis = await createClient({ url: inject('redisUrl') }).connect();
     onTestFinished(() => redis.destroy());
     const { consumer, sources } = await published('in-redis', 'fails');
+    // The console's one prefix applies to Firestore too, so the consumer's name keeps this test's Redis keys apart.
+    const name = `${newKeyPrefix()}redis.console`;
     const dedup = { store: redisRecordStore<DedupRecord>(redis, 'ptk:dedup:'), replay: async () => {} };
-    await consumer('redis.console', async () => 's3cret', { dedup }).deliver('in-redis');
-    await consumer('redis.console', failing, { dedup }).deliver('fails');
+    await consumer(name, async () => 's3cret', { dedup }).deliver('in-redis');
+    await consumer(name, failing, { dedup }).deliver('fails');
     const [life] = (await readMessage({ ...sources, redis }, 'in-redis')).lives;
-    expect(life).toMatchObject({ consumer: 'redis.console', place: { sequence: 1 }, now: { kind: 'done' } });
+    expect(life).toMatchObject({ consumer: name, place: { sequence: 1 }, now: { kind: 'done' } });
     expect(await readBody({ ...sources, redis }, life?.result ?? '')).toEqual({ kind: 'result', value: 's3cret' });
     const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
     expect((await readMessage({ ...sources, redis }, 'fails')).lives).toMatchObject([{ now: { kind: 'failed', attempts: 1, failure } }]);

@@ -12,6 +12,7 @@ import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { fieldsOf } from '../../src/shared/firestore/records.ts';
 import { duplicatesInFirestore, storedDuplicates } from '../../src/shell/duplicates.ts';
 import { memoryRecordStore, silentLog } from '../../src/testing/doubles.ts';
+import { countingTimers } from '../support/clocks.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
@@ -19,6 +20,7 @@ import { consoleWorlds, minute } from '../support/emulator-console.ts';
 import { draft, upTo } from '../support/emulator-sequencing.ts';
 import { gate } from '../support/manual-system.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
+import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
 const { open, time } = await consoleWorlds();
 const { connectedAnew, connected, emulator } = connections();
@@ -68,9 +70,12 @@ describe('duplicates', () => {
   let processes = 0;
   /** A process that writes them down. */
   const counting = (db: () => Firestore, log: Log = silentLog) => {
-    const system: System = { clock: time, randomId: () => `process-${++processes}`, random: () => 0 };
+    const clock = countingTimers(time);
+    const system: System = { clock, randomId: () => `process-${++processes}`, random: () => 0 };
     const meter = keptMeter();
-    return Object.assign(storedDuplicates({ keep: duplicatesInFirestore(db, ''), system, log, meter }), { meter });
+    /** Resolves once its write is answered and the 10 s until the next one have begun. */
+    const resting = () => expect.poll(clock.pendingTimers).toBe(1);
+    return Object.assign(storedDuplicates({ keep: duplicatesInFirestore(db, ''), system, log, meter }), { meter, resting });
   };
   const duplicate = ['ptk.dedup.duplicates', { consumer: 'my.app', kind: 'hop' }] as const;
 
@@ -82,7 +87,9 @@ describe('duplicates', () => {
     const deliver = (meter: Meter, ...keys: string[]) => consumer('my.app', undefined, { dedup: { meter } }).deliver(...keys);
     await deliver(one, 'k', 'k', 'k');
     await deliver(other, 'k');
+    await Promise.all([one.resting(), other.resting()]);
     await time.advance(hour);
+    await one.resting();
     one.record(...duplicate);
     await Promise.all([one.close(), other.close()]);
     const thisHourMs = Math.floor(time.nowMs() / hour) * hour;
@@ -103,7 +110,8 @@ describe('duplicates', () => {
     const counted = async () => (await db.collection('ptk-duplicates').get()).docs.map((document) => document.get('counts'));
     expect(await counted()).toEqual([]);
     counter.record(...duplicate);
-    await expect.poll(counted).toEqual([{ 'my%2Eapp~hop': 1 }]);
+    await counter.resting();
+    expect(await counted()).toEqual([{ 'my%2Eapp~hop': 1 }]);
     for (const _ of upTo(5)) counter.record(...duplicate);
     counter.record('ptk.dedup.handled', { consumer: 'my.app', outcome: 'processed' });
     await time.advance(9_000);
@@ -162,8 +170,8 @@ describe('where the keys are in Redis alone', () => {
 
   test('so are the duplicates of a connection, added up over its processes', async () => {
     const redis = await opened();
-    const consumer = `billing-${process.pid}`;
-    const { sources } = open();
+    // `connect` takes no key prefix, so the consumer's name keeps this test's counts apart.
+    const consumer = `${newKeyPrefix()}billing`;
     for (const _ of upTo(2)) {
       const meter = keptMeter();
       const ptk = await connectedAnew({ redis, meter });
@@ -173,19 +181,24 @@ describe('where the keys are in Redis alone', () => {
       await ptk.publish('orders', { key, text: 'first' });
       await until(1);
       await ptk.publish('orders', { key, text: 'first' });
-      await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry'), { timeout: 10_000 }).toBe(1);
+      await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry')).toBe(1);
       await ptk.close();
     }
-    const { duplicates } = await readOnce({ ...sources, clock: machine.clock, db: (await connectedAnew()).firestore, redis });
-    const counts = duplicates.rows.filter((row) => row.consumer === consumer).map((row) => row.counts.publisher_retry);
-    expect(counts.reduce((sum = 0, count = 0) => sum + count, 0)).toBe(2);
-    const [key = ''] = await redis.keys('ptk:duplicates:*');
+    const db = (await connectedAnew()).firestore;
+    const rows = async () => {
+      const { duplicates } = await readOnce({ db, prefix: '', clock: machine.clock, redis });
+      return duplicates.rows.filter((row) => row.consumer === consumer);
+    };
+    await expect.poll(async () => (await rows()).reduce((sum, { counts }) => sum + (counts.publisher_retry ?? 0), 0)).toBe(2);
+    const [row] = await rows();
+    const key = `ptk:duplicates:${new Date(row?.hourAtMs ?? 0).toISOString().slice(0, 13)}`;
     expect(await redis.pTTL(key)).toBeGreaterThan(7 * 24 * hour);
   });
 
   test('the page says that its lists have none of them', async () => {
-    const environment = { GOOGLE_CLOUD_PROJECT: 'shop', STORE: 'redis', REDIS_URL: inject('redisUrl') };
-    const { url } = await startConsole({ project: 'shop', emulator: emulator(), environment });
+    const project = newProjectId();
+    const environment = { GOOGLE_CLOUD_PROJECT: project, COLLECTION_PREFIX: newKeyPrefix(), STORE: 'redis', REDIS_URL: inject('redisUrl') };
+    const { url } = await startConsole({ project, emulator: emulator(), environment });
     expect(await (await fetch(`${url}once`)).text()).toContain('no list tells');
   });
 });
@@ -199,7 +212,7 @@ describe('a connection', () => {
     await ptk.subscribe('billing', () => end.opened, { topic: 'orders' });
     await ptk.publish('orders', { key: 'k', text: 'slow' });
     const long = ptk.firestore.collection('ptk-dedup').where('state', '==', 'running').orderBy('renewedAt');
-    await expect.poll(async () => (await long.get()).docs.map((document) => document.get('key')), { timeout: 10_000 }).toEqual(['k']);
+    await expect.poll(async () => (await long.get()).docs.map((document) => document.get('key'))).toEqual(['k']);
     end.open();
   });
 
@@ -214,11 +227,11 @@ describe('a connection', () => {
     await ptk.publish('orders', { key: 'k', text: 'first' });
     await until(1);
     await ptk.publish('orders', { key: 'k', text: 'first' });
-    await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry'), { timeout: 10_000 }).toBe(1);
+    await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry')).toBe(1);
     await ptk.close();
     const { firestore } = await connected();
-    const { docs } = await firestore.collection('ptk-duplicates').get();
-    expect(docs.map((document) => document.get('counts'))).toEqual(expected);
+    const counted = async () => (await firestore.collection('ptk-duplicates').get()).docs.map((document) => document.get('counts'));
+    await expect.poll(counted).toEqual(expected);
   });
 });
 

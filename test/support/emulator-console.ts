@@ -1,7 +1,7 @@
 /** Real: publishers, consumers and what the pages read. Emulated: Firestore, in a time that a test moves and with the indexes that Terraform makes. */
 
 import { readFileSync } from 'node:fs';
-import { afterAll, expect } from 'vitest';
+import { afterAll, expect, onTestFinished, TestRunner } from 'vitest';
 import type { Answer, Sources } from '../../src/console/reads/sources.ts';
 import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
@@ -9,7 +9,6 @@ import { manualTime } from '../../src/emulator/time.ts';
 import { calendar } from '../../src/shared/calendar.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../src/shared/core/message.ts';
-import { system as machine } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
@@ -21,8 +20,10 @@ import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { patientSystem } from './clocks.ts';
 import { sequencing } from './emulator-sequencing.ts';
 import { firestoreClient } from './targets.ts';
+import { newProjectId } from './unique-names.ts';
 
 export const shippedIndexes: IndexDefinitions = checkIndexes(
   JSON.parse(readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8')),
@@ -31,22 +32,22 @@ export const shippedIndexes: IndexDefinitions = checkIndexes(
 export const minute = 60_000;
 export const noon = Date.parse('2026-01-01T12:00:00Z');
 
-/** One emulator for a test file; `open` gives an empty database with everybody who works on it. */
+/** One emulator for a test file, or for the test that calls it; `open` gives an empty database with everybody who works on it. */
 export async function consoleWorlds(indexes = shippedIndexes) {
   const time = manualTime(noon);
   const emulator = await startEmulator({ time, firestore: { indexes } });
   // Only a test lets time pass, and what waits for an answer waits in real time.
-  const system = { ...machine, clock: { ...machine.clock, nowMs: () => time.nowMs() } };
+  const system = { ...patientSystem, clock: { ...patientSystem.clock, nowMs: () => time.nowMs() } };
   const clients: ReturnType<typeof firestoreClient>[] = [];
-  let projects = 0;
-  afterAll(async () => {
+  const atEnd = TestRunner.getCurrentTest() ? onTestFinished : afterAll;
+  atEnd(async () => {
     await Promise.all(clients.map((client) => client.terminate()));
     await emulator.close();
   });
   const databases = {
     emulator,
     open() {
-      const projectId = `ptk-console-${++projects}`;
+      const projectId = newProjectId();
       const client = () => {
         const db = firestoreClient(emulator.firestore.address, projectId);
         clients.push(db);
