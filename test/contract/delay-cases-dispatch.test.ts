@@ -2,17 +2,15 @@ import express from 'express';
 import { afterEach, describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import type { Publisher } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DelayParts } from '../../src/shared/delay/on-message.ts';
 import type { ReleaseParts } from '../../src/shared/delay/release.ts';
-import { cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { callsOf, cameAt, oneMessage, outcomeOf, watchedDispatches } from '../support/dispatches.ts';
 import { type DelayStack, day, delayStacks, hour, minute } from '../support/emulator-delay-layer.ts';
 import { unentered } from '../support/memory-delay-layer.ts';
 
 const stacks = await delayStacks();
-const { time, emulator, tasks, publisher, open } = stacks;
+const { time, emulator, publisher, open } = stacks;
 const { armed, scheduled } = oneMessage(stacks);
 const { faults } = emulator;
 afterEach(() => faults.reset());
@@ -35,11 +33,8 @@ const failing = (...errors: Error[]): Publisher => ({
 });
 
 describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, delay) => {
-  /** Its pauses take real time: each of 25 by a clock that a test moves would take a step of that clock. */
-  const scheduler = cloudTasksScheduler({ client: tasks, release: {}, system });
-
   test('the message comes once, when it is due', async () => {
-    const stack = await open({ delay: { ...delay, scheduler } });
+    const stack = await open({ delay });
     faults.add({ kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', resource: stack.queue, times: 1 });
     const dueAtMs = await scheduled(stack, id);
     expect(faults.counts()['answer-lost']).toBe(1);
@@ -48,7 +43,7 @@ describe.each(ledgers)('the task is made and the answer is lost, %s:', (_, id, d
   });
 
   test('of 25 messages at once each comes once, when it is due', async () => {
-    const stack = await open({ delay: { ...delay, scheduler } });
+    const stack = await open({ delay });
     faults.add({ kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', resource: stack.queue, times: 25 });
     const dueAtMs = time.nowMs() + hour;
     const keys = Array.from({ length: 25 }, (_message, index) => `k${index + 10}`);

@@ -27,8 +27,10 @@ import { cloudTasksClient, cloudTasksScheduler } from '../../src/shared/google/t
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { createPush } from '../../src/shared/transports/push.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
+import { withoutPauses } from './clocks.ts';
 import { keptMeter } from './memory-dedup-workers.ts';
 import { firestoreClient } from './targets.ts';
+import { hangMs } from './until.ts';
 
 const projectId = 'ptk-delays';
 const location = `projects/${projectId}/locations/local`;
@@ -149,7 +151,7 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     const ledger = firestoreDelayLedger(db, system.clock, prefix);
     const payloads = firestorePayloadStore(db, system.clock, prefix);
     const deadLetters = deadLetterTopic(publisher, dead);
-    const scheduler = cloudTasksScheduler({ client: tasks, release: {}, system });
+    const scheduler = cloudTasksScheduler({ client: tasks, release: {}, system: { ...system, clock: withoutPauses(system.clock) } });
     const parts = { publisher, scheduler, queues: [queue], finalTopic, ledger, payloads, calendar, system, log: silentLog };
     const topicOf = async (name: string) => (await pubsub.subscription(name).getMetadata())[0].topic ?? undefined;
 
@@ -177,6 +179,8 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     await tasks.createQueue({ parent: location, queue: { ...settings, name: queue } });
     onTestFinished(async () => {
       apps.delete(queueId);
+      // Its tasks would otherwise be retried through all the time that later tests let pass.
+      if (pending().length > 0) await tasks.deleteQueue({ name: queue });
       await pubsub.subscription(source).delete();
       await delayFunction.close();
     });
@@ -190,7 +194,7 @@ export async function delayStacks(options: EmulatorOptions = {}) {
           expect({ dispatching: emulator.tasks.dispatching(), underWay }).toEqual({ dispatching: 0, underWay: 0 });
           expect(emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${source}`)).toBe(0);
         },
-        { timeout: 10_000, interval: 2 },
+        { timeout: hangMs, interval: 2 },
       );
     return {
       ...{ source, finalTopic, dead, queue, queueId, system, meter, ledger, payloads, scheduler, app, pending, quiet, prefix },
@@ -220,14 +224,14 @@ export async function delayStacks(options: EmulatorOptions = {}) {
         await time.advance(untilMs - time.nowMs());
         await quiet();
       },
-      /** Waits for what takes real time; retries of ours, which wait by the clock, go on meanwhile. */
-      until: (check: () => unknown, { tickMs = 0, timeout = 10_000 } = {}) =>
+      /** Waits for what takes real time. `tickMs` lets redeliveries come; time stands still during a request, so that none times out. */
+      until: (check: () => unknown, { tickMs = 0 } = {}) =>
         vi.waitFor(
           async () => {
-            await time.advance(tickMs);
+            await time.advance(underWay === 0 ? tickMs : 0);
             await check();
           },
-          { timeout, interval: 2 },
+          { timeout: hangMs, interval: 2 },
         ),
     };
   }
