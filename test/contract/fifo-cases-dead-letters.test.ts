@@ -60,11 +60,11 @@ describe('a dead-letter policy of 5 attempts, and number 1 takes 20 s', () => {
   });
 
   test('2, 3, 4 are held: each waits in its first delivery, and none is a dead letter', async () => {
-    const { runs, parked, until, unacked, untilAcked, taken } = await withSlowHead({ options: { holdMs: 30_000 } });
+    const { runs, received, parked, until, unacked, untilAcked, taken } = await withSlowHead({ options: { holdMs: 30_000 } });
     await until(() => expect(unacked().map(({ deliveryAttempts }) => deliveryAttempts)).toEqual([1, 1, 1, 1]));
+    await until(() => expect(received).toEqual([4]));
     for (let second = 0; second < 20; second++) {
       expect(runs).toHaveLength(1);
-      await until(() => {});
       await time.advance(1_000);
     }
     await until(() => expect(runs.map(({ seq, attempt }) => [seq, attempt])).toEqual([1, 2, 3, 4].map((seq) => [seq, 1])));

@@ -13,10 +13,13 @@ const setUp = fifoTopics(databases, time);
 type World = Awaited<ReturnType<typeof setUp>>;
 
 /** Publishes the next numbers of stream `s`, from a process of its own. */
-const publishAll = ({ sequencer, draft }: World, numbers: readonly number[], publisher?: Publisher) => {
-  const { publish } = sequencer(publisher && { publisher });
-  return Promise.all(numbers.map((n) => publish(draft(`k${n}`))));
-};
+async function publishAll({ sequencer, draft }: World, numbers: readonly number[], publisher?: Publisher) {
+  const { publish, flush } = sequencer(publisher && { publisher });
+  const published = await Promise.all(numbers.map((n) => publish(draft(`k${n}`))));
+  // Entries are marked in the background. A relay would publish an unmarked one again.
+  await flush();
+  return published;
+}
 const gapTimeoutMs = 300_000;
 const reported = (seq: number, missing: number) => ({
   level: 'error',
@@ -38,6 +41,7 @@ describe('a subscription that is created after number 7', () => {
     await world.until(() => expect(world.seqs()).toEqual([8]));
     await publishAll(world, [9, 10]);
     await world.until(async () => expect(await world.cursor()).toMatchObject({ start: 8, last: 10, runId: '' }));
+    await world.untilAcked();
     expect([world.seqs(), world.deadLetters.kept, await world.parked()]).toEqual([[8, 9, 10], [], []]);
   });
 
@@ -104,6 +108,7 @@ describe('a number that is committed and not published', () => {
     await time.advance(handoffMs);
     expect(await relay()()).toMatchObject({ published: 1, failed: 0 });
     await until(() => expect(seqs()).toEqual(upTo(6)));
+    await world.untilAcked();
     expect(await parked()).toEqual([]);
   });
 
@@ -170,6 +175,7 @@ describe('after number 100', () => {
     const fresh = await publish(world.draft('new'));
     expect(fresh).toMatchObject({ sequence: 1 });
     await until(async () => expect(await parked()).toEqual([1]));
+    await world.untilAcked();
     const { epoch: before } = (await cursor()) ?? {};
     expect(fresh.epoch).toBeGreaterThan(before);
     expect([runs, deadLetters.kept, meter.counts.get('ptk.fifo.blocked epoch')]).toEqual([[], [], 1]);

@@ -5,7 +5,6 @@ import { afterAll, expect, onTestFinished, vi } from 'vitest';
 import type { ManualTime, Time } from '../../src/emulator/time.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Publisher, System } from '../../src/shared/core/ports.ts';
-import { system as real } from '../../src/shared/core/time.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo, type FifoHandler } from '../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../src/shared/fifo/options.ts';
@@ -13,9 +12,11 @@ import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
+import { countingTimers, patientSystem } from './clocks.ts';
 import type { Databases } from './databases.ts';
 import { draft, sequencing } from './emulator-sequencing.ts';
 import { keptMeter } from './memory-dedup-workers.ts';
+import { hangMs } from './until.ts';
 
 /** What a handler was called with; `attempt`: as Pub/Sub counts deliveries, where it does. */
 export type Run = { readonly stream: string; readonly seq: number; readonly data: string; readonly attempt: number | undefined };
@@ -31,19 +32,19 @@ const never = { sweepEveryMs: 3_600_000, ackDeadlineSeconds: 600 };
  * @param time of the emulator, where a test moves it
  */
 export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
-  const system: System = { ...real, clock: time ?? real.clock };
+  const system: System = { ...patientSystem, clock: time ?? patientSystem.clock };
   const clients: PubSub[] = [];
   let topics = 0;
   afterAll(() => Promise.all(clients.map((client) => client.close())));
-  const pubsubClient = () => {
-    const client = new PubSub({ projectId: 'ptk-fifo-cases', apiEndpoint: databases.emulator.pubsub.address });
+  const pubsubClient = (projectId: string) => {
+    const client = new PubSub({ projectId, apiEndpoint: databases.emulator.pubsub.address });
     clients.push(client);
     return client;
   };
 
   return async () => {
     const { sequencer, relay, client, ...parts } = sequencing(databases, system);
-    const pubsub = pubsubClient();
+    const pubsub = pubsubClient(parts.projectId);
     const topic = `stream-${++topics}`;
     await pubsub.createTopic(topic);
     const publisher = pubsubPublisher(pubsub);
@@ -57,11 +58,16 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
     const subscriptions: string[] = [];
     const unacked = () => subscriptions.flatMap((name) => databases.emulator.pubsub.messages(name));
     /** Deliveries that are due come meanwhile. */
-    const until = (check: () => unknown, withinMs = 10_000) =>
-      vi.waitFor(async () => {
-        await time?.advance(0);
-        await check();
-      }, withinMs);
+    const until = (check: () => unknown) =>
+      vi.waitFor(
+        async () => {
+          await time?.advance(0);
+          await check();
+        },
+        { timeout: hangMs, interval: 10 },
+      );
+    /** Each lease and each store call of a consumer holds a timer. */
+    const consumerClock = countingTimers(system.clock);
     const shared = { consumer: 'c', system, log, deadLetters };
     return {
       ...parts,
@@ -88,9 +94,11 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
       consumer({ subscription, handle = async () => {}, options, ...more }: ConsumerParts): FifoHandler {
         const fifo = createFifo({
           ...shared,
+          system: { ...system, clock: consumerClock },
           store: firestoreFifoStore(client(), system.clock),
           meter,
-          options: { startSettleMs: 0, ...options },
+          // Tests advance time by up to 20 s while a store call may be in flight.
+          options: { startSettleMs: 0, storeTimeoutMs: 60_000, ...options },
           ...more,
         })(async (message, context) => {
           const { attributes, data, deliveryAttempt } = message;
@@ -101,13 +109,13 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
         const process = received.push(0) - 1;
         const minAckDeadline = Duration.from({ seconds: never.ackDeadlineSeconds });
         const pull = startPull({
-          subscription: pubsubClient().subscription(subscription, { minAckDeadline }),
+          subscription: pubsubClient(parts.projectId).subscription(subscription, { minAckDeadline }),
           handle: Object.assign((...delivery: Parameters<typeof fifo>) => {
             received[process] = (received[process] ?? 0) + 1;
             return fifo(...delivery);
           }, fifo),
           deadLetters,
-          system: real,
+          system: patientSystem,
           log,
           options: { sweepEveryMs: never.sweepEveryMs, closeTimeoutMs: 0 },
         });
@@ -123,7 +131,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
       unacked,
       until,
       /** Then nothing is under way, and time may pass. */
-      untilAcked: () => until(() => expect(unacked()).toEqual([])),
+      untilAcked: () => until(() => expect([unacked(), consumerClock.pendingTimers()]).toEqual([[], 0])),
     };
   };
 }

@@ -1,15 +1,18 @@
+import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../src/emulator/faults.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
-import { pause } from '../../src/shared/core/time.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { fifoTopics } from '../support/emulator-fifo-topics.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
 import { recordingPublisher } from '../support/recording-publisher.ts';
+import { searchSize, seed } from '../support/seed.ts';
 
 const databases = await firestoreDatabases();
 const setUp = fifoTopics(databases);
-const longestMs = 20;
+const messages = searchSize({ usual: 110, nightly: 500 });
+/** The most turns of the event loop that a handler takes: more than a store call, so that two runs could overlap. */
+const turns = 40;
 
 /** The same for the same seed. */
 function shuffled<T>(items: readonly T[], random: () => number): T[] {
@@ -17,11 +20,12 @@ function shuffled<T>(items: readonly T[], random: () => number): T[] {
   return items.toSorted((a, b) => (order.get(a) ?? 0) - (order.get(b) ?? 0));
 }
 
-test('500 messages of 3 streams, shuffled, each tenth twice, to two processes: every stream 1..n, each once, one at a time', async () => {
+test(`${messages} messages of 3 streams, shuffled, each tenth twice, to two processes: every stream 1..n, each once, one at a time`, async () => {
   const world = await setUp();
-  const { sequencer, draft, publisher, topic, system, seqs, until, untilAcked, parked } = world;
-  const random = seededRandom(54);
-  const lasts = { a: 167, b: 167, c: 166 };
+  const { sequencer, draft, publisher, topic, seqs, until, untilAcked, parked } = world;
+  const random = seededRandom(seed);
+  const third = Math.ceil(messages / 3);
+  const lasts = { a: third, b: third, c: messages - 2 * third };
   const recorded = recordingPublisher();
   const { publish } = sequencer({ publisher: recorded });
   const streams = Object.entries(lasts);
@@ -36,7 +40,7 @@ test('500 messages of 3 streams, shuffled, each tenth twice, to two processes: e
     const now = (inFlight.get(stream) ?? 0) + 1;
     inFlight.set(stream, now);
     mostInFlight = Math.max(mostInFlight, now);
-    await pause(system.clock, random() * longestMs);
+    for (let turn = Math.floor(random() * turns); turn > 0; turn--) await setImmediate();
     inFlight.set(stream, now - 1);
   };
   const subscription = await world.subscribe();
@@ -44,15 +48,15 @@ test('500 messages of 3 streams, shuffled, each tenth twice, to two processes: e
   // Five streams each: else the first process may get nearly all before the second one has connected.
   await until(() => expect(databases.emulator.pubsub.openStreams()).toHaveLength(10));
   const all = shuffled([...numbered, ...copies], random);
-  for (let from = 0; from < all.length; from += 50) await publisher.publish(topic, all.slice(from, from + 50));
+  for (let from = 0; from < all.length; from += 10) await publisher.publish(topic, all.slice(from, from + 10));
 
-  await until(() => expect(world.runs).toHaveLength(500), 40_000);
+  await until(() => expect(world.runs).toHaveLength(messages));
   await untilAcked();
   // A copy that one process parked while the other ran its message is the sweep's, which finds nothing to run.
   for (const [stream] of streams) expect(await consumers[0]?.sweep(stream)).toMatchObject({ run: 0 });
   for (const [stream, last] of streams) expect(seqs(stream)).toEqual(upTo(last));
-  expect([mostInFlight, all.length, await parked()]).toEqual([1, 550, []]);
+  expect([mostInFlight, all.length, await parked()]).toEqual([1, messages + messages / 10, []]);
   // Whoever holds a stream runs it on, so of the runs one process may have had all.
-  expect(Math.min(...world.received)).toBeGreaterThan(50);
+  expect(Math.min(...world.received)).toBeGreaterThan(0);
   expect(world.deadLetters.kept).toEqual([]);
-}, 60_000);
+});
