@@ -18,10 +18,12 @@ export const patient = (base: System): System => ({
 /** The real system, for tests in which no timeout is meant to expire. */
 export const patientSystem: System = patient(system);
 
-/** For code that takes no clock as an argument: until the test ends, timeouts on the system clock expire only in a hang. */
-export function stretchSystemTimeouts(): void {
+/** For code that takes no clock as an argument: timeouts on the system clock expire only in a hang, until the test ends or calls the result. */
+export function stretchSystemTimeouts(): () => void {
   const spy = vi.spyOn(system.clock, 'after').mockImplementation(after);
-  onTestFinished(() => spy.mockRestore());
+  const restore = () => spy.mockRestore();
+  onTestFinished(restore);
+  return restore;
 }
 
 /** For code that takes no clock as an argument: until the test ends, the system clock's timers and durations follow manual time. */
