@@ -1,16 +1,19 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Publisher } from '../../src/shared/core/ports.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { outboxTopics } from '../support/emulator-outbox-topics.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
-import { gate } from '../support/manual-system.ts';
+import { gate, manualSystem } from '../support/manual-system.ts';
+import { patientSystem } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
-const setUp = outboxTopics(databases);
-const options = { relayLeaseMs: 1_000 };
+const inRealTime = outboxTopics(databases, patientSystem);
+const manual = manualSystem();
+const inManualTime = outboxTopics(await firestoreDatabases(manual.time), manual);
+const options = { relayLeaseMs: 600_000 };
 const slow = () => databases.emulator.faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', delayMs: 50 });
 
-async function withRows(rows: 'of 100 streams' | 'of one stream' | 'without a stream') {
+async function withRows(setUp: typeof inRealTime, rows: 'of 100 streams' | 'of one stream' | 'without a stream') {
   const parts = await setUp();
   const keys = upTo(100).map((n) => `k${n}`);
   const streamOf = (key: string) => (rows === 'of one stream' ? 's' : `s-${key}`);
@@ -40,21 +43,17 @@ function killedAt(publisher: Publisher, call: number): Publisher & { killed: Pro
 
 describe.each(['of 100 streams', 'of one stream', 'without a stream'] as const)('two relays, 100 rows %s', (rows) => {
   test('and each publish takes 50 ms: every row is published once', async () => {
-    const { relay, client, streams, keys, receivedKeys } = await withRows(rows);
+    const { relay, client, streams, keys, receivedKeys } = await withRows(inRealTime, rows);
     const rule = slow();
     const relays = [relay({ options }), relay({ options, streams: streams(client()) })];
-    const published = async () => (await Promise.all(relays.map((pass) => pass()))).reduce((sum, pass) => sum + pass.published, 0);
-    let total = 0;
-    await vi.waitFor(async () => {
-      total += await published();
-      expect(total).toBe(100);
-    }, 15_000);
+    const passes = await Promise.all(relays.map((pass) => pass()));
+    expect(passes.reduce((sum, pass) => sum + pass.published, 0)).toBe(100);
     rule();
-    await vi.waitFor(() => expect(receivedKeys().toSorted()).toEqual(keys.toSorted()), 5_000);
+    await expect.poll(() => receivedKeys().toSorted()).toEqual(keys.toSorted());
   });
 
   test('and one is killed in the middle of its work: its rows go out after the lease, and none is lost', async () => {
-    const { relay, publisher, leases, streams, keys, receivedKeys, entries } = await withRows(rows);
+    const { relay, publisher, leases, streams, keys, receivedKeys, entries } = await withRows(inManualTime, rows);
     const dying = killedAt(publisher, rows === 'of 100 streams' ? 5 : 1);
     let isDead = false;
     const never = new Promise<never>(() => {});
@@ -62,22 +61,24 @@ describe.each(['of 100 streams', 'of one stream', 'without a stream'] as const)(
     void dying.killed.then(() => {
       isDead = true;
     });
-    const startedAtMs = performance.now();
-    const killed = relay({
+    void relay({
       options,
+      // Its timers die with it.
+      system: { ...manual, clock: { ...manual.clock, after: () => () => {} } },
       publisher: dying,
       leases: { get: leases.get, put: (...args) => (isDead ? never : leases.put(...args)) },
       streams: { ...store, markPublished: (...args) => (isDead ? never : store.markPublished(...args)) },
     })();
-    // What its timers find later is nobody's.
-    killed.catch(() => {});
     await dying.killed;
     const pass = relay({ options });
-    await vi.waitFor(async () => {
+    const pendingAfter = async (ms: number) => {
+      await manual.time.advance(ms);
       await pass();
-      expect((await entries()).filter(({ state }) => state === 'pending')).toEqual([]);
-    }, 15_000);
-    expect(performance.now() - startedAtMs).toBeGreaterThan(options.relayLeaseMs - 10);
-    await vi.waitFor(() => expect([...new Set(receivedKeys())].toSorted()).toEqual(keys.toSorted()), 5_000);
+      return (await entries()).filter(({ state }) => state === 'pending').length;
+    };
+    expect(await pendingAfter(options.relayLeaseMs - 1)).toBeGreaterThan(0);
+    // A claim that was in flight at the kill may land later, and then holds its stream for a whole lease from there.
+    await expect.poll(() => pendingAfter(options.relayLeaseMs)).toBe(0);
+    await expect.poll(() => [...new Set(receivedKeys())].toSorted()).toEqual(keys.toSorted());
   });
 });

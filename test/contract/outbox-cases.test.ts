@@ -1,6 +1,5 @@
 import type { Transaction } from '@google-cloud/firestore';
-import { describe, expect, test, vi } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
+import { describe, expect, test } from 'vitest';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { createInbox } from '../../src/shared/dedup/inbox.ts';
@@ -10,10 +9,15 @@ import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { failing, outboxTopics } from '../support/emulator-outbox-topics.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
-import { gate } from '../support/manual-system.ts';
+import { gate, manualSystem } from '../support/manual-system.ts';
+import { patient } from '../support/patient-system.ts';
 
-const databases = await firestoreDatabases();
-const setUp = outboxTopics(databases);
+const manual = manualSystem();
+const system = patient(manual);
+const databases = await firestoreDatabases(manual.time);
+const setUp = outboxTopics(databases, system);
+/** Lets the back-off after a first failure pass. */
+const backOff = () => manual.time.advance(1_000);
 
 /** Faults that people have met, with real clients of both services. */
 describe('outbox and publishers', () => {
@@ -22,7 +26,7 @@ describe('outbox and publishers', () => {
     databases.emulator.faults.add({ kind: 'answer-lost', rpc: 'Publisher.Publish', times: 2 });
     const given = await sequencer().publish(draft('k'));
     expect(given).toMatchObject({ sequence: 1, messageId: expect.any(String) });
-    await vi.waitFor(() => expect(received).toHaveLength(3), 10_000);
+    await expect.poll(() => received).toHaveLength(3);
     expect(new Set(received.map(({ messageId }) => messageId)).size).toBe(3);
     expect(new Set(received.map(({ key, seq }) => `${key} ${seq}`))).toEqual(new Set(['k 1']));
     let runs = 0;
@@ -42,10 +46,11 @@ describe('outbox and publishers', () => {
     await publish(draft('k1'));
     expect(await pass()).toMatchObject({ published: 0, failed: 1 });
     await Promise.all([publish(draft('k2')), publish(draft('k3'))]);
-    await vi.waitFor(async () => expect((await pass()).published).toBe(3), 5_000);
+    await backOff();
+    expect((await pass()).published).toBe(3);
     await publish(draft('k4'));
     expect(await pass()).toMatchObject({ published: 1 });
-    await vi.waitFor(() => expect(seqs()).toEqual([1, 2, 3, 4]), 5_000);
+    await expect.poll(() => seqs()).toEqual([1, 2, 3, 4]);
   });
 
   test('a number that is given first and committed late is neither skipped nor overtaken', async () => {
@@ -67,7 +72,7 @@ describe('outbox and publishers', () => {
     expect(given.toSorted()).toEqual([4, 5]);
     expect(await relay()()).toMatchObject({ published: 2 });
     expect((await entries()).map(({ state }) => state)).toEqual(Array(5).fill('published'));
-    await vi.waitFor(() => expect(seqs().toSorted()).toEqual(upTo(5)), 5_000);
+    await expect.poll(() => seqs().toSorted()).toEqual(upTo(5));
   });
 
   test('the first of one stream fails: its second waits behind it, and another stream flows', async () => {
@@ -78,9 +83,10 @@ describe('outbox and publishers', () => {
     expect(await pass()).toMatchObject({ published: 0, failed: 1 });
     await strict.publish(draft('b1', { stream: 'b' }));
     expect(await pass()).toMatchObject({ published: 1 });
-    await vi.waitFor(() => expect(received.map(({ key }) => key)).toEqual(['b1']), 5_000);
-    await vi.waitFor(async () => expect((await pass()).published).toBe(2), 5_000);
-    await vi.waitFor(() => expect(received.map(({ key }) => key).toSorted()).toEqual(['a1', 'a2', 'b1']), 5_000);
+    await expect.poll(() => received.map(({ key }) => key)).toEqual(['b1']);
+    await backOff();
+    expect((await pass()).published).toBe(2);
+    await expect.poll(() => received.map(({ key }) => key).toSorted()).toEqual(['a1', 'a2', 'b1']);
   });
 
   test('a relay that publishes and does not mark makes a copy, of the same key and number', async () => {
@@ -97,8 +103,9 @@ describe('outbox and publishers', () => {
     };
     const pass = relay({ streams: markless });
     expect(await pass()).toMatchObject({ published: 0, failed: 1 });
-    await vi.waitFor(async () => expect((await pass()).published).toBe(1), 5_000);
-    await vi.waitFor(() => expect(received).toHaveLength(2), 5_000);
+    await backOff();
+    expect((await pass()).published).toBe(1);
+    await expect.poll(() => received).toHaveLength(2);
     expect(received.map(({ key, seq, data }) => [key, seq, data])).toEqual([
       ['k', 1, 'k'],
       ['k', 1, 'k'],
@@ -123,15 +130,21 @@ describe('outbox and publishers', () => {
       expect(await handle(message, { signal: new AbortController().signal })).toMatchObject({ reason: verdict });
       await relay()();
     }
-    await vi.waitFor(() => expect(received.map(({ key, data }) => [key, data])).toEqual([['k>0', 'receipt']]), 5_000);
+    await expect.poll(() => received.map(({ key, data }) => [key, data])).toEqual([['k>0', 'receipt']]);
   });
 
   test('a publish is told only once the service has the message, however long that takes', async () => {
     const { sequencer, draft, received } = await setUp();
-    databases.emulator.faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', times: 1, delayMs: 300 });
-    const startedAtMs = performance.now();
-    const { messageId } = await sequencer().publish(draft('k'));
-    expect(performance.now() - startedAtMs).toBeGreaterThan(290);
-    await vi.waitFor(() => expect(received.map((message) => message.messageId)).toEqual([messageId]), 5_000);
+    const { faults } = databases.emulator;
+    faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', times: 1, delayMs: 300 });
+    const startedAtMs = manual.clock.nowMs();
+    const told = sequencer()
+      .publish(draft('k'))
+      .then(({ messageId }) => ({ messageId, afterMs: manual.clock.nowMs() - startedAtMs }));
+    await expect.poll(() => faults.counts()['slow-call']).toBe(1);
+    await manual.time.advance(300);
+    const { messageId, afterMs } = await told;
+    expect(afterMs).toBe(300);
+    await expect.poll(() => received.map((message) => message.messageId)).toEqual([messageId]);
   });
 });

@@ -1,18 +1,24 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import { system } from '../../src/shared/core/time.ts';
+import { slowMs } from '../../src/shared/outbox/publishing.ts';
 import { type RelayPass, startRelay } from '../../src/shared/outbox/relay.ts';
 import type { RelayParts } from '../../src/shared/outbox/relay-turns.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
-import { gate } from '../support/manual-system.ts';
+import { gate, manualSystem } from '../support/manual-system.ts';
+import { patientSystem } from '../support/patient-system.ts';
+import { hangMs } from '../support/until.ts';
 
 const databases = await firestoreDatabases();
 
-function setUp() {
-  const parts = sequencing(databases, system);
+const manual = manualSystem();
+const timed = await firestoreDatabases(manual.time);
+
+function setUp(time: 'real time' | 'manual time') {
+  const system = time === 'real time' ? patientSystem : manual;
+  const parts = sequencing(time === 'real time' ? databases : timed, system);
   const passes: RelayPass[] = [];
   const running = (more: Partial<RelayParts> = {}) => {
     const { streams, publisher, leases } = parts;
@@ -24,10 +30,40 @@ function setUp() {
   return { ...parts, passes, running, strict: parts.sequencer({ topicOrder: 'strict' }) };
 }
 
+/** Shows the rests of a relay, each of which has a watch of its own. */
+function withRests(store: StreamStore) {
+  const rests: { isAnswered: boolean; isOver: boolean }[] = [];
+  const watch: StreamStore['watch'] = (fromMs, onNext, onError) => {
+    const rest = { isAnswered: false, isOver: false };
+    rests.push(rest);
+    const answering =
+      <T>(listener: (answer: T) => void) =>
+      (answer: T) => {
+        rest.isAnswered = true;
+        listener(answer);
+      };
+    const stop = store.watch(fromMs, answering(onNext), answering(onError));
+    return () => {
+      rest.isOver = true;
+      stop();
+    };
+  };
+  const isResting = () => rests.at(-1)?.isAnswered && !rests.at(-1)?.isOver;
+  return {
+    streams: { ...store, watch },
+    rests,
+    /** Resolves once the relay has set the timer that ends its rest. */
+    resting: () => vi.waitUntil(isResting, { timeout: hangMs, interval: 2 }),
+  };
+}
+
+/** Polls, and meanwhile runs the timers that are due without moving manual time. */
+const withoutTimePassing = <T>(read: () => T) => expect.poll(() => manual.time.settled().then(read));
+
 /** None is woken by its poll, which comes after ten minutes, but where it is said. */
 describe('a running relay', () => {
   test('publishes what is there when it starts, and is woken from its rest by what comes after', async () => {
-    const { strict, db, streams, outbox, running, publisher, passes } = setUp();
+    const { strict, db, streams, outbox, running, publisher, passes } = setUp('real time');
     await strict.publish(draft('k1'));
     const store = streams();
     let isAtRest = false;
@@ -42,9 +78,7 @@ describe('a running relay', () => {
       },
     };
     running({ streams: watched });
-    const rested = async (published: number) => {
-      await vi.waitFor(() => expect([publisher.published.length, isAtRest]).toEqual([published, true]), 5_000);
-    };
+    const rested = (published: number) => expect.poll(() => [publisher.published.length, isAtRest]).toEqual([published, true]);
     await rested(1);
     await strict.publish(draft('k2'));
     await rested(2);
@@ -54,17 +88,20 @@ describe('a running relay', () => {
   });
 
   test('comes when an entry is due whose publisher died, and not before', async () => {
-    const { sequencer, running, publisher } = setUp();
+    const { sequencer, streams, running, publisher } = setUp('manual time');
     const dying = { publish: () => Promise.reject(new Error('dead')) };
-    const numberedAtMs = performance.now();
     await sequencer({ publisher: dying, options: { handoffMs: 1_000 } }).publish(draft('k1'));
-    running();
-    await vi.waitFor(() => expect(publisher.numbers()).toEqual([1]), 5_000);
-    expect(performance.now() - numberedAtMs).toBeGreaterThan(990);
+    const watched = withRests(streams());
+    running({ streams: watched.streams });
+    await watched.resting();
+    await manual.time.advance(999);
+    expect([watched.rests, publisher.numbers()]).toMatchObject([[{ isOver: false }], []]);
+    await manual.time.advance(1);
+    await expect.poll(() => publisher.numbers()).toEqual([1]);
   });
 
   test('looks from time to time where the store wakes nobody', async () => {
-    const { strict, streams, running, publisher } = setUp();
+    const { strict, streams, running, publisher } = setUp('manual time');
     const deaf: StreamStore = {
       ...streams(),
       watch(_fromMs, _onNext, onError) {
@@ -72,15 +109,18 @@ describe('a running relay', () => {
         return () => {};
       },
     };
-    running({ streams: deaf, options: { relayPollMs: 100 } });
+    const watched = withRests(deaf);
+    running({ streams: watched.streams, options: { relayPollMs: 100 } });
+    await watched.resting();
     await strict.publish(draft('k1'));
-    await vi.waitFor(() => expect(publisher.numbers()).toEqual([1]), 5_000);
+    await manual.time.advance(100);
+    await expect.poll(() => publisher.numbers()).toEqual([1]);
   });
 
   test('rests after each pass that could do nothing for a stream, and does not try it over and over', async () => {
-    const { strict, streams, running } = setUp();
+    const { strict, streams, running } = setUp('manual time');
     await strict.publish(draft('k1'));
-    const store = streams();
+    const { streams: store, resting } = withRests(streams());
     const done: string[] = [];
     running({
       streams: {
@@ -95,12 +135,16 @@ describe('a running relay', () => {
         },
       },
     });
-    await vi.waitFor(() => expect(done.filter((what) => what === 'rest')).toHaveLength(3), 5_000);
+    for (const restMs of [0, 100]) {
+      await resting();
+      await manual.time.advance(restMs);
+    }
+    await resting();
     expect(done).toEqual(['look', 'rest', 'look', 'rest', 'look', 'rest']);
   });
 
   test('comes to a stream that has news, though another one always has more than it can publish', async () => {
-    const { strict, db, outbox, running, publisher } = setUp();
+    const { strict, db, outbox, running, publisher } = setUp('manual time');
     let isBusy = true;
     let others = 0;
     const busy = {
@@ -117,20 +161,23 @@ describe('a running relay', () => {
     });
     await Promise.all(upTo(150).map(add));
     running({ publisher: busy });
-    await vi.waitFor(() => expect(publisher.published.length).toBeGreaterThan(200), 5_000);
+    await expect.poll(() => publisher.published.length).toBeGreaterThan(200);
     await strict.publish(draft('k1', { stream: 'other' }));
     await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'alone', data: Buffer.of() }));
     const keys = () => publisher.published.flatMap(({ topic, message }) => (topic === 't' ? [message.attributes['ptk-key']] : []));
-    await vi.waitFor(() => expect(keys().sort()).toEqual(['alone', 'k1']), 8_000);
+    // The length of a stream's turn.
+    await manual.time.advance(1_000);
+    await withoutTimePassing(() => keys().sort()).toEqual(['alone', 'k1']);
   });
 
   test('publishes what comes for other topics while one does not answer, in however many streams', async () => {
-    const { strict, db, outbox, running, publisher } = setUp();
-    const [entered, down] = [gate(), gate()];
+    const { strict, db, outbox, running, publisher } = setUp('manual time');
+    const down = gate();
+    let unanswered = 0;
     const half = {
       async publish(...args: Parameters<typeof publisher.publish>) {
         if (args[0] !== 'silent') return publisher.publish(...args);
-        entered.open();
+        unanswered += 1;
         await down.opened;
         throw new ToolkitError('SERVICE_UNAVAILABLE', 'down');
       },
@@ -139,15 +186,24 @@ describe('a running relay', () => {
     await db.runTransaction((tx) => outbox().add(tx, { topic: 'silent', key: 'k', data: 'x' }));
     running({ publisher: half });
     onTestFinished(down.open);
-    await entered.opened;
+    // As many streams as a relay works on at a time.
+    await expect.poll(() => unanswered).toBe(16);
     await strict.publish(draft('k1', { stream: 'other' }));
     await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'alone', data: 'x' }));
     const keys = () => publisher.published.map(({ message }) => message.attributes['ptk-key']).sort();
-    await vi.waitFor(() => expect(keys()).toEqual(['alone', 'k1']), 12_000);
+    // Each unanswered request may hold the relay up for `slowMs`. Time never reaches the 20 s after which it gives a request up.
+    let waitedFor = 0;
+    const keysAfterWaiting = async () => {
+      const isHeldUp = unanswered > waitedFor;
+      waitedFor = unanswered;
+      await manual.time.advance(isHeldUp ? slowMs : 0);
+      return keys();
+    };
+    await expect.poll(keysAfterWaiting).toEqual(['alone', 'k1']);
   });
 
   test('goes on after a pass that failed', async () => {
-    const { strict, streams, running, publisher } = setUp();
+    const { strict, streams, running, publisher } = setUp('manual time');
     const store = streams();
     let faults = 1;
     const failing: StreamStore = {
@@ -159,11 +215,11 @@ describe('a running relay', () => {
     };
     await strict.publish(draft('k1'));
     running({ streams: failing });
-    await vi.waitFor(() => expect(publisher.numbers()).toEqual([1]), 5_000);
+    await withoutTimePassing(() => publisher.numbers()).toEqual([1]);
   });
 
   test('when it is stopped ends its request, marks it, gives the stream free, and begins nothing more', async () => {
-    const { strict, running, publisher, entries, db } = setUp();
+    const { strict, running, publisher, entries, db } = setUp('real time');
     const [entered, go] = [gate(), gate()];
     const slow = {
       async publish(...args: Parameters<typeof publisher.publish>) {
@@ -184,7 +240,7 @@ describe('a running relay', () => {
   });
 
   test('does not turn in circles while a stream backs off', async () => {
-    const { strict, streams, running, publisher } = setUp();
+    const { strict, streams, running, publisher } = setUp('manual time');
     await Promise.all(upTo(3).map((n) => strict.publish(draft(`k${n}`))));
     publisher.refusal = () => new Error('down');
     const store = streams();
@@ -196,11 +252,18 @@ describe('a running relay', () => {
         return store.dueStreams(nowMs);
       },
     };
-    const startedAtMs = performance.now();
-    running({ streams: counted });
-    await vi.waitFor(() => expect(performance.now() - startedAtMs).toBeGreaterThan(900), 5_000);
+    const watched = withRests(counted);
+    const letPass = async (ms: number) => {
+      for (let passedMs = 0; passedMs < ms; passedMs += 50) {
+        await watched.resting();
+        await manual.time.advance(50);
+      }
+    };
+    running({ streams: watched.streams });
+    await letPass(900);
     expect(passes).toBeLessThan(10);
     publisher.refusal = () => undefined;
-    await vi.waitFor(() => expect(publisher.numbers()).toEqual([1, 2, 3]), 8_000);
+    await letPass(1_000);
+    expect(publisher.numbers()).toEqual([1, 2, 3]);
   });
 });

@@ -27,6 +27,8 @@ function setUp() {
       documentOf,
       system,
       log: silentLog,
+      // More than the events of any test here: each conflict means that another one was applied.
+      options: { conflictTries: 40 },
     });
   return {
     projectId,

@@ -3,34 +3,35 @@
 import { type Message, PubSub, type Subscription } from '@google-cloud/pubsub';
 import { afterAll, onTestFinished } from 'vitest';
 import type { Time } from '../../src/emulator/time.ts';
-import type { Publisher } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
+import type { Publisher, System } from '../../src/shared/core/ports.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import type { Databases } from './databases.ts';
 import { draft, sequencing } from './emulator-sequencing.ts';
+import { newProjectId } from './unique-names.ts';
 
 /** Number and key of a message, as its subscriber got it. */
 export type Received = { readonly seq: number; readonly key: string; readonly data: string; readonly messageId: string };
 
 /** Publishers and relays over real clients of both services, and what a subscriber gets. */
-export function outboxTopics(databases: Databases<Time>) {
-  let topics = 0;
+export function outboxTopics(databases: Databases<Time>, system: System) {
   const clients: PubSub[] = [];
   afterAll(() => Promise.all(clients.map((client) => client.close())));
 
   return async (options: { readonly enableMessageOrdering?: boolean } = {}) => {
     const parts = sequencing(databases, system);
     const { emulator } = databases;
-    const pubsub = new PubSub({ projectId: 'ptk-outbox-cases', apiEndpoint: emulator.pubsub.address });
+    const pubsub = new PubSub({ projectId: newProjectId(), apiEndpoint: emulator.pubsub.address });
     clients.push(pubsub);
-    const topic = `orders-${++topics}`;
+    const topic = 'orders';
     await pubsub.createTopic(topic);
     const [subscription] = await pubsub.topic(topic).createSubscription(topic, options);
     const publisher = pubsubPublisher(pubsub);
     const received: Received[] = [];
     listen(subscription, (message) => {
       const { attributes, data, id } = message;
-      received.push({ seq: Number(attributes['ptk-seq']), key: attributes['ptk-key'] ?? '', data: `${data}`, messageId: id });
+      // A redelivery is not a second publish.
+      if (!received.some(({ messageId }) => messageId === id))
+        received.push({ seq: Number(attributes['ptk-seq']), key: attributes['ptk-key'] ?? '', data: `${data}`, messageId: id });
       message.ack();
     });
     const { sequencer, relay, ...rest } = parts;
