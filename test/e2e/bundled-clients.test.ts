@@ -1,7 +1,4 @@
-import { execFile } from 'node:child_process';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 
@@ -29,13 +26,4 @@ test('Pub/Sub and Cloud Tasks can be closed after a call', async () => {
   const tasks = new CloudTasksClient({ projectId, servicePath, port: Number(port), sslCreds: grpc.credentials.createInsecure() });
   await Promise.all([pubsub.getTopics(), pubsub.getSubscriptions(), tasks.listQueues({ parent: `projects/${projectId}/locations/local` })]);
   expect(await Promise.allSettled([pubsub.close(), tasks.close()])).toMatchObject([{ status: 'fulfilled' }, { status: 'fulfilled' }]);
-});
-
-test('a gRPC call that has ended does not keep its request until a major collection', async () => {
-  // No major collection comes by itself, which would hide what was kept.
-  const flags = ['--expose-gc', '--initial-old-space-size=500', '--no-memory-reducer'];
-  const { stdout } = await promisify(execFile)(process.execPath, [...flags, join(import.meta.dirname, '../support/promoted-bytes.ts')]);
-  // Of a request of 100 KB; Node keeps a few for each closed stream.
-  expect(Number(stdout)).toBeGreaterThan(0);
-  expect(Number(stdout)).toBeLessThan(40_000);
 });

@@ -1,15 +1,11 @@
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
+import { afterEach, describe, expect, test } from 'vitest';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
-import { inLongForm } from '../support/long-form.ts';
 import { listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
 
@@ -88,25 +84,4 @@ test.each([
   child.stdout.destroy();
   const [complaint, [ended]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
   expect({ complaint, ended }).toEqual({ complaint: '', ended: code });
-});
-
-inLongForm(() => {
-  describe('npm run build', () => {
-    const digestsOf = (dist: string) =>
-      ['functions.zip', 'appengine.zip'].map((file) =>
-        createHash('sha256')
-          .update(readFileSync(join(dist, 'deploy', file)))
-          .digest('hex'),
-      );
-
-    test('makes the same bytes of the same source, and leaves their folder to what runs from there', () => {
-      const again = mkdtempSync(`${root}.dist-again-`);
-      onTestFinished(() => rmSync(again, { recursive: true }));
-      cpSync(`${root}dist`, again, { recursive: true });
-      const { ino } = statSync(again);
-      execFileSync(process.execPath, [`${root}scripts/build.ts`, again], { env: { ...process.env, TZ: 'Asia/Tokyo' } });
-      expect(digestsOf(again)).toEqual(digestsOf(`${root}dist`));
-      expect(statSync(again).ino).toBe(ino);
-    });
-  });
 });

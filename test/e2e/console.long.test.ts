@@ -5,7 +5,6 @@ import type { ConsoleOptions } from '../../src/console/console.ts';
 import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
-import { inLongForm } from '../support/long-form.ts';
 
 const open = useBrowser();
 const { connectedAnew, emulator } = connections();
@@ -138,31 +137,29 @@ describe('a stream that stands still', () => {
   });
 });
 
-inLongForm(() => {
-  test('a stream is taken from a process that does not end, on a page that says what may happen twice', async () => {
-    const ptk = await connectedAnew();
-    let runs = 0;
-    const handle = async (_: unknown, { signal }: { readonly signal: AbortSignal }) => {
-      runs += 1;
-      if (runs === 1) await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
-    };
-    // It is told at its next renewal that the stream is gone.
-    await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { ...atOnce.fifo, leaseMs: 3_000 }, pull: atOnce.pull });
-    const published = ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
-    const { url, lines } = await consoleOf(ptk);
-    await published;
+test('a stream is taken from a process that does not end, on a page that says what may happen twice', async () => {
+  const ptk = await connectedAnew();
+  let runs = 0;
+  const handle = async (_: unknown, { signal }: { readonly signal: AbortSignal }) => {
+    runs += 1;
+    if (runs === 1) await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+  };
+  // It is told at its next renewal that the stream is gone.
+  await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { ...atOnce.fifo, leaseMs: 3_000 }, pull: atOnce.pull });
+  const published = ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
+  const { url, lines } = await consoleOf(ptk);
+  await published;
 
-    const page = await open(`${url}stream?stream=order-17&consumer=billing`);
-    await shows(page, async () => expect(await textOf(page, '.why')).toContain('Number 1 is running.'));
-    expect(await page.locator('.why button').count()).toBe(0);
-    await page.getByRole('link', { name: 'It does not end' }).click();
-    expect(await textOf(page, '.why')).toContain('The effect of number 1 may have happened, and happens again.');
-    await page.getByRole('button', { name: 'Run 1 once more' }).click();
-    await page.getByRole('link', { name: 'Back to the stream' }).click();
-    await page.getByText('Every number is done.').waitFor();
-    expect(runs).toBe(2);
-    expect(lines).toEqual([expect.objectContaining({ action: 'fifo.takeOver', stream: 'order-17', number: 1, outcome: 'done' })]);
-  });
+  const page = await open(`${url}stream?stream=order-17&consumer=billing`);
+  await shows(page, async () => expect(await textOf(page, '.why')).toContain('Number 1 is running.'));
+  expect(await page.locator('.why button').count()).toBe(0);
+  await page.getByRole('link', { name: 'It does not end' }).click();
+  expect(await textOf(page, '.why')).toContain('The effect of number 1 may have happened, and happens again.');
+  await page.getByRole('button', { name: 'Run 1 once more' }).click();
+  await page.getByRole('link', { name: 'Back to the stream' }).click();
+  await page.getByText('Every number is done.').waitFor();
+  expect(runs).toBe(2);
+  expect(lines).toEqual([expect.objectContaining({ action: 'fifo.takeOver', stream: 'order-17', number: 1, outcome: 'done' })]);
 });
 
 const nasty = `"><img src=x onerror=alert(1)>`;
@@ -219,13 +216,11 @@ describe('the body of a message', () => {
     expect(JSON.stringify(lines)).not.toContain('s3cret');
   });
 
-  inLongForm(() => {
-    test('is shown as the app has it redacted', async () => {
-      const redact: ConsoleOptions['redact'] = (body) => (body.kind === 'message' ? { ...body, data: Buffer.from('{"card":"…"}') } : body);
-      const { page, telling } = await parkedBodies({ redact });
-      await page.getByRole('button', { name: 'Show body' }).first().click();
-      expect([await page.locator('pre').first().textContent(), telling()]).toEqual(['{\n  "card": "…"\n}', []]);
-    });
+  test('is shown as the app has it redacted', async () => {
+    const redact: ConsoleOptions['redact'] = (body) => (body.kind === 'message' ? { ...body, data: Buffer.from('{"card":"…"}') } : body);
+    const { page, telling } = await parkedBodies({ redact });
+    await page.getByRole('button', { name: 'Show body' }).first().click();
+    expect([await page.locator('pre').first().textContent(), telling()]).toEqual(['{\n  "card": "…"\n}', []]);
   });
 
   test('is never sent by a console without payloads, also when it is asked for', async () => {

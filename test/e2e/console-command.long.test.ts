@@ -7,7 +7,6 @@ import { connect } from '../../src/connect/connect.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { useBrowser } from '../support/browser.ts';
-import { inLongForm } from '../support/long-form.ts';
 import { openNetwork } from '../support/network.ts';
 
 const open = useBrowser();
@@ -68,15 +67,13 @@ test('the first page at its address is whole: where it looks, what needs somebod
 });
 
 // It waits until the clients have given up.
-inLongForm(() => {
-  test('its address is there before a service is asked, and a page tells that none answers', async () => {
-    const network = await openNetwork();
-    onTestFinished(() => network.close());
-    await network.cut();
-    const { line } = await start(['--json', '--read-only'], { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${network.port}` });
-    const { console: told } = JSON.parse(line);
-    expect(told).toEqual({ url: expect.any(String), access: 'read' });
-    const response = await fetch(told.url);
-    expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('This could not be read')]);
-  });
+test('its address is there before a service is asked, and a page tells that none answers', async () => {
+  const network = await openNetwork();
+  onTestFinished(() => network.close());
+  await network.cut();
+  const { line } = await start(['--json', '--read-only'], { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${network.port}` });
+  const { console: told } = JSON.parse(line);
+  expect(told).toEqual({ url: expect.any(String), access: 'read' });
+  const response = await fetch(told.url);
+  expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('This could not be read')]);
 });
