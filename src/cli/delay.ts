@@ -42,7 +42,7 @@ export async function runDelay(args: string[], environment: Environment = proces
   const settings = readSettings('delayCommand', environment);
   if (command.verb === 'repair' || command.verb === 'reschedule') requireRelease(command.verb, settings);
   const parts = await connectDelay(settings, environment);
-  const { pubsub, publisher } = await connectPublisher(settings);
+  const { pubsub, publisher } = await connectPublisher(settings, environment);
   try {
     const log = lineLog((line) => process.stderr.write(line), 'warn', settings.GOOGLE_CLOUD_PROJECT);
     return await done(command, { ...parts, publisher, calendar, system, log }, tell);

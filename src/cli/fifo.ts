@@ -8,7 +8,7 @@ import { keepalive } from '../shared/google/grpc.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
 import { bringer } from '../shell/bring.ts';
-import { connectFirestore } from '../shell/clients.ts';
+import { connectFirestore, pubsubEmulatorIn } from '../shell/clients.ts';
 import { lineLog } from '../shell/log.ts';
 import { type Environment, invalid, readSettings, topicName } from '../shell/settings.ts';
 import { UsageError } from './failure.ts';
@@ -24,8 +24,8 @@ export async function runFifo(args: string[], environment: Environment = process
   const topic = values['dead-letter-topic'] ?? bare(environment.DEAD_LETTER_TOPIC ?? '');
   if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is no name of a topic`);
   const settings = readSettings('fifoCommand', { ...environment, ...(values.consumer !== undefined && { CONSUMER: values.consumer }) });
-  const db = await connectFirestore(settings);
-  const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive });
+  const db = await connectFirestore(settings, { environment });
+  const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive, ...pubsubEmulatorIn(environment) });
   try {
     const log = lineLog((line) => process.stderr.write(line), 'warn');
     const deadLetters = topic === '' ? noLetters : deadLetterTopic(pubsubPublisher(pubsub), topic);

@@ -3,7 +3,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { system } from '../shared/core/time.ts';
 import { keepalive } from '../shared/google/grpc.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
-import { connectFirestore } from '../shell/clients.ts';
+import { connectFirestore, pubsubEmulatorIn } from '../shell/clients.ts';
 import { openDedupStore } from '../shell/dedup-store.ts';
 import { lineLog } from '../shell/log.ts';
 import type { Case } from '../shell/redrive/case.ts';
@@ -21,7 +21,7 @@ type Print = (line: string) => void;
 export async function runRedrive(args: string[], environment: Environment = process.env, print: Print = console.log): Promise<void> {
   const command = redriveCommandOf(args);
   const settings = readSettings('redrive', { ...environment, ...command.settings });
-  const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive });
+  const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive, ...pubsubEmulatorIn(environment) });
   const { messageIds, limit, choice } = command;
   const asked: Asked = {
     letters: letterBox(pubsub, command.subscription),
@@ -31,7 +31,7 @@ export async function runRedrive(args: string[], environment: Environment = proc
   };
   try {
     const counts = command.as
-      ? await decide({ ...command, as: command.as }, asked, settings, pubsub, print)
+      ? await decide({ ...command, as: command.as }, asked, { settings, environment, pubsub }, print)
       : await list(command, asked, print);
     print(JSON.stringify({ redrive: counts }));
   } finally {
@@ -50,16 +50,17 @@ async function list({ json }: RedriveCommand, asked: Asked, print: Print): Promi
 }
 
 type Decided = RedriveCommand & { readonly as: NonNullable<RedriveCommand['as']> };
+type Connection = { readonly settings: Settings; readonly environment: Environment; readonly pubsub: PubSub };
 
-async function decide({ as, topic, dryRun, json }: Decided, asked: Asked, settings: Settings, pubsub: PubSub, print: Print) {
+async function decide({ as, topic, dryRun, json }: Decided, asked: Asked, { settings, environment, pubsub }: Connection, print: Print) {
   const publisher = pubsubPublisher(pubsub);
   const log = lineLog((line) => process.stderr.write(line), 'warn');
   let opening: Promise<Firestore> | undefined;
   const open = () => {
-    opening = connectFirestore(settings);
+    opening = connectFirestore(settings, { environment });
     return opening;
   };
-  const { store, close } = await openDedupStore(settings, log);
+  const { store, close } = await openDedupStore(settings, log, undefined, environment);
   const show = telling(print, json ? undefined : header);
   const tell = (found: Case, fate: string) => show(json ? jsonOf(found, system.clock.nowMs(), fate) : rowOf(found, fate));
   try {

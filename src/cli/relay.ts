@@ -25,8 +25,8 @@ export async function runRelay(args: string[], environment: Environment = proces
   const settings = readSettings('relay', environment);
   const options = readOptions(outboxOptions, {}, environment);
   const log = lineLog((line) => process.stderr.write(line), 'warn', settings.GOOGLE_CLOUD_PROJECT);
-  const { pubsub, publisher } = await connectPublisher(settings);
-  const db = await connectFirestore(settings);
+  const { pubsub, publisher } = await connectPublisher(settings, environment);
+  const db = await connectFirestore(settings, { environment });
   const prefix = settings.COLLECTION_PREFIX;
   const parts = {
     streams: firestoreStreamStore(db, system.clock, prefix),

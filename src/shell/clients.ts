@@ -54,7 +54,7 @@ export function connectBase(deployable: Deployable, environment: Environment): B
   let client: PubSub | undefined;
   const pubsub = async () => {
     if (client) return client;
-    const made = await pubsubOf(settings);
+    const made = await pubsubOf(settings, environment);
     client ??= made;
     return client;
   };
@@ -71,14 +71,27 @@ export function connectBase(deployable: Deployable, environment: Environment): B
   return { settings, environment, log, pubsub, rest, publisher, deadLetters, strays };
 }
 
-async function pubsubOf(settings: Settings): Promise<PubSub> {
+/** Client options for the Pub/Sub emulator that an environment names. By itself the client reads only `process.env`. */
+export const pubsubEmulatorIn = ({
+  PUBSUB_EMULATOR_HOST: apiEndpoint,
+}: Environment): { readonly apiEndpoint?: string; readonly emulatorMode?: true } =>
+  apiEndpoint ? { apiEndpoint, emulatorMode: true } : {};
+
+/** The same for Firestore. */
+export const firestoreEmulatorIn = ({ FIRESTORE_EMULATOR_HOST: host }: Environment): { readonly host?: string; readonly ssl?: false } =>
+  host ? { host, ssl: false } : {};
+
+async function pubsubOf(settings: Settings, environment: Environment): Promise<PubSub> {
   const { PubSub } = await loadClient('pubsub');
-  return new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive, ...withoutChannelz });
+  return new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive, ...withoutChannelz, ...pubsubEmulatorIn(environment) });
 }
 
 /** A way to publish, and the client that is to be closed in the end. */
-export async function connectPublisher(settings: Settings): Promise<{ readonly pubsub: PubSub; readonly publisher: Publisher }> {
-  const pubsub = await pubsubOf(settings);
+export async function connectPublisher(
+  settings: Settings,
+  environment: Environment = {},
+): Promise<{ readonly pubsub: PubSub; readonly publisher: Publisher }> {
+  const pubsub = await pubsubOf(settings, environment);
   return { pubsub, publisher: pubsubPublisher(pubsub) };
 }
 
@@ -98,12 +111,20 @@ export async function connectedToPublish(pubsub: PubSub): Promise<void> {
  * A Firestore client that has answered.
  * @throws INVALID_SETTINGS when the database cannot be reached
  */
-export async function connectFirestore(settings: Settings, { isInbox = false } = {}): Promise<Firestore> {
+export async function connectFirestore(
+  settings: Settings,
+  { isInbox = false, environment = {} }: { readonly isInbox?: boolean; readonly environment?: Environment } = {},
+): Promise<Firestore> {
   // A handler writes its own `FieldValue`s and references in an inbox's transaction, which takes none of another copy of the package.
   const { Firestore } = await (isInbox ? installed.firestore() : loadClient('firestore'));
   const db = mended(
     new Firestore(
-      firestoreSettings({ projectId: settings.GOOGLE_CLOUD_PROJECT, databaseId: settings.FIRESTORE_DATABASE, ...withoutChannelz }),
+      firestoreSettings({
+        projectId: settings.GOOGLE_CLOUD_PROJECT,
+        databaseId: settings.FIRESTORE_DATABASE,
+        ...withoutChannelz,
+        ...firestoreEmulatorIn(environment),
+      }),
     ),
   );
   const probe = db.collection(`${settings.COLLECTION_PREFIX}ptk-dedup`).doc('start').get();

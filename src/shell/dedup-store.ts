@@ -16,7 +16,7 @@ import { notingLongRuns } from './long-runs.ts';
 import { loadClient } from './packages.ts';
 import type { Rest } from './rest/calls.ts';
 import { restDatabase } from './rest/firestore.ts';
-import { invalid, type Settings } from './settings.ts';
+import { type Environment, invalid, type Settings } from './settings.ts';
 
 /** A store and what closes its clients. */
 export type OpenStore = {
@@ -31,20 +31,20 @@ export type OpenStore = {
  * @param rest the way to Firestore, in place of Google's client
  * @throws INVALID_SETTINGS when it cannot be reached or fails its check
  */
-export async function openDedupStore(settings: Settings, log: Log, rest?: Rest): Promise<OpenStore> {
-  const opened = await open(settings, log, rest);
+export async function openDedupStore(settings: Settings, log: Log, rest?: Rest, environment: Environment = {}): Promise<OpenStore> {
+  const opened = await open(settings, log, rest, environment);
   await checkStore(opened.store, system);
   return opened;
 }
 
-async function open(settings: Settings, log: Log, rest?: Rest): Promise<OpenStore> {
+async function open(settings: Settings, log: Log, rest: Rest | undefined, environment: Environment): Promise<OpenStore> {
   const prefix = settings.COLLECTION_PREFIX;
   if (settings.STORE === 'redis') {
     const client = await openRedis(settings, log);
     const store = redisRecordStore<DedupRecord>(client, `${prefix}ptk:dedup:`);
     return { store, keepDuplicates: duplicatesInRedis(client, prefix).keep, close: async () => client.destroy() };
   }
-  const { store, keepDuplicates, close } = await openFirestore(settings, rest);
+  const { store, keepDuplicates, close } = await openFirestore(settings, rest, environment);
   const truth = notingLongRuns(store, system.clock);
   if (settings.STORE === 'firestore') return { store: truth, keepDuplicates, close };
   const client = await openRedis(settings, log);
@@ -58,10 +58,10 @@ async function open(settings: Settings, log: Log, rest?: Rest): Promise<OpenStor
   };
 }
 
-async function openFirestore(settings: Settings, rest?: Rest): Promise<OpenStore> {
+async function openFirestore(settings: Settings, rest: Rest | undefined, environment: Environment): Promise<OpenStore> {
   const prefix = settings.COLLECTION_PREFIX;
   if (!rest) {
-    const db = await connectFirestore(settings);
+    const db = await connectFirestore(settings, { environment });
     const store = firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`);
     return { store, keepDuplicates: duplicatesInFirestore(() => db, prefix), close: () => db.terminate() };
   }

@@ -22,7 +22,7 @@ export async function connectDelay(settings: Settings, environment: Environment)
   const release: ReleaseTarget = RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE };
   const pubsubUrl = environment.PUBSUB_EMULATOR_HOST ? `http://${environment.PUBSUB_EMULATOR_HOST}` : 'https://pubsub.googleapis.com';
   const publishing = RELEASE_ACCOUNT ? { publishing: { url: pubsubUrl, account: RELEASE_ACCOUNT } } : {};
-  const db = await connectFirestore(settings);
+  const db = await connectFirestore(settings, { environment });
   return {
     scheduler: cloudTasksScheduler({ client, release, ...publishing, system }),
     queues: TASK_QUEUES.split(','),

@@ -13,6 +13,7 @@ import { codeOf, grpcCode, keepalive } from '../../shared/google/grpc.ts';
 import { carriedBy } from '../../shared/outbox/decide.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { subscriptionOf } from '../../shared/transports/subscription.ts';
+import { firestoreEmulatorIn, pubsubEmulatorIn } from '../../shell/clients.ts';
 import { connectDelay } from '../../shell/delay-parts.ts';
 import type { Environment, Settings } from '../../shell/settings.ts';
 import { manifestIn, type ownPackage } from '../package-folder.ts';
@@ -43,8 +44,8 @@ const farMs = 365 * 86_400_000;
 export async function gatherFacts({ sound, subscriptions: named, own, folder, say }: Asked): Promise<Facts> {
   const { settings, numbers, environment } = sound;
   const place = placeOf(settings, environment, own.folder);
-  const pubsub = new PubSub({ projectId: place.projectId, ...keepalive });
-  const db = firestoreClient({ projectId: place.projectId, databaseId: place.database });
+  const pubsub = new PubSub({ projectId: place.projectId, ...keepalive, ...pubsubEmulatorIn(environment) });
+  const db = firestoreClient({ projectId: place.projectId, databaseId: place.database, ...firestoreEmulatorIn(environment) });
   try {
     say('asking whether Pub/Sub and Firestore answer');
     const [pubsubReach, firestoreReach] = await Promise.all([
