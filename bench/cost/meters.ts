@@ -1,6 +1,6 @@
 import { createClient } from 'redis';
 import type { Counts, Way } from '../../src/cli/plan/ways.ts';
-import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
+import { type Emulator, startEmulator, type Time } from '../../src/emulator/server.ts';
 import indexes from '../../terraform/firestore.indexes.json' with { type: 'json' };
 import { startRedisServer } from '../../test/support/redis-server.ts';
 import type { Servers } from './programs.ts';
@@ -21,8 +21,8 @@ const statistics = /ptk[-:](duplicates|lateness)/;
 
 const withTtl = indexes.fieldOverrides.filter(({ ttl, collectionGroup }) => ttl && !statistics.test(collectionGroup));
 
-export async function startMeters({ store }: Way): Promise<Meters> {
-  const emulator = await startEmulator({ firestore: { indexes } });
+export async function startMeters({ store }: Way, time?: Time): Promise<Meters> {
+  const emulator = await startEmulator({ firestore: { indexes }, ...(time && { time }) });
   const redis = store === 'redis' || store === 'two-tier' ? await startMonitoredRedis() : undefined;
   const { firestore, pubsub, tasks } = emulator;
   const operations = (): Counts => {
@@ -37,6 +37,7 @@ export async function startMeters({ store }: Way): Promise<Meters> {
     servers: { ...emulator.env, ...(redis && { REDIS_URL: redis.url }) },
     operations,
     async read() {
+      await redis?.caughtUp();
       const stored = Object.entries(firestore.storedBytes())
         .filter(([collection]) => !statistics.test(collection))
         .map(([collection, bytes]) => [`storedBytes ${collection}`, bytes]);
@@ -55,19 +56,29 @@ export async function startMeters({ store }: Way): Promise<Meters> {
   };
 }
 
-/** In a line of MONITOR: what a script calls inside the server, what keeps a connection alive, and what `bytes` asks. */
-const noCallForMessage = /^\S+ \[\d+ lua\]|^\S+ \[[^\]]+\] "(ping|keys|memory)"/i;
+/** In a line of MONITOR: what a script calls inside the server, what keeps a connection alive, and what `caughtUp` and `bytes` ask. */
+const noCallForMessage = /^\S+ \[\d+ lua\]|^\S+ \[[^\]]+\] "(ping|echo|keys|memory)"/i;
+
+const marker = 'end-of-round';
 
 async function startMonitoredRedis() {
   const { url, kill } = await startRedisServer();
   const [monitor, client] = await Promise.all([createClient({ url }).connect(), createClient({ url }).connect()]);
   let calls = 0;
+  let onMarker = () => {};
   await monitor.monitor((line) => {
+    if (line.endsWith(`"${marker}"`)) onMarker();
     if (!noCallForMessage.test(line) && !statistics.test(line)) calls += 1;
   });
   return {
     url,
     calls: () => calls,
+    /** MONITOR reports commands in order, so every earlier call is counted once the marker has come back. */
+    async caughtUp() {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      onMarker = resolve;
+      await Promise.all([promise, client.echo(marker)]);
+    },
     async bytes() {
       const keys = (await client.keys('*')).filter((key) => !statistics.test(key));
       const sizes = await Promise.all(keys.map((key) => client.memoryUsage(key)));

@@ -11,6 +11,8 @@ import { redisClientOptions } from '../../src/entry/redis.ts';
 import { firestoreFifoStore, firestoreStreamStore } from '../../src/entry/streams.ts';
 import { cloudTasksClient } from '../../src/entry/tasks.ts';
 import { attribute, type Message } from '../../src/shared/core/message.ts';
+import { readOptions } from '../../src/shared/core/options.ts';
+import { outboxOptions } from '../../src/shared/outbox/options.ts';
 import { keptDeadLetters, silentLog as log } from '../../src/testing/doubles.ts';
 import { startAppEngine, startFunction } from '../../test/support/deployables.ts';
 import { createQueues, queues } from '../delay/stack.ts';
@@ -28,7 +30,7 @@ export type Program = {
   close(): Promise<void>;
 };
 
-/** The variables of an emulator, and `REDIS_URL` where the way needs one. */
+/** The variables of an emulator, `REDIS_URL` where the way needs one, and any settings that differ from the defaults. */
 export type Servers = Readonly<Record<string, string>>;
 
 /** Each is a topic and its subscription: the handler's, and that of the delay function. */
@@ -102,8 +104,9 @@ async function openPublisher(way: Way, servers: Servers) {
   await Promise.all(Object.values(names).map((name) => pubsub.createTopic(name)));
   const publisher = pubsubPublisher(pubsub);
   const topic = firstTopicOf(way);
+  const options = readOptions(outboxOptions, {}, servers);
   const sequencer =
-    way.order && createSequencer({ streams: firestoreStreamStore(db, system.clock), publisher, system, log, mode: way.order });
+    way.order && createSequencer({ streams: firestoreStreamStore(db, system.clock), publisher, system, log, mode: way.order, options });
   const unnumbered = createPublisher({ publisher, topic, system });
   return {
     db,

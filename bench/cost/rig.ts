@@ -1,6 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { type Counts, nameOf, total, type Way, weighted } from '../../src/cli/plan/ways.ts';
+import type { ManualTime } from '../../src/emulator/time.ts';
+import { until } from '../../test/support/until.ts';
 import { type Meters, startMeters } from './meters.ts';
 import type { Draft, Program, Servers } from './programs.ts';
 
@@ -24,12 +26,17 @@ const patienceMs = 60_000;
 
 export const changesOf = (counts: Counts): number => total(counts, 'writes') + total(counts, 'deletes');
 
+/**
+ * @param time makes the counts of single messages independent of the machine's speed: a round then ends when the servers hold no unfinished work,
+ * and the emulator's clock stands still while a message is without an ack. Without it, a round also waits until the servers have been quiet for a moment.
+ */
 export async function openRig<Started extends Program>(
   way: Way,
   start: (way: Way, servers: Servers) => Promise<Started>,
+  time?: ManualTime,
 ): Promise<Rig<Started>> {
-  const meters = await startMeters(way);
-  const { pubsub, tasks } = meters.emulator;
+  const meters = await startMeters(way, time);
+  const { firestore, pubsub, tasks } = meters.emulator;
   const program = await start(way, meters.servers);
   const { handled, close } = program;
   const expected: string[] = [];
@@ -47,6 +54,18 @@ export async function openRig<Started extends Program>(
     }
   };
   const isDone = () => pubsub.backlog() === 0 && tasks.queues().every((queue) => queue.tasks === 0) && handled().length >= expected.length;
+  const documentsIn = (collection: string) => Object.values(firestore.collection(collection));
+  /** A publisher marks its outbox entries, and a consumer frees its cursor, independently of the ack. */
+  const isIdle = () =>
+    isDone() &&
+    !documentsIn('ptk-outbox').some(({ state }) => state === 'pending') &&
+    !documentsIn('ptk-cursors').some(({ runId }) => runId);
+  const untilIdle = (manual: ManualTime) =>
+    until(`${nameOf(way)} is idle`, async () => {
+      const isWaitingForTask = !isDone() && pubsub.backlog() === 0 && tasks.dispatching() === 0;
+      await manual.advance(isWaitingForTask ? Math.max(Date.now() - manual.nowMs(), 0) : 0);
+      return isIdle();
+    });
   const comparable = (keys: readonly string[]) => (way.order ? Map.groupBy(keys, (key) => key.split('/')[0]) : keys.toSorted());
 
   return {
@@ -64,7 +83,7 @@ export async function openRig<Started extends Program>(
     async count(work) {
       const before = await meters.read();
       await work();
-      await rest(isDone);
+      await (time ? untilIdle(time) : rest(isDone));
       if (!isDeepStrictEqual(comparable(handled()), comparable(expected)))
         throw failure(`the handler ran ${handled().length} times for ${expected.length} messages, or out of order`);
       const counts = weighted([1, await meters.read()], [-1, before]);
