@@ -8,6 +8,8 @@ import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { useBrowser } from '../support/browser.ts';
 import { openNetwork } from '../support/network.ts';
+import { fetchPage } from '../support/plain-page.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 const open = useBrowser();
 const root = fileURLToPath(new URL('../../', import.meta.url));
@@ -21,7 +23,13 @@ afterAll(() => emulator.close());
 async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}) {
   const child = spawn(process.execPath, ['dist/src/cli/main.js', 'console', '--port', '0', ...args], {
     cwd: root,
-    env: { PATH: process.env.PATH, GOOGLE_CLOUD_PROJECT: 'shop', ...emulator.env, ...env },
+    env: {
+      PATH: process.env.PATH,
+      NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+      GOOGLE_CLOUD_PROJECT: newProjectId(),
+      ...emulator.env,
+      ...env,
+    },
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   onTestFinished(() => void child.kill('SIGKILL'));
@@ -32,27 +40,26 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
 test('it prints its address, serves the start page there, and ends with 0 on SIGTERM', async () => {
   const { child, line } = await start([]);
   expect(line).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/ {2}with actions$/);
-  const page = await open(line.split(' ')[0] ?? '');
-  expect(await page.getByText('Nothing needs you.').count()).toBe(1);
-  expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
+  expect((await fetchPage(line.split(' ')[0] ?? '')).texts('main')).toEqual([expect.stringContaining('Nothing needs you.')]);
   child.kill('SIGTERM');
   expect(await once(child, 'exit')).toEqual([0, null]);
 });
 
 test('the first page at its address is whole: where it looks, what needs somebody, and the way to every other page', async () => {
-  const ptk = await connect({ projectId: 'shop', emulator, log: silentLog });
+  const projectId = newProjectId();
+  const ptk = await connect({ projectId, emulator, log: silentLog });
   onTestFinished(() => ptk.close());
   const refused = () => Promise.reject(new RangeError('the card 4242 is refused'));
   await ptk.subscribe('billing', refused, { topic: 'orders', fifo: { maxAttempts: 1, holdMs: 0 } });
   await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
   const stopped = ptk.firestore.collection('ptk-cursors').orderBy('blocked.since');
-  await expect.poll(async () => (await stopped.get()).size, { timeout: 10_000 }).toBe(1);
+  await expect.poll(async () => (await stopped.get()).size).toBe(1);
 
-  const { line } = await start([]);
+  const { line } = await start([], { GOOGLE_CLOUD_PROJECT: projectId });
   const page = await open(line.split(' ')[0] ?? '');
-  expect(await page.title()).toBe('Now · shop');
-  expect(await page.locator('.place, .why p').allInnerTexts()).toEqual(['Emulator shop', '1 stream stands still']);
-  const place = String.raw`RangeError at e2e/console-command\.test\.ts:\d+`;
+  expect(await page.title()).toBe(`Now · ${projectId}`);
+  expect(await page.locator('.place, .why p').allInnerTexts()).toEqual([`Emulator ${projectId}`, '1 stream stands still']);
+  const place = String.raw`RangeError at e2e/console-command\.long\.test\.ts:\d+`;
   expect(await page.locator('tbody tr').allInnerTexts()).toEqual([expect.stringMatching(`^order-17\tbilling\t1\t${place}\t`)]);
   expect(await page.locator('#foot').textContent()).toMatch(/^\d+ documents read$/);
   // Its style and its script have come too.

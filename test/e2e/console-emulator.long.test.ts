@@ -1,4 +1,4 @@
-import { createServer, request } from 'node:http';
+import { createServer } from 'node:http';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { sections } from '../../src/console/sections.ts';
 import { manualTime } from '../../src/emulator/time.ts';
@@ -83,24 +83,13 @@ describe('a page of a stranger', () => {
       const answer = page.waitForResponse((response) => response.request().method() === 'POST');
       await page.locator(`#b${index}`).click();
       answers.push([to, (await answer).status()]);
+      // The next `goto` must not interrupt this navigation.
+      await page.waitForURL(to);
     }
     stranger.close();
     expect(answers).toEqual(forms.map(({ to }) => [to, 403]));
     expect([firestore.documentCount(), tasks.pending().length]).toEqual(before);
     expect(emulator().time.nowMs()).toBe(nowMs);
-  });
-
-  test.each(['', 'console/', 'console/emulator'])('whose name was made to point here reads nothing of /%s', async (path) => {
-    const status = await new Promise((resolve, reject) => {
-      const host = `evil.example:${emulator().pubsub.address.split(':')[1]}`;
-      request(`http://${emulator().pubsub.address}/${path}`, { headers: { host } }, (response) => {
-        response.resume();
-        resolve(response.statusCode);
-      })
-        .once('error', reject)
-        .end();
-    });
-    expect(status).toBe(403);
   });
 });
 

@@ -19,20 +19,31 @@ async function openStream() {
   await publish(3);
   await expect.poll(async () => (await ptk.firestore.collection('ptk-parked').get()).size).toBe(1);
   const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
-  const page = await open(url);
-  await page.clock.install();
+  // Not a page of the console: that would start refreshing by the real clock.
+  const page = await open(`${url}look.css`);
+  await page.clock.install({ time: 0 });
+  await page.clock.pauseAt(86_400_000);
+  await page.addInitScript(() => {
+    const { fetch } = window;
+    let fetches = 0;
+    window.fetch = (...args) => {
+      sessionStorage.setItem('fetches', String(++fetches));
+      return fetch(...args);
+    };
+  });
+  /** Counted in the page, so it is exact as soon as the clock has run; `asked` hears of a request later. */
+  const fetches = () => page.evaluate(() => Number(sessionStorage.getItem('fetches')));
   const asked: Route[] = [];
   await page.route(/./, (route) => (route.request().resourceType() === 'fetch' ? void asked.push(route) : route.continue()));
   await page.goto(`${url}stream?stream=order-17&consumer=billing`);
   /** Lets the page ask, and answers it. */
   const refresh = async () => {
-    await page.clock.runFor(5_000);
-    await expect.poll(() => asked.length).toBe(1);
+    await expect.poll(() => page.clock.runFor(5_000).then(() => asked.length)).toBe(1);
     const answered = page.waitForEvent('requestfinished');
     await asked.pop()?.continue();
     await answered;
   };
-  return { page, asked, refresh, publish };
+  return { page, asked, fetches, refresh, publish };
 }
 
 const setHidden = (page: Page, isHidden: boolean) =>
@@ -42,21 +53,20 @@ const setHidden = (page: Page, isHidden: boolean) =>
   }, isHidden);
 
 test('a page whose answers take long asks once at a time', async () => {
-  const { page, asked } = await openStream();
+  const { page, asked, fetches } = await openStream();
   await page.clock.runFor(60_000);
   await expect.poll(() => asked.length).toBe(1);
   await page.clock.runFor(60_000);
+  expect(await fetches()).toBe(1);
   await asked[0]?.fulfill({ body: '' });
-  await page.locator('body.stale').waitFor({ state: 'detached' });
-  await page.clock.runFor(5_000);
-  await expect.poll(() => asked.length).toBe(2);
+  await expect.poll(() => page.clock.runFor(5_000).then(() => asked.length)).toBe(2);
 });
 
 test('a page that nobody sees asks nothing, and refreshes as soon as it is seen', async () => {
-  const { page, asked } = await openStream();
+  const { page, asked, fetches } = await openStream();
   await setHidden(page, true);
   await page.clock.runFor(30_000);
-  expect(asked.length).toBe(0);
+  expect(await fetches()).toBe(0);
   await setHidden(page, false);
   await expect.poll(() => asked.length).toBe(1);
 });

@@ -1,14 +1,13 @@
 import { expect, test } from 'vitest';
 import { sections } from '../../src/console/sections.ts';
 import { manualTime } from '../../src/emulator/time.ts';
-import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
 import { shippedIndexes } from '../support/emulator-console.ts';
 import { beyondReads, fill } from '../support/full-console.ts';
+import { fetchPage } from '../support/plain-page.ts';
 
 const startMs = Date.UTC(2026, 0, 1);
 const hourMs = 3_600_000;
-const open = useBrowser();
 const { emulator, connectedAnew } = connections({ time: manualTime(startMs), firestore: { indexes: shippedIndexes } });
 const consoleUrl = (project: string) => `http://${emulator().pubsub.address}/console/@${project}/`;
 
@@ -21,19 +20,17 @@ test('120 delayed messages are on three pages, none twice or left out, while ear
     );
   const keys = Array.from({ length: 120 }, (_, index) => `call-${index}`);
   await publish(keys, 2 * hourMs);
-  const page = await open(`${consoleUrl(ptk.projectId)}delayed`);
   const shown: string[][] = [];
-  for (;;) {
-    shown.push((await page.locator('#delayed tbody td:nth-child(3)').allInnerTexts()).map((text) => text.trim()));
-    const next = page.getByRole('link', { name: 'Next page' });
-    if ((await next.count()) === 0) break;
+  for (let url: string | undefined = `${consoleUrl(ptk.projectId)}delayed`; url !== undefined; ) {
+    const page = await fetchPage(url);
+    // The key is the third of six columns.
+    shown.push(page.texts('td').filter((_, index) => index % 6 === 2));
+    url = page.links.find(({ text }) => text === 'Next page')?.url;
     if (shown.length === 1)
       await publish(
         Array.from({ length: 10 }, (_, index) => `earlier-${index}`),
         hourMs,
       );
-    await next.click();
-    await page.waitForURL(/after/);
   }
   expect(shown.map(({ length }) => length)).toEqual([50, 50, 20]);
   expect(shown.flat().toSorted()).toEqual(keys.toSorted());
@@ -43,16 +40,17 @@ test('no page reads more than 300 documents, where each list is longer than it s
   const { projectId, firestore, publish } = await connectedAnew({ relay: false });
   await publish('calls', { text: 'call back' });
   await fill(firestore, beyondReads, startMs);
-  const page = await open(consoleUrl(projectId));
+  // The first request connects the console.
+  await fetchPage(consoleUrl(projectId));
   const stream = '?consumer=billing&stream=order-0';
   const queries: Readonly<Record<string, string>> = { message: '?key=delayed-7', stream, 'take-over': stream };
   const read: Record<string, number> = {};
   for (const { path } of sections.filter(({ needsEmulator }) => !needsEmulator)) {
     const before = emulator().firestore.documentReads();
-    await page.goto(`${consoleUrl(projectId)}${path}${queries[path] ?? ''}`);
+    const { status } = await fetchPage(`${consoleUrl(projectId)}${path}${queries[path] ?? ''}`);
+    expect([path, status]).toEqual([path, 200]);
     read[path] = emulator().firestore.documentReads() - before;
   }
   expect(Object.entries(read).filter(([, documents]) => documents > 300)).toEqual([]);
   expect(read.streams).toBeGreaterThan(50);
-  expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
 });

@@ -1,11 +1,10 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import type { SubscribeOptions, Toolkit } from '../../src/connect/connect.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
-import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
+import { fetchPage, pageSaying } from '../support/plain-page.ts';
 
-const open = useBrowser();
 const { connected, connectedAnew, emulator } = connections();
 const stream = 'order-17';
 
@@ -21,28 +20,22 @@ async function started(fifo: SubscribeOptions['fifo'] = {}, { relay = true, isDi
   await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { holdMs: 0, ...fifo, ...lane }, pull: { sweepEveryMs: 1_000 } });
   const { url, lines } = await startConsole({ emulator: emulator(), project: ptk.projectId });
   const address = `${url}stream?stream=${stream}&consumer=billing`;
-  const page = await open(address);
+  let page = await fetchPage(address);
+  const press = async (form: Readonly<Record<string, string>>) => (await page.submit(form)).outcome;
   return {
     ptk,
     handled,
     failing,
     lines,
-    page,
     publish: (...numbers: readonly number[]) => publish(ptk, numbers),
-    says: (text: string) =>
-      vi.waitFor(async () => {
-        await page.goto(address);
-        expect(await page.locator('.why').allInnerTexts()).toEqual([expect.stringContaining(text)]);
-      }, 20_000),
-    /** What the form of a button sends; `press` sends it, however old it is. */
-    formOf: (label: string) =>
-      page
-        .locator('form', { has: page.getByText(label, { exact: true }) })
-        .evaluate((form) => Object.fromEntries([...new FormData(form as HTMLFormElement)].map(([name, value]) => [name, String(value)]))),
-    async press(form: Record<string, string>) {
-      const answer = await page.request.post(address, { form, headers: { 'sec-fetch-site': 'same-origin' } });
-      return /role="status">([^<]*)/.exec(await answer.text())?.[1];
+    async says(text: string) {
+      page = await pageSaying(address, text);
+      expect(page.texts('section', 'why')).toEqual([expect.stringContaining(text)]);
     },
+    /** What the form of a button sends; `press` sends it, however old it is. */
+    formOf: (label: string) => page.formOf(label),
+    press,
+    click: (label: string) => press(page.formOf(label)),
   };
 }
 
@@ -51,13 +44,13 @@ async function publish(ptk: Toolkit, numbers: readonly number[]): Promise<void> 
 }
 
 test('a button of an old page changes nothing once the stream has moved', async () => {
-  const { publish, failing, handled, says, page, formOf, press, lines } = await started({ maxAttempts: 1 });
+  const { publish, failing, handled, says, click, formOf, press, lines } = await started({ maxAttempts: 1 });
   failing.add('2');
   await publish(1, 2, 3);
   await says('Number 2 failed');
-  const [retry, skip] = [await formOf('Try 2 again'), await formOf('Skip 2')];
+  const [retry, skip] = [formOf('Try 2 again'), formOf('Skip 2')];
   failing.clear();
-  await page.getByRole('button', { name: 'Try 2 again' }).click();
+  await click('Try 2 again');
   await says('Every number is done.');
 
   expect(await press(skip)).toBe('Nothing was left to do. The stream has come to number 3.');
@@ -74,7 +67,7 @@ test('a number is not skipped that was missing when the page was made, and has c
   await publish(3);
   await says('Number 3 failed');
   // As it was shown before the number came.
-  const form = { ...(await formOf('Handle numbers again')), action: 'fifo.skip', number: '3', version: '1.0' };
+  const form = { ...formOf('Handle numbers again'), action: 'fifo.skip', number: '3', version: '1.0' };
   expect(await press(form)).toContain('Nothing was changed: the stream has moved since the button was shown.');
   failing.clear();
   await says('Every number is done.');
@@ -82,34 +75,32 @@ test('a number is not skipped that was missing when the page was made, and has c
 });
 
 test('the first number of a stream is passed over too, before its consumer has a position', async () => {
-  const { ptk, publish, says, page, formOf, press, handled } = await started({}, { relay: false });
+  const { ptk, publish, says, click, formOf, press, handled } = await started({}, { relay: false });
   const first = { stream, key: '1', text: '1' };
   await ptk.firestore.runTransaction(async (transaction) => void (await ptk.publish('orders', first, { transaction })));
   const { docs } = await ptk.firestore.collection('ptk-outbox').get();
   await docs[0]?.ref.update({ state: 'dead', nextAttemptAt: null });
   await publish(2, 3);
   await says('Number 1 will not come.');
-  const form = await formOf('Skip 1');
-  await page.getByText('Skip 1 …').click();
-  await page.getByRole('button', { name: 'Skip 1', exact: true }).click();
+  const form = formOf('Skip 1');
+  await click('Skip 1');
   await says('Every number is done.');
   expect(await press(form)).toBe('Nothing was left to do. The stream has come to number 3.');
   expect(handled).toEqual(['2', '3']);
 });
 
 test('numbers are handled again once, however often the button is clicked', async () => {
-  const { ptk, publish, says, page, formOf, press } = await started();
+  const { ptk, publish, says, formOf, press } = await started();
   await publish(1, 2, 3);
   await says('Every number is done.');
-  await page.getByText('Handle numbers again …').click();
-  const form = { ...(await formOf('Handle numbers again')), number: '2' };
+  const form = { ...formOf('Handle numbers again'), number: '2' };
   expect(await press(form)).toContain('Numbers from 2 on run again as they come back');
   expect(await press(form)).toContain('Nothing was left to do.');
   expect(await ptk.streams.status('billing', stream)).toMatchObject({ last: 1, round: 1 });
 });
 
 test('a stream follows the new counter of its publisher', async () => {
-  const { ptk, publish, says, page, handled } = await started();
+  const { ptk, publish, says, click, handled } = await started();
   await publish(1, 2);
   await says('Every number is done.');
   await ptk.firestore.doc(`ptk-streams/${stream}`).delete();
@@ -118,21 +109,20 @@ test('a stream follows the new counter of its publisher', async () => {
   const anew = await connected({ projectId: ptk.projectId });
   await anew.publish('orders', { stream, key: 'again', text: 'again' });
   await says('The counter of the publisher was made anew');
-  await page.getByText('Go on with the new counter …').click();
-  await page.getByRole('button', { name: 'Go on with the new counter' }).click();
+  await click('Go on with the new counter');
   await says('Every number is done.');
   expect(handled).toEqual(['1', '2', 'again']);
 });
 
 test('a stream that goes to a lane is handled here again', async () => {
-  const { ptk, publish, failing, says, page, handled, lines } = await started({ maxAttempts: 1 }, { isDiverted: true });
+  const { ptk, publish, failing, says, click, handled, lines } = await started({ maxAttempts: 1 }, { isDiverted: true });
   await ptk.pubsub.createTopic('lane');
   failing.add('2');
   await publish(1, 2, 3);
   await says('Its messages go to the topic lane, from number 2 on.');
-  await page.getByRole('button', { name: 'Go on here' }).click();
+  await click('Go on here');
   await says('Every number is done.');
   await publish(4);
-  await vi.waitFor(() => expect(handled).toEqual(['1', '4']), 20_000);
+  await expect.poll(() => handled).toEqual(['1', '4']);
   expect(lines).toHaveLength(1);
 });

@@ -1,6 +1,7 @@
 import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, inject, onTestFinished } from 'vitest';
 import { quietChromium } from './chromium.ts';
+import { hangMs } from './until.ts';
 
 /** What a page did that no page may do. */
 export type Faults = { readonly dialogs: string[]; readonly errors: string[]; readonly strangers: string[] };
@@ -10,12 +11,13 @@ export function useBrowser() {
   const executablePath = inject('chromium');
   let browser: Browser;
   beforeAll(async () => {
-    if (executablePath) browser = await chromium.launch({ executablePath, args: quietChromium });
+    if (executablePath) browser = await chromium.launch({ executablePath, args: quietChromium, timeout: hangMs });
   });
   beforeEach(({ skip }) => skip(!executablePath, 'there is no chromium'));
   afterAll(() => browser?.close());
   return async function open(url: string): Promise<Page & { readonly faults: Faults }> {
     const context: BrowserContext = await browser.newContext({ baseURL: url });
+    context.setDefaultTimeout(hangMs);
     onTestFinished(() => context.close());
     const page = await context.newPage();
     const faults: Faults = { dialogs: [], errors: [], strangers: [] };
