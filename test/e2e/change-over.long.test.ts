@@ -15,7 +15,7 @@ async function printedBy(script: string): Promise<string> {
     .replace(/:(8085|8080)\b/g, (_, port) => `:${port === '8085' ? pubsub : firestore}`)
     .replace(/npx (?:--yes )?pubsub-toolkit (emulator(?: env)?)/g, `"${process.execPath}" "${resolve('dist/src/cli/main.js')}" $1 ${ports}`)
     .replace('0.0.0.0', '127.0.0.1');
-  const env = { PATH: process.env.PATH };
+  const env = { PATH: process.env.PATH, NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE };
   return (await promisify(execFile)('sh', ['-ec', `trap 'kill $!' EXIT\n${here}`], { cwd: 'terraform', env })).stdout;
 }
 

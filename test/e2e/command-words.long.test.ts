@@ -9,7 +9,10 @@ const main = 'dist/src/cli/main.js';
 
 /** The command as a process of its own, in an empty environment: its exit code, and what it prints. */
 async function command(line: string, ...node: string[]): Promise<readonly [code: number, stdout: string, stderr: string]> {
-  const options = { cwd: root, env: { PATH: process.env.PATH, METADATA_SERVER_DETECTION: 'none' } };
+  const options = {
+    cwd: root,
+    env: { PATH: process.env.PATH, NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE, METADATA_SERVER_DETECTION: 'none' },
+  };
   return promisify(execFile)(process.execPath, [...node, main, ...line.split(' ')], options).then(
     ({ stdout, stderr }) => [0, stdout, stderr],
     ({ code, stdout, stderr }: { code: number; stdout: string; stderr: string }) => [code, stdout, stderr],

@@ -1,6 +1,6 @@
 import { createServer, type Server } from 'node:http';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { system } from '../../src/shared/core/time.ts';
 import { cursorKeyOf, freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
@@ -8,12 +8,12 @@ import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { type Backend, startBackend } from '../support/backend.ts';
+import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 import { gate } from '../support/manual-system.ts';
 import { firestoreClient } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
-const projectId = 'ptk-crash';
 let emulator: Backend;
 let pubsub: PubSub;
 let db: ReturnType<typeof firestoreClient>;
@@ -22,7 +22,10 @@ let sink: Server;
 let seen: string[] = [];
 let onSeen: (body: string) => Promise<void> = async () => {};
 
-beforeAll(async () => {
+beforeEach(async () => {
+  const projectId = newProjectId();
+  seen = [];
+  onSeen = async () => {};
   sink = createServer(async (request, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk);
@@ -39,19 +42,19 @@ beforeAll(async () => {
     GOOGLE_CLOUD_PROJECT: projectId,
     CONSUMER: 'c',
     SINK: `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`,
-    FIFO_LEASE_MS: '1000',
+    FIFO_LEASE_MS: String(emulator.leaseMs),
     FIFO_SWEEP_AFTER_MS: '1000',
-    DEDUP_LEASE_MS: '1000',
-    OUTBOX_RELAY_LEASE_MS: '1000',
+    DEDUP_LEASE_MS: String(emulator.leaseMs),
+    OUTBOX_RELAY_LEASE_MS: String(emulator.leaseMs),
   });
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
   await pubsub.createTopic('orders');
   const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { nanos: 300_000_000 } };
-  await pubsub.topic('orders').createSubscription('orders', { pushConfig: { pushEndpoint: fifo.url }, retryPolicy });
+  await pubsub.topic('orders').createSubscription('orders', { pushConfig: { pushEndpoint: fifo.url }, retryPolicy, ...longAckDeadline });
 });
 
-afterAll(async () => {
+afterEach(async () => {
   await Promise.all([fifo.kill(), pubsub.close(), db.terminate()]);
   sink.closeAllConnections();
   sink.close();
@@ -74,7 +77,6 @@ const swept = async () => {
 
 describe('functions/fifo and kill -9', () => {
   test('a process killed in its handler holds its stream for one lease; then the number runs again, and the others after it', async () => {
-    seen = [];
     const entered = gate();
     onSeen = async (body) => {
       if (body !== 'a' || seen.length > 1) return;
@@ -85,30 +87,28 @@ describe('functions/fifo and kill -9', () => {
     await entered.opened;
     await fifo.kill();
     expect((await db.doc('ptk-cursors/c~killed').get()).get('runId')).not.toBe('');
+    emulator.expireLeases();
     await fifo.restart();
     await expect.poll(swept).toEqual(['a', 'a', 'b', 'c']);
   });
 
   test('what a dead publisher numbered and never sent is sent by the relay, in order', async () => {
-    seen = [];
-    onSeen = async () => {};
     // A publisher that dies after the commit sends nothing more.
     const dying = sequencer({ publisher: { publish: () => Promise.reject(new Error('killed')) }, options: { handoffMs: 1_000 } });
     await publishAll('left', ['x', 'y', 'z'], dying);
+    let published = 0;
     const relay = async (): Promise<number> => {
       const response = await fetch(`${fifo.url}/relay`, { method: 'POST' });
-      const { published } = (await response.json()) as { published: number };
-      return published > 0 ? published : relay();
+      published += ((await response.json()) as { published: number }).published;
+      return published;
     };
-    expect(await relay()).toBe(3);
+    await expect.poll(relay).toBe(3);
     await expect.poll(swept).toEqual(['x', 'y', 'z']);
     const entries = await db.collection('ptk-outbox').where('stream', '==', 'left').get();
     expect(entries.docs.map((entry) => entry.get('state'))).toEqual(['published', 'published', 'published']);
   });
 
   test('what was parked, and forgotten by a process that died before it looked, is run by the sweep', async () => {
-    seen = [];
-    onSeen = async () => {};
     const store = firestoreFifoStore(db, system.clock);
     const cursor = { ...freshCursor(5, 1), rev: 2, last: 1, started: 1, leaseMs: 1_000 };
     await store.put(cursorKeyOf('c', 'forgotten'), cursor, 'absent', 'forever');

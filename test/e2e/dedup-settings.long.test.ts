@@ -8,8 +8,9 @@ import { type Backend, startBackend } from '../support/backend.ts';
 import { type Deployed, post, pushBody, startFunction } from '../support/deployables.ts';
 import { listenTo } from '../support/received.ts';
 import { type RedisServer, startRedisServer } from '../support/redis-server.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
-const projectId = `ptk-dedup-settings-${process.pid}`;
+const projectId = newProjectId();
 let emulator: Backend;
 let pubsub: PubSub;
 let redis: RedisServer;
@@ -47,7 +48,6 @@ beforeAll(async () => {
     CONSUMER: 'c',
     SINK: `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`,
     REDIS_URL: redis.url,
-    DEDUP_STORE_TIMEOUT_MS: '500',
   };
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
 });
@@ -104,14 +104,16 @@ describe('functions/dedup', () => {
     const body = pushBody({ 'ptk-key': 'k', traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }, 'x');
     expect([await post(dedup.url, body), await post(dedup.url, body)]).toEqual([204, 204]);
     expect(ran).toEqual(['x', 'x']);
-    expect(dedup.log).toContainEqual(
-      expect.objectContaining({
-        message: 'would not have run',
-        reason: 'duplicate',
-        key: 'k',
-        'logging.googleapis.com/trace': `projects/${projectId}/traces/0af7651916cd43dd8448eb211c80319c`,
-      }),
-    );
+    await expect
+      .poll(() => dedup.log)
+      .toContainEqual(
+        expect.objectContaining({
+          message: 'would not have run',
+          reason: 'duplicate',
+          key: 'k',
+          'logging.googleapis.com/trace': `projects/${projectId}/traces/0af7651916cd43dd8448eb211c80319c`,
+        }),
+      );
   });
 
   test('SINK=topic: a number whose message ends here goes on as a tombstone', async () => {
@@ -121,7 +123,7 @@ describe('functions/dedup', () => {
     const numbered = (sequence: string) => ({ 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': sequence });
     expect(await post(dedup.url, pushBody(numbered('1'), 'x', 'm1'))).toBe(204);
     expect(await post(dedup.url, pushBody(numbered('2'), 'x', 'm2'))).toBe(204);
-    const [first, second] = await out.count(2);
+    const [first, second] = (await out.count(2)).toSorted((a, b) => Number(a.attributes['ptk-seq']) - Number(b.attributes['ptk-seq']));
     expect(first?.data.toString()).toBe('x');
     expect(second?.attributes).toMatchObject({ ...numbered('2'), 'ptk-tombstone': 'duplicate' });
     await out.close();
@@ -138,14 +140,15 @@ describe('functions/dedup', () => {
        exports.default = async () => { appendFileSync(${JSON.stringify(runs)}, 'x'); await new Promise(() => {}); };
        exports.reconcile = async (record) => { appendFileSync(${JSON.stringify(asked)}, record.key); return 'done'; };`,
     );
-    const settings = { DEDUP_EFFECTS: 'external', SINK: `module:${module}`, CONSUMER: 'charges', DEDUP_LEASE_MS: '1000' };
+    const settings = { DEDUP_EFFECTS: 'external', SINK: `module:${module}`, CONSUMER: 'charges', DEDUP_LEASE_MS: String(emulator.leaseMs) };
     const dying = await start(settings);
     const body = pushBody({ 'ptk-key': 'charge-7' }, 'x');
     post(dying.url, body).catch(() => undefined);
     await expect.poll(() => readOr(runs)).toBe('x');
     await dying.kill();
     const next = await start(settings);
-    await expect.poll(() => post(next.url, body), { timeout: 10_000 }).toBe(204);
+    emulator.expireLeases();
+    expect(await post(next.url, body)).toBe(204);
     expect([await readOr(runs), await readOr(asked)]).toEqual(['x', 'charge-7']);
   });
 
@@ -156,7 +159,9 @@ describe('functions/dedup', () => {
       /leaseMs is 59999; it must be at least 60000, the ack deadline in force/,
     );
     const fitting = await start({ SUBSCRIPTION: 'checked', DEDUP_LEASE_MS: '60000' });
-    expect(fitting.log).toContainEqual(expect.objectContaining({ severity: 'WARNING', reason: expect.stringContaining('retryPolicy') }));
+    await expect
+      .poll(() => fitting.log)
+      .toContainEqual(expect.objectContaining({ severity: 'WARNING', reason: expect.stringContaining('retryPolicy') }));
   });
 
   // The last: it leaves the others without a Redis.
@@ -166,7 +171,8 @@ describe('functions/dedup', () => {
   ])('DEDUP_ON_OUTAGE=%s while Redis is down answers %d', async (onOutage, status, effects) => {
     ran = [];
     await emptyRedis();
-    const dedup = await start({ STORE: 'redis', DEDUP_ON_OUTAGE: onOutage, CONSUMER: onOutage });
+    // The timeout is expected to expire: the only store call of this test goes to a Redis that is down.
+    const dedup = await start({ STORE: 'redis', DEDUP_STORE_TIMEOUT_MS: '500', DEDUP_ON_OUTAGE: onOutage, CONSUMER: onOutage });
     await redis.kill();
     expect(await post(dedup.url, pushBody({ 'ptk-key': 'k' }, 'x'))).toBe(status);
     expect(ran).toEqual(effects);

@@ -1,7 +1,8 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { longAckDeadline, untilAcked } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 
@@ -24,7 +25,7 @@ beforeAll(async () => {
   await Promise.all(['ledger', 'plain', 'final', 'other', 'dead'].map((topic) => pubsub.createTopic(topic)));
   [final, dead] = await Promise.all([listenTo(pubsub, 'final'), listenTo(pubsub, 'dead')]);
   for (const [name, running] of Object.entries(functions))
-    await pubsub.topic(name).createSubscription(name, { pushConfig: { pushEndpoint: running.url } });
+    await pubsub.topic(name).createSubscription(name, { pushConfig: { pushEndpoint: running.url }, ...longAckDeadline });
   const tasks = cloudTasksClient(projectId, emulator.tasks.address);
   await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue } });
   await tasks.close();
@@ -86,7 +87,7 @@ describe('what can never be delayed is one dead letter with its reason, and no t
     expect(letter?.data.toString()).toBe(secret);
     const line = { severity: 'WARNING', messageId, reason: 'malformed', detail: expect.stringMatching(detail) };
     await expect.poll(() => functions[name]?.log).toContainEqual(expect.objectContaining(line));
-    await expect.poll(() => emulator.pubsub.backlog()).toBe(0);
+    await untilAcked(emulator, projectId, name, 'dead-test', 'final-test');
     expect([dead.messages.length, final.messages.length, emulator.tasks.pending().length]).toEqual([before + 1, 0, 0]);
   });
 });
@@ -109,15 +110,15 @@ describe('a message that is too large', () => {
     expect(letter?.data.equals(data)).toBe(true);
     const line = { severity: 'WARNING', messageId, reason: 'tooLarge', detail: expect.stringMatching(detail) };
     await expect.poll(() => functions[name]?.log).toContainEqual(expect.objectContaining(line));
-    await expect.poll(() => emulator.pubsub.backlog()).toBe(0);
+    await untilAcked(emulator, projectId, name, 'dead-test', 'final-test');
     expect([dead.messages.length, final.messages.length, emulator.tasks.pending().length]).toEqual([before + 1, 0, 0]);
   });
 
   test('by 200 bytes less is none: it becomes a task', async () => {
     const before = dead.messages.length;
-    await pubsub.topic('ledger').publishMessage({ data: Buffer.alloc(9_999_700, secret), attributes: { 'ptk-delay-ms': '60000' } });
+    await pubsub.topic('ledger').publishMessage({ data: Buffer.alloc(9_999_700, secret), attributes: { 'ptk-delay-ms': '6000000' } });
     await expect.poll(() => emulator.tasks.pending().length).toBe(1);
-    await expect.poll(() => emulator.pubsub.backlog()).toBe(0);
+    await untilAcked(emulator, projectId, 'ledger', 'dead-test', 'final-test');
     expect([dead.messages.length, final.messages.length]).toEqual([before, 0]);
   });
 });
@@ -142,7 +143,7 @@ test('a topic that is the first and the final one is told at the start, by both 
       subscription: `projects/${projectId}/subscriptions/both`,
       topic: `projects/${projectId}/topics/final`,
     };
-    await vi.waitFor(() => expect(running.log).toContainEqual(told), { timeout: 10_000 });
+    await expect.poll(() => running.log).toContainEqual(told);
   } finally {
     await running.kill();
   }

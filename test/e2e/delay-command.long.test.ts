@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runDelay } from '../../src/cli/delay.ts';
 import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
 import { runDoctor } from '../../src/cli/doctor.ts';
@@ -41,9 +41,7 @@ beforeAll(async () => {
   time = manualTime(Date.now() - 300 * minute);
   const port = String(await freePort());
   emulator = await startBackend({ time, appEngineUrl: `http://127.0.0.1:${port}` });
-  const own = { PATH: process.env.PATH ?? '', METADATA_SERVER_DETECTION: 'none' };
-  // The clients of Firestore and Pub/Sub look into the environment of their process.
-  for (const [name, value] of Object.entries(emulator.env)) vi.stubEnv(name, value);
+  const own = { PATH: process.env.PATH ?? '', METADATA_SERVER_DETECTION: 'none', STORE_TIMEOUT_MS: '60000' };
   env = { ...own, ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, TASK_QUEUES: q, RELEASE_SERVICE: 'default' };
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
@@ -61,7 +59,6 @@ afterAll(async () => {
   appEngine.kill('SIGKILL');
   await Promise.all([final.close(), tasks.close(), db.terminate(), pubsub.close()]);
   await emulator.close();
-  vi.unstubAllEnvs();
 });
 
 /** The command in this process, which is quicker: its exit code, and each line. */
@@ -98,7 +95,9 @@ async function schedule(id: string, queue: string, inMinutes = 10): Promise<numb
 /** What has come, each message as often as it did, once there are so many. */
 async function come(messages: number): Promise<string[]> {
   await final.count(messages);
-  await emulator.untilEmpty();
+  // An advance does not wait for a slow release, which would otherwise go on while the test moves time again.
+  await expect.poll(() => emulator.tasks.dispatching()).toBe(0);
+  await emulator.untilEmpty(projectId, 'final-test');
   return final.messages.map(({ data }) => data.toString());
 }
 

@@ -1,7 +1,7 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
-import { type Backend, startBackend } from '../support/backend.ts';
+import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 
@@ -21,7 +21,7 @@ beforeAll(async () => {
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   await Promise.all(['source', 'final', 'dead'].map((topic) => pubsub.createTopic(topic)));
   [final, dead] = await Promise.all([listenTo(pubsub, 'final'), listenTo(pubsub, 'dead')]);
-  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url } });
+  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
   const tasks = cloudTasksClient(projectId, emulator.env.CLOUD_TASKS_EMULATOR_HOST);
   await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue } });
   await tasks.close();

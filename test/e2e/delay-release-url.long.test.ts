@@ -6,6 +6,7 @@ import { createIdentity } from '../../src/emulator/oidc.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { realTime } from '../../src/emulator/time.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { longAckDeadline, untilAcked } from '../support/backend.ts';
 import { type Deployed, post, startAppEngine, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 
@@ -34,7 +35,7 @@ beforeAll(async () => {
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   await Promise.all([pubsub.createTopic('source'), pubsub.createTopic('final')]);
   final = await listenTo(pubsub, 'final');
-  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url } });
+  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
   tasks = cloudTasksClient(projectId, emulator.tasks.address);
   await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue } });
 });
@@ -114,7 +115,9 @@ describe('a release that tasks call by its URL', () => {
     const [before, published] = [release.log.length, final.messages.length];
     const token = await tokenOf();
     expect(await call({ ...byTask, ...(token !== undefined && { authorization: `Bearer ${token}` }) })).toBe(403);
-    const lines = () => release.log.slice(before).map(({ severity, message, reason }) => [severity, message, reason]);
+    // Lines about an earlier release may still be on their way.
+    const refusals = () => release.log.slice(before).filter(({ message }) => String(message).includes('refused'));
+    const lines = () => refusals().map(({ severity, message, reason }) => [severity, message, reason]);
     const refused = ['INFO', 'call refused: no task of our queues', reason];
     await expect.poll(lines).toEqual([...(detail ? [['WARNING', 'token refused', expect.stringMatching(detail)]] : []), refused]);
     expect(final.messages.length).toBe(published);
@@ -136,7 +139,7 @@ describe('a release that tasks call by its URL', () => {
     const authorization = `Bearer ${await old(64 * 60_000)}`;
     expect([await call({ ...byTask, authorization }), await call({ ...byTask, authorization })]).toEqual([200, 200]);
     await final.count(before + 1);
-    await expect.poll(() => emulator.pubsub.backlog()).toBe(0);
+    await untilAcked(emulator, projectId, 'final-test');
     expect(final.messages.slice(before).map(({ data }) => data.toString())).toEqual(['x']);
   });
 });

@@ -1,9 +1,10 @@
 import { Buffer } from 'node:buffer';
 import { PubSub } from '@google-cloud/pubsub';
+import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePort } from '../../src/cli/processes.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
-import { type Backend, startBackend } from '../support/backend.ts';
+import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, post, startAppEngine, startFunction } from '../support/deployables.ts';
 import { isOfficial } from '../support/official.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
@@ -14,27 +15,43 @@ let emulator: Backend;
 let pubsub: PubSub;
 let delay: Deployed;
 let appEngine: Deployed;
+let tasks: CloudTasksClient;
 let final: Inbox;
 
 beforeAll(async () => {
   const port = String(await freePort());
   emulator = await startBackend({ appEngineUrl: `http://127.0.0.1:${port}` });
-  const env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC: 'final', TASK_QUEUES: queue };
+  // With a hold, the speed of the machine would decide whether a message gets a task.
+  const env = { ...emulator.env, DELAY_HOLD_MS: '0', GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC: 'final', TASK_QUEUES: queue };
   [delay, appEngine] = await Promise.all([startFunction('delay', env), startAppEngine({ ...env, PORT: port })]);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   await Promise.all([pubsub.createTopic('source'), pubsub.createTopic('final')]);
   final = await listenTo(pubsub, 'final');
-  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url } });
-  const tasks = cloudTasksClient(projectId, emulator.env.CLOUD_TASKS_EMULATOR_HOST);
+  await pubsub.topic('source').createSubscription('source', { pushConfig: { pushEndpoint: delay.url }, ...longAckDeadline });
+  tasks = cloudTasksClient(projectId, emulator.env.CLOUD_TASKS_EMULATOR_HOST);
   await tasks.createQueue({ parent: queue.slice(0, queue.indexOf('/queues/')), queue: { name: queue } });
-  await tasks.close();
 });
 
 afterAll(async () => {
-  await Promise.all([delay.kill(), appEngine.kill(), final.close()]);
+  await Promise.all([delay.kill(), appEngine.kill(), final.close(), tasks.close()]);
   await pubsub.close();
   await emulator.close();
 });
+
+/** Publishes while the queue is paused, checks that the deliveries make one task, and then that the message arrives once. */
+async function expectOneTask(body: string, deliveries: number): Promise<void> {
+  const before = final.messages.length;
+  await expect.poll(() => emulator.tasks.pending()).toEqual([]);
+  await tasks.pauseQueue({ name: queue });
+  const messageId = await pubsub.topic('source').publishMessage({ data: Buffer.from(body), attributes: { 'ptk-delay-ms': '300' } });
+  const acks = () => delay.log.filter((line) => line.messageId === messageId && line.message === 'acked');
+  await expect.poll(acks).toHaveLength(deliveries);
+  expect(emulator.tasks.pending()).toHaveLength(1);
+  await tasks.resumeQueue({ name: queue });
+  await expect.poll(() => emulator.tasks.pending()).toEqual([]);
+  await emulator.untilEmpty(projectId, 'source', 'final-test');
+  expect(final.messages.slice(before).map(({ data }) => data.toString())).toEqual([body]);
+}
 
 describe('delay, from topic to topic', () => {
   test('a message comes when it is due and not before, whole', async () => {
@@ -54,21 +71,14 @@ describe('delay, from topic to topic', () => {
 
   test('a source message that is delivered twice makes one task', async () => {
     emulator.faults.add({ kind: 'duplicate', resource: '/subscriptions/source', times: 1 });
-    const before = final.messages.length;
-    await pubsub.topic('source').publishMessage({ data: Buffer.from('a'), attributes: { 'ptk-delay-ms': '300' } });
-    await pubsub.topic('source').publishMessage({ data: Buffer.from('last'), attributes: { 'ptk-delay-ms': '900' } });
-    const messages = (await final.count(before + 2)).slice(before);
-    expect(messages.map(({ data }) => data.toString())).toEqual(['a', 'last']);
+    await expectOneTask('a', 2);
     expect(emulator.faults.counts().duplicate).toBe(1);
   });
 
   test('a task whose creation got no answer is one task', async () => {
     emulator.faults.add({ kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', times: 2 });
-    const before = final.messages.length;
-    await pubsub.topic('source').publishMessage({ data: Buffer.from('b'), attributes: { 'ptk-delay-ms': '200' } });
-    await pubsub.topic('source').publishMessage({ data: Buffer.from('last'), attributes: { 'ptk-delay-ms': '2500' } });
-    const messages = (await final.count(before + 2)).slice(before);
-    expect(messages.map(({ data }) => data.toString())).toEqual(['b', 'last']);
+    await expectOneTask('b', 1);
+    expect(emulator.faults.counts()['answer-lost']).toBeGreaterThan(0);
   });
 
   test('a message without a due time goes on at once, with a key', async () => {

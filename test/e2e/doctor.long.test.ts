@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
 import { runDoctor } from '../../src/cli/doctor.ts';
 import type { Emulator } from '../../src/emulator/server.ts';
@@ -37,8 +37,6 @@ let env: Record<string, string>;
 
 beforeAll(async () => {
   emulator = await startEmulator();
-  // The clients of Firestore and Pub/Sub look into the environment of their process.
-  for (const [name, value] of Object.entries(emulator.env)) vi.stubEnv(name, value);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
   tasks = cloudTasksClient(projectId, emulator.tasks.address);
@@ -55,7 +53,6 @@ beforeAll(async () => {
 afterAll(async () => {
   await Promise.all([db.terminate(), pubsub.close(), tasks.close()]);
   await emulator.close();
-  vi.unstubAllEnvs();
 });
 
 /** The built command, which `npx pubsub-toolkit` takes a second to find. */

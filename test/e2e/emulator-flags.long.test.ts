@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { firestoreClient, pubsubClient } from '../support/targets.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
@@ -20,8 +20,14 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-function emulatorCommand(...args: string[]) {
-  const child = spawn(process.execPath, ['dist/src/cli/main.js', 'emulator', ...args], { cwd: root, stdio: ['ignore', 'pipe', 'pipe'] });
+const emulatorCommand = (...args: string[]) => emulatorCommandIn(process.env, args);
+
+function emulatorCommandIn(env: NodeJS.ProcessEnv, args: readonly string[]) {
+  const child = spawn(process.execPath, ['dist/src/cli/main.js', 'emulator', ...args], {
+    cwd: root,
+    env,
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   children.add(child);
   const errors: Buffer[] = [];
   child.stderr.on('data', (chunk) => errors.push(chunk));
@@ -151,9 +157,8 @@ describe('pubsub-toolkit emulator env', () => {
       'export METADATA_SERVER_DETECTION=none',
       'export GOOGLE_CLOUD_PROJECT=ptk-test',
     ]);
-    vi.stubEnv('GOOGLE_CLOUD_PROJECT', undefined);
-    expect(await printed()).toContain('export GOOGLE_CLOUD_PROJECT=local');
-    vi.unstubAllEnvs();
+    const withoutProject = await emulatorCommandIn({ ...process.env, GOOGLE_CLOUD_PROJECT: undefined }, ['env']).ended;
+    expect(withoutProject.stdout.split('\n')).toContain('export GOOGLE_CLOUD_PROJECT=local');
     expect(await printed('--pubsub-port', '9000')).toContain('export PUBSUB_EMULATOR_HOST=127.0.0.1:9000');
     const data = join(folder, 'data');
     const { addresses } = await running('--data-dir', data);

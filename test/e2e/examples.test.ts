@@ -15,6 +15,7 @@ import { root, textOf } from '../rules/source.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { type Deployed, startAppEngine } from '../support/deployables.ts';
 import { listenTo } from '../support/received.ts';
+import { seed } from '../support/seed.ts';
 
 /** The examples of the documents, as they stand there, on the emulator that a user would start. */
 let emulator: Backend;
@@ -23,8 +24,9 @@ let pubsub: PubSub;
 
 beforeAll(async () => {
   const port = String(await freePort());
-  emulator = await startBackend({ appEngineUrl: `http://127.0.0.1:${port}` });
+  emulator = await startBackend({ faults: { seed, rules: [] }, appEngineUrl: `http://127.0.0.1:${port}` });
   const env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'ptk-example' };
+  // The examples make their clients without options, so these read `process.env`.
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
   appEngine = await startAppEngine({ ...env, PORT: port, FINAL_TOPIC: 'due', TASK_QUEUES: queue });
   pubsub = new PubSub();

@@ -1,6 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runFifo } from '../../src/cli/fifo.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
 import { system } from '../../src/shared/core/time.ts';
@@ -22,13 +22,11 @@ beforeAll(async () => {
   emulator = await startBackend();
   db = firestoreClient(emulator.firestore.address, projectId);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
-  for (const [name, value] of Object.entries(emulator.env)) vi.stubEnv(name, value);
 });
 
 afterAll(async () => {
   await Promise.all([db.terminate(), pubsub.close()]);
   await emulator.close();
-  vi.unstubAllEnvs();
 });
 
 const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c' };
@@ -37,7 +35,7 @@ const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c' };
 async function told(...args: string[]): Promise<readonly [number, string]> {
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);
-  return runFifo(args, environment, print).then(
+  return runFifo(args, { ...emulator.env, ...environment }, print).then(
     (code) => [code, lines.join('\n')],
     (error: unknown) => [1, textOf(error)],
   );

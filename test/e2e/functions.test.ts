@@ -4,7 +4,8 @@ import { cloudEvent } from '@google-cloud/functions-framework';
 import { getTestServer } from '@google-cloud/functions-framework/testing';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Backend, startBackend } from '../support/backend.ts';
+import { manualTime } from '../../src/emulator/time.ts';
+import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, post, pushBody, startFunction } from '../support/deployables.ts';
 import { firestoreClient } from '../support/targets.ts';
 
@@ -15,6 +16,7 @@ type Call = {
   readonly atMs: number;
 };
 
+const time = manualTime(Date.now());
 let env: Record<string, string>;
 let emulator: Backend;
 let pubsub: PubSub;
@@ -24,25 +26,18 @@ let fifo: Deployed;
 let sink: Server;
 let calls: Call[] = [];
 let answers: number[] = [];
-let onCall = () => {};
-const calledTimes = (times: number) =>
-  new Promise<void>((resolve) => {
-    onCall = () => calls.length >= times && resolve();
-    onCall();
-  });
 
 beforeAll(async () => {
   sink = createServer(async (request, response) => {
     const chunks: Buffer[] = [];
     for await (const chunk of request) chunks.push(chunk);
-    calls.push({ headers: request.headers, body: JSON.parse(Buffer.concat(chunks).toString()), atMs: performance.now() });
+    calls.push({ headers: request.headers, body: JSON.parse(Buffer.concat(chunks).toString()), atMs: time.nowMs() });
     response.writeHead(answers.shift() ?? 200).end();
-    onCall();
   });
   await new Promise<void>((resolve) => sink.listen(0, '127.0.0.1', resolve));
   const address = sink.address();
   const sinkUrl = `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`;
-  emulator = await startBackend();
+  emulator = await startBackend({ time });
   env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK: sinkUrl };
   [dedup, fifo] = await Promise.all([startFunction('dedup', env), startFunction('fifo', { ...env, CONSUMER: 'f' })]);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
@@ -137,13 +132,13 @@ describe('functions/dedup', () => {
     answers = [500, 500];
     await pubsub.createTopic('again');
     const retryPolicy = { minimumBackoff: { nanos: 200_000_000 }, maximumBackoff: { seconds: 1 } };
-    await pubsub.topic('again').createSubscription('again', { pushConfig: { pushEndpoint: dedup.url }, retryPolicy });
+    await pubsub.topic('again').createSubscription('again', { pushConfig: { pushEndpoint: dedup.url }, retryPolicy, ...longAckDeadline });
     await pubsub.topic('again').publishMessage({ data: Buffer.from('x') });
-    await calledTimes(3);
-    await emulator.untilEmpty();
+    await expect.poll(() => time.advance(50).then(() => calls.length), { interval: 5 }).toBe(3);
+    await emulator.untilEmpty(projectId, 'again');
     expect(calls.map(({ body }) => body.message.messageId)).toEqual(Array(3).fill(calls[0]?.body.message.messageId));
     const waits = calls.slice(1).map(({ atMs }, index) => atMs - (calls[index]?.atMs ?? 0));
-    expect(waits.filter((waitMs) => waitMs < 199)).toEqual([]);
+    expect(waits.map((waitMs) => waitMs >= 200)).toEqual([true, true]);
   });
 
   test('G93: with retry off the trigger acks whatever the function answers, and the message is dropped', async () => {
@@ -162,10 +157,11 @@ describe('functions/dedup', () => {
     const address = trigger.address();
     const pushEndpoint = `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`;
     await pubsub.createTopic('dropped');
-    await pubsub.topic('dropped').createSubscription('dropped', { pushConfig: { pushEndpoint }, ackDeadlineSeconds: 10 });
+    await pubsub.topic('dropped').createSubscription('dropped', { pushConfig: { pushEndpoint }, ...longAckDeadline });
     for (const data of ['lost', 'next']) {
       await pubsub.topic('dropped').publishMessage({ data: Buffer.from(data) });
-      await emulator.untilEmpty();
+      await time.settled();
+      await emulator.untilEmpty(projectId, 'dropped');
     }
     trigger.close();
     expect(statuses).toEqual([500, 204]);

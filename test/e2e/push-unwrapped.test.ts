@@ -2,6 +2,7 @@ import { createServer, type Server } from 'node:http';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
+import { longAckDeadline } from '../support/backend.ts';
 import { type Deployed, post, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 
@@ -50,7 +51,7 @@ async function pushed(topic: string, writeMetadata: boolean, messages: { data?: 
   const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { seconds: 1 } };
   await pubsub
     .topic(topic)
-    .createSubscription(topic, { pushConfig: { pushEndpoint: dedup.url, noWrapper: { writeMetadata } }, retryPolicy });
+    .createSubscription(topic, { pushConfig: { pushEndpoint: dedup.url, noWrapper: { writeMetadata } }, retryPolicy, ...longAckDeadline });
   for (const message of messages) {
     await pubsub.topic(topic).publishMessage(message);
     await expect.poll(() => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${topic}`)).toBe(0);

@@ -1,6 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { runRedrive } from '../../src/cli/redrive.ts';
 import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
@@ -22,13 +22,11 @@ beforeAll(async () => {
   emulator = await startBackend();
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
-  for (const [name, value] of Object.entries(emulator.env)) vi.stubEnv(name, value);
 });
 
 afterAll(async () => {
   await Promise.all([pubsub.close(), db.terminate()]);
   await emulator.close();
-  vi.unstubAllEnvs();
 });
 
 /** What the command prints: it ends after the letter that there is, and does not wait for more. */
@@ -36,7 +34,7 @@ async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
   await runRedrive(
     ['--subscription', 'dead', '--limit', '1', ...args],
-    { GOOGLE_CLOUD_PROJECT: projectId },
+    { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId },
     (line: string) => void lines.push(line),
   );
   return lines;
@@ -67,7 +65,7 @@ test('a message that failed until Pub/Sub gave it up is shown, sent again once a
   });
   onTestFinished(() => pull.close());
   await pubsub.topic('payments').publishMessage({ data: Buffer.from('10 EUR'), attributes: { 'ptk-key': 'order-17' } });
-  await expect.poll(() => verdicts, { timeout: 10_000 }).toEqual(Array(5).fill('failed'));
+  await expect.poll(() => verdicts).toEqual(Array(5).fill('failed'));
 
   const [shown = '', counts] = await asked('--list', '--json');
   const source = `projects/${projectId}/subscriptions/payments`;
@@ -79,5 +77,5 @@ test('a message that failed until Pub/Sub gave it up is shown, sent again once a
   expect(lines).toEqual([expect.any(String), expect.stringMatching(/ accepted$/), '{"redrive":{"accepted":1,"kept":0,"left":0}}']);
   await expect.poll(() => verdicts.slice(5)).toEqual(['processed']);
   expect(ran).toEqual(['10 EUR']);
-  await emulator.untilEmpty();
+  await emulator.untilEmpty(projectId, 'payments', 'dead');
 });

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { runRedrive } from '../../src/cli/redrive.ts';
 import { manualTime } from '../../src/emulator/time.ts';
 import { system } from '../../src/shared/core/time.ts';
@@ -27,13 +27,11 @@ beforeAll(async () => {
   emulator = await startBackend({ time: manualTime(Date.now()) });
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
-  for (const [name, value] of Object.entries(emulator.env)) vi.stubEnv(name, value);
 });
 
 afterAll(async () => {
   await Promise.all([pubsub.close(), db.terminate()]);
   await emulator.close();
-  vi.unstubAllEnvs();
 });
 
 const environment = { GOOGLE_CLOUD_PROJECT: projectId };
@@ -43,7 +41,7 @@ const command = (...args: string[]) => runCommand(['redrive', ...args], { ...emu
 /** The command in this process; resolves to what it prints. */
 async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
-  await runRedrive(args, environment, (line: string) => void lines.push(line));
+  await runRedrive(args, { ...emulator.env, ...environment }, (line: string) => void lines.push(line));
   return lines;
 }
 
@@ -99,13 +97,13 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
   await expect.poll(() => verdicts).toEqual(['processed', 'conflict', 'processed']);
   expect([await publish('old payload'), await publish('new payload')]).toEqual(['duplicate', 'duplicate']);
   expect(ran).toEqual(['old payload', 'new payload']);
-  await emulator.untilEmpty();
+  await emulator.untilEmpty(projectId, 'accepted-in', dead);
 });
 
 test('redrive --as keep-old takes the letter away, and nothing runs', async () => {
   const { ran, dead, publish } = await withConflict('kept');
   expect((await asked('--subscription', dead, '--as', 'keep-old', ...one)).at(-1)).toBe('{"redrive":{"accepted":0,"kept":1,"left":0}}');
-  await emulator.untilEmpty();
+  await emulator.untilEmpty(projectId, 'kept-in', dead);
   expect([await publish('old payload'), await publish('new payload')]).toEqual(['duplicate', 'conflict']);
   expect(ran).toEqual(['old payload']);
 });

@@ -12,6 +12,7 @@ import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { firestoreClient } from '../support/targets.ts';
+import { hangMs } from '../support/until.ts';
 
 const projectId = 'ptk-relay-command';
 const root = fileURLToPath(new URL('../../', import.meta.url));
@@ -59,16 +60,17 @@ function start(
   return { child, lines, errors };
 }
 
-const exitOf = async (child: ChildProcess): Promise<unknown> => child.exitCode ?? (await once(child, 'exit'))[0];
+/** Waits for `close`, since `exit` can come before the last line of output. */
+const exitOf = async (child: ChildProcess): Promise<unknown> => (await once(child, 'close'))[0];
 
 describe('pubsub-toolkit relay', () => {
   test('publishes what is there and what comes, and on SIGTERM gives its streams free and ends with 0', async () => {
     await leave('s1', 'orders', 'a', 'b');
     const { child, lines, errors } = start(['--json'], { OUTBOX_RELAY_POLL_MS: '600000' });
-    await vi.waitFor(() => expect(received.toSorted()).toEqual(['1 a', '2 b']), 20_000);
+    await vi.waitFor(() => expect(received.toSorted()).toEqual(['1 a', '2 b']), hangMs);
     await leave('s1', 'orders', 'c');
-    await vi.waitFor(() => expect(received).toContain('3 c'), 10_000);
-    await vi.waitFor(() => expect(lines).toHaveLength(3), 10_000);
+    await vi.waitFor(() => expect(received).toContain('3 c'), hangMs);
+    await vi.waitFor(() => expect(lines).toHaveLength(3), hangMs);
     child.kill('SIGTERM');
     expect([await exitOf(child), errors]).toEqual([0, []]);
     expect(lines.map((line) => JSON.parse(line).relay).filter((relay) => relay !== 'running')).toEqual([

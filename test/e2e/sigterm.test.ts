@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort, untilAnswers } from '../../src/cli/processes.ts';
-import { type Backend, startBackend } from '../support/backend.ts';
+import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { gate } from '../support/manual-system.ts';
 
 const projectId = 'ptk-sigterm';
@@ -50,8 +50,8 @@ beforeAll(async () => {
     FUNCTION_TARGET: 'dedup',
     CONSUMER: 'c',
     SINK: `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`,
-    // A busy machine may keep an instance from renewing for a second.
-    DEDUP_LEASE_MS: '4000',
+    DEDUP_LEASE_MS: String(emulator.leaseMs),
+    STORE_TIMEOUT_MS: '60000',
   };
   start = async () => {
     const started = spawn(process.execPath, [framework, '--target=dedup', `--port=${port}`], { cwd: functions, env, stdio: 'ignore' });
@@ -83,14 +83,15 @@ test('G95: SIGTERM in the middle of two requests: both messages come again to th
   };
   await pubsub.createTopic('ended');
   const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { nanos: 300_000_000 } };
-  await pubsub.topic('ended').createSubscription('ended', { pushConfig: { pushEndpoint: url }, retryPolicy });
+  await pubsub.topic('ended').createSubscription('ended', { pushConfig: { pushEndpoint: url }, retryPolicy, ...longAckDeadline });
   for (const data of ['a', 'b']) await pubsub.topic('ended').publishMessage({ data: Buffer.from(data) });
   await bothRun.opened;
   expect(await terminate(instance)).toBe(0);
   expect(effects).toEqual([]);
+  emulator.expireLeases();
   instance = await start();
   await bothDone.opened;
-  await emulator.untilEmpty();
+  await emulator.untilEmpty(projectId, 'ended');
   expect(underWay.slice(2).sort()).toEqual(['a', 'b']);
   expect(effects.sort()).toEqual(['a', 'b']);
 });

@@ -3,6 +3,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
+import { untilAcked } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 
 const projectId = 'ptk-slow';
@@ -34,7 +35,7 @@ beforeAll(async () => {
   const address = sink.address();
   emulator = await startEmulator({ time: manualTime(Date.now()) });
   const SINK = `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`;
-  const env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK };
+  const env = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK, DEDUP_LEASE_MS: '600000' };
   [plain, dedup] = await Promise.all([startFunction('dedup', { ...env, DEDUP_MODE: 'off' }), startFunction('dedup', env)]);
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
 });
@@ -58,16 +59,22 @@ async function publishTo(name: string, { url }: Deployed): Promise<void> {
   await emulator.time.settled();
 }
 
+/** How often the emulator has pushed to a subscription. Unlike a call of the sink, this is known as soon as an advance returns. */
+const deliveriesTo = (name: string) =>
+  emulator.pubsub.history().filter(({ kind, resource }) => kind === 'delivered' && resource.endsWith(`/subscriptions/${name}`)).length;
+
 describe('a handler that takes longer than the ack deadline', () => {
   test('G94: it is called again while it runs, at the deadline and not before', async () => {
     await publishTo('plain', plain);
     await calledTimes(1);
     await emulator.time.advance(ackDeadlineMs - 1);
-    expect(held).toHaveLength(1);
+    expect([deliveriesTo('plain'), held.length]).toEqual([1, 1]);
     await emulator.time.advance(1);
     await calledTimes(2);
     // Nobody has answered yet: both run.
     expect(held).toHaveLength(2);
+    for (const response of held) response.end();
+    await untilAcked(emulator, projectId, 'plain');
   });
 
   test('G94: under dedup the second delivery does not run beside the first, and both end with it', async () => {
@@ -75,9 +82,9 @@ describe('a handler that takes longer than the ack deadline', () => {
     await calledTimes(1);
     await emulator.time.advance(ackDeadlineMs);
     await emulator.time.advance(ackDeadlineMs);
-    expect(held).toHaveLength(1);
+    expect([deliveriesTo('deduped'), held.length]).toEqual([3, 1]);
     held[0]?.end();
-    await expect.poll(() => emulator.pubsub.backlog()).toBe(0);
+    await untilAcked(emulator, projectId, 'deduped');
     expect(held).toHaveLength(1);
   });
 });

@@ -2,6 +2,7 @@ import domain from 'node:domain';
 import { EventEmitter } from 'node:events';
 import { stat } from 'node:fs';
 import { Socket } from 'node:net';
+import { MessageChannel } from 'node:worker_threads';
 import type { Message } from '../../src/shared/core/message.ts';
 import { system } from '../../src/shared/core/time.ts';
 
@@ -11,8 +12,13 @@ const fail = () => {
 
 /** Is worked off outside of every call, as the answers on a connection of a pool are. */
 const queue: (() => unknown)[] = [];
-setInterval(() => queue.shift()?.(), 5);
-const emittedOutside = (emitter: EventEmitter, name: string) => queue.push(() => emitter.emit(name, new Error('not heard')));
+const { port1: worker, port2: waker } = new MessageChannel();
+worker.on('message', () => queue.shift()?.());
+function runOutside(work: () => unknown): void {
+  queue.push(work);
+  waker.postMessage(null);
+}
+const emittedOutside = (emitter: EventEmitter, name: string) => runOutside(() => emitter.emit(name, new Error('not heard')));
 
 let waiting = () => {};
 
@@ -32,7 +38,7 @@ const ways: Readonly<Record<string, (done: () => void) => unknown>> = {
         .on('error', caught)
         .run(() => setImmediate(fail)),
     ).then(fail),
-  outside: () => queue.push(fail),
+  outside: () => runOutside(fail),
   wait(done) {
     waiting = done;
     console.log('{"message":"waiting"}');

@@ -24,7 +24,8 @@ async function start(
     script,
     args: args(port),
     cwd: join(dist, 'deploy', name === 'appengine' ? 'appengine' : 'functions'),
-    env: { LOG_LEVEL: 'debug', FUNCTION_TARGET: name, PORT: String(port), ...env },
+    // The default store timeout is 10 s, which a busy machine can outlast.
+    env: { LOG_LEVEL: 'debug', STORE_TIMEOUT_MS: '60000', FUNCTION_TARGET: name, PORT: String(port), ...env },
     untilReady: () => untilAnswers(url + healthPath),
     onLine: (line) => {
       if (line.startsWith('{')) log.push(JSON.parse(line));
