@@ -40,11 +40,12 @@ describe('a stream whose handler does not end', () => {
   test('is taken from its process, on a page that says what may happen twice', async () => {
     const ptk = await connectedAnew();
     let runs = 0;
-    const handle = async (_: unknown, { signal }: { readonly signal: AbortSignal }) => {
+    const firstRun = Promise.withResolvers<void>();
+    const handle = async () => {
       runs += 1;
-      if (runs === 1) await new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
+      if (runs === 1) await firstRun.promise;
     };
-    await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { ...atOnce.fifo, leaseMs: 3_000 }, pull: atOnce.pull });
+    await ptk.subscribe('billing', handle, { topic: 'orders', ...atOnce });
     await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
     await expect.poll(() => runs).toBe(1);
     const { url, lines } = await startConsole({ emulator: emulator(), project: ptk.projectId });
@@ -52,14 +53,16 @@ describe('a stream whose handler does not end', () => {
     const address = `${url}stream?stream=order-17&consumer=billing`;
     const stream = await pageSaying(address, 'Number 1 is running.');
     expect(stream.markup).not.toMatch(/<section class="why(?:(?!<\/section>).)*<button/s);
-    const takeOver = await fetchPage(stream.links.find(({ text }) => text === 'It does not end')?.url ?? '');
+    const takeOver = await fetchPage(stream.links.find(({ text }) => text === 'It does not end …')?.url ?? '');
     expect(takeOver.texts('section', 'why')).toEqual([
       expect.stringContaining('The effect of number 1 may have happened, and happens again.'),
     ]);
     const taken = await takeOver.submit(takeOver.formOf('Run 1 once more'));
     expect(taken.links).toContainEqual({ text: 'Back to the stream', url: address });
 
-    // The process learns at its next renewal that the stream is gone.
+    // The key stays busy until the lease of the first run, one minute, is over.
+    await time.advance(60_000);
+    firstRun.reject(new Error('ended'));
     await expect.poll(() => time.advance(250).then(() => runs)).toBe(2);
     await pageSaying(address, 'Every number is done.');
     expect(runs).toBe(2);
