@@ -1,12 +1,13 @@
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../../src/emulator/faults.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
+import { seed as defaultSeed } from '../support/seed.ts';
 import { type Book, createBook } from './dedup/book.ts';
 import { type Cell, everyCell, killedCells, stoppedCells } from './dedup/cells.ts';
 import { latePart } from './dedup/late.ts';
-import { clockPart, outlivedPart, type Workers } from './dedup/leases.ts';
+import { clockPart, frozenInboxPart, outlivedPart, type Workers } from './dedup/leases.ts';
 import { killedLives, lateWrites, stoppedLife } from './dedup/lives.ts';
-import type { LateWrite } from './dedup/plan.ts';
+import { type LateWrite, type Line, leaseMs, longestAckDeadlineMs } from './dedup/plan.ts';
 import { type Race, racePart } from './dedup/races.ts';
 import { redisPart } from './dedup/redis-loss.ts';
 import { openStage, type Stage } from './dedup/stage.ts';
@@ -14,8 +15,8 @@ import { verdictOf, type Worker } from './dedup/worker-process.ts';
 import type { CrashTest } from './figures.ts';
 import { timing } from './timing.ts';
 
-const clockAheadMs = 60_000;
-const longestRedeliveryMs = 60_000;
+/** Enough that a live lease looks expired by that worker's own clock. */
+const clockAheadMs = 2 * leaseMs;
 const race: Race = { keys: 40, copies: 50 };
 const shortRace: Race = { keys: 8, copies: 20 };
 
@@ -28,7 +29,7 @@ export const crashTest: CrashTest = async (args) => {
     args: [...args],
     options: { seed: { type: 'string' }, cells: { type: 'string', default: '' }, short: { type: 'boolean', default: false } },
   });
-  const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 32));
+  const seed = Number(values.seed ?? defaultSeed);
   console.log(`seed ${seed}`);
   const chosen = ({ cell }: Cell) => cell.includes(values.cells);
   const cells = everyCell.filter(chosen);
@@ -36,9 +37,12 @@ export const crashTest: CrashTest = async (args) => {
   const stage = await openStage();
   const mark = timing();
   try {
-    const stopped = stoppedCells.some(chosen) ? await stoppedLife(stage, 'stopped', stoppedCells.filter(chosen)) : undefined;
-    const lives = await killedLives(stage, killedCells.filter(chosen), values.short, seededRandom(seed));
+    const killed = killedCells.filter(chosen);
+    const lives = await killedLives(stage, killed, values.short, seededRandom(seed));
     mark(`${lives.length} workers killed`);
+    // Their ack deadlines and transactions expire; their leases do not yet.
+    await stage.advance(longestAckDeadlineMs);
+    const stopped = stoppedCells.some(chosen) ? await stoppedLife(stage, 'stopped', stoppedCells.filter(chosen)) : undefined;
     const left = [...lives, ...(stopped ? [stopped] : [])];
     const workers = await startWorkers(
       stage,
@@ -47,12 +51,15 @@ export const crashTest: CrashTest = async (args) => {
     mark(`${Object.keys(workers).length} workers started`);
     await Promise.all([
       clockPart(stage, workers, chosen),
-      outlivedPart(stage, workers, book, chosen),
+      frozenInboxPart(stage, workers, book, chosen),
       latePart(stage, workers, book, chosen),
       redisPart(stage, workers, stopped, chosen),
+      redelivered(workers.heir, book, killed),
     ]);
-    mark('leases met, outlived and lost, and late writes landed');
-    const unacked = await stage.backlog(longestRedeliveryMs);
+    mark('leases met and lost, and late writes landed');
+    await outlivedPart(stage, workers, book, chosen);
+    mark('leases outlived');
+    const unacked = await stage.unacked();
     mark(`${unacked} messages without an ack`);
     const late = lateWrites(lives);
     await Promise.all(cells.map((cell) => checkCell(stage, workers.heir, book, cell, late.get(cell.cell))));
@@ -61,7 +68,7 @@ export const crashTest: CrashTest = async (args) => {
     mark('races run');
     book.print();
     for (const line of races) console.log(line);
-    if (unacked > 0) throw new Error(`${unacked} messages were without an ack ${longestRedeliveryMs} ms after their workers were killed`);
+    if (unacked > 0) throw new Error(`${unacked} messages were never acked after their workers were killed`);
     const controls = printControls(book, chosen);
     const own = cells.filter(({ without }) => without === 'nothing');
     const { lost, repeated } = book.broken();
@@ -88,6 +95,14 @@ async function startWorkers(stage: Stage, left: readonly string[]): Promise<Work
   return { heir, holder, ahead, paused };
 }
 
+/** The heir gets each message of a killed worker while that worker's lease is still live. A control may have lost its message. */
+async function redelivered(heir: Worker, book: Book, killed: readonly Cell[]): Promise<void> {
+  const own = killed.filter(({ without }) => without === 'nothing');
+  await Promise.all(
+    own.map((cell) => heir.until('delivered again', verdictOf(cell.cell)).catch((error: unknown) => book.lost(cell, textOf(error)))),
+  );
+}
+
 /**
  * With nothing left to ack: the effects are as expected, what the dead worker sent and arrives only now is refused, and a further copy
  * is acked as a duplicate.
@@ -95,17 +110,20 @@ async function startWorkers(stage: Stage, left: readonly string[]): Promise<Work
 async function checkCell(stage: Stage, heir: Worker, book: Book, cell: Cell, late: LateWrite | undefined): Promise<void> {
   const made = await stage.made(cell);
   book.seen(cell, made);
-  const isAcked = verdictOf(cell.cell, 'ack');
-  const acks = heir.lines.filter(isAcked).length;
-  if (cell.stop !== 'nowhere' && acks === 0) book.lost(cell, 'not delivered again after its worker was killed');
   if (late) {
     const store = await stage.stores.truthOf(cell.setup);
     const put = await store.put(late.key, late.record, late.expected, late.keepMs);
     if ('version' in put) book.repeated(cell, 'a write of the dead worker that came late was applied');
   }
-  await stage.publish('heir', cell);
-  await heir.until('a further copy acked', isAcked, acks + 1).catch((error: unknown) => book.lost(cell, textOf(error)));
-  const last = heir.lines.findLast(isAcked);
+  const [copyId] = await stage.publish('heir', cell);
+  const isAcked = verdictOf(cell.cell, 'ack');
+  const isCopy = (line: Line) => line.said === 'verdict' && line.messageId === copyId;
+  const isCopyAcked = (line: Line) => isAcked(line) && isCopy(line);
+  await heir.until('a further copy acked', isCopyAcked).catch((error: unknown) => book.lost(cell, textOf(error)));
+  // The heir's lines arrive in order, so all earlier verdicts have been read by now.
+  const isRedelivered = heir.lines.some((line) => isAcked(line) && !isCopy(line));
+  if (cell.stop !== 'nowhere' && !isRedelivered) book.lost(cell, 'not delivered again after its worker was killed');
+  const last = heir.lines.find(isCopyAcked);
   if (last?.said === 'verdict' && last.reason !== 'duplicate') book.repeated(cell, `a further copy was ${last.reason}, expected duplicate`);
   const again = (await stage.made(cell)) - made;
   if (again !== 0) book.repeated(cell, `a further copy had ${again} effects`);

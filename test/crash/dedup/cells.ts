@@ -20,7 +20,6 @@ const cellOf = ({ setup, situation, without = 'nothing', ...given }: Given): Cel
   without,
   stop: 'nowhere',
   renewals: 'made',
-  lease: 'short',
   trouble: 'none',
   effectsAre: 'internal',
   ...given,
@@ -68,7 +67,7 @@ export const killedCells: readonly Cell[] = [
 ];
 
 const clockCell = (setup: Setup, without?: Protection) =>
-  cellOf({ setup, situation: 'a worker 60 s ahead meets its live lease', effects: 1, lease: 'long', ...(without && { without }) });
+  cellOf({ setup, situation: 'a worker two hours ahead meets its live lease', effects: 1, ...(without && { without }) });
 
 export const clockCells: readonly Cell[] = [
   ...leaseSetups.map((setup) => clockCell(setup)),
@@ -94,7 +93,7 @@ export const frozenCells: readonly Cell[] = [
 const lateRenewalCell = (setup: Setup, without?: Protection) =>
   cellOf({
     ...{ setup, situation: 'a renewal that was given up lands before its end', effects: 1 },
-    ...{ trouble: 'late renewal', lease: 'late', ...(without && { without }) },
+    ...{ trouble: 'late renewal', ...(without && { without }) },
   });
 
 export const lateRenewalCells: readonly Cell[] = [
@@ -106,7 +105,7 @@ export const lateRenewalCells: readonly Cell[] = [
 const givenBackCells = (next: string, { setups = leaseSetups, ...given }: { setups?: readonly Setup[] } & Partial<Task> = {}) =>
   setups.map((setup) => {
     const situation = `its ${setup === 'inbox' ? 'commit' : 'claim'} lands when its delivery was given back, ${next}`;
-    return cellOf({ setup, situation, effects: 1, trouble: setup === 'inbox' ? 'late commit' : 'late claim', lease: 'long', ...given });
+    return cellOf({ setup, situation, effects: 1, trouble: setup === 'inbox' ? 'late commit' : 'late claim', ...given });
   });
 
 export const lateHereCells: readonly Cell[] = [
@@ -128,9 +127,7 @@ const forgetting = ['redis', 'twoTier'] as const;
 
 const redisCells = (situation: string, repeats: number, stop: Task['stop'] = 'nowhere'): readonly Cell[] =>
   redisFaults.flatMap((fault) =>
-    forgetting.map((kind) =>
-      cellOf({ setup: `${kind} ${fault}`, situation, stop, effects: kind === 'redis' ? 1 + repeats : 1, lease: 'long' }),
-    ),
+    forgetting.map((kind) => cellOf({ setup: `${kind} ${fault}`, situation, stop, effects: kind === 'redis' ? 1 + repeats : 1 })),
   );
 
 export const goingOnCells = redisCells('between claim and end, and its worker goes on', 0);
@@ -153,4 +150,4 @@ export const everyCell: readonly Cell[] = [
 ];
 
 export const raceCells = (setup: Setup, keys: number): readonly Cell[] =>
-  Array.from({ length: keys }, (_, key) => cellOf({ setup, situation: `raced message ${key + 1}`, effects: 1, lease: 'long' }));
+  Array.from({ length: keys }, (_, key) => cellOf({ setup, situation: `raced message ${key + 1}`, effects: 1 }));

@@ -6,7 +6,7 @@ import { createInbox } from '../../../src/shared/dedup/inbox.ts';
 import { firestoreInbox } from '../../../src/shared/firestore/transactions.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { unprotected, unprotectedClock, unprotectedInbox } from './controls.ts';
-import { consumer, givesUpAfterMs, leases, type Task, type Trouble } from './plan.ts';
+import { consumer, leaseMs, storeTimeoutMs, type Task } from './plan.ts';
 import { type StopAt, stoppingInbox, stoppingStore } from './stops.ts';
 import { collection, type Stores } from './stores.ts';
 import { type Troubled, troubledInbox, troubledStore } from './troubles.ts';
@@ -15,12 +15,11 @@ export type ConsumerParts = {
   readonly db: Firestore;
   readonly stores: Stores;
   readonly system: System;
-  readonly effect: (cell: string) => Promise<void>;
-  readonly countZombie: (cell: string) => void;
+  readonly effect: () => Promise<void>;
+  readonly countZombie: () => void;
 };
 
-/** A write may wait until its process is killed, unless it is to be given up. */
-const timeoutOf = (trouble: Trouble): number => (trouble.startsWith('late') ? givesUpAfterMs : 60_000);
+const options = { leaseMs, storeTimeoutMs };
 
 export const effects = 'effects';
 
@@ -31,20 +30,19 @@ export async function createConsumer(parts: ConsumerParts, task: Task, stopAt: S
 
 async function leaseConsumer(
   parts: ConsumerParts,
-  { cell, setup, without, renewals, lease, trouble, effectsAre }: Task,
+  { setup, without, trouble, effectsAre }: Task,
   stopAt: StopAt,
   troubled: Troubled,
 ): Promise<VerdictHandler> {
   const { stores, effect, countZombie } = parts;
-  const options = { leaseMs: leases[lease], storeTimeoutMs: timeoutOf(trouble) };
-  const system = unprotectedClock(renewals === 'made' ? parts.system : withoutRenewals(parts.system, options.leaseMs), without);
+  const system = unprotectedClock(parts.system, without);
   const handle = async (signal?: AbortSignal) => {
     await stopAt('before the effect');
     if (trouble === 'frozen in its handler, before the effect') {
       await troubled.held();
       signal?.throwIfAborted();
     }
-    await effect(cell);
+    await effect();
     await stopAt('after the effect');
   };
   if (without === 'the claim') return async () => handle().then(() => ack('processed'));
@@ -52,7 +50,7 @@ async function leaseConsumer(
   const store = stoppingStore(unprotected(own, without, system.clock), stopAt);
   const meter: Meter = {
     record: (_, { kind }) => {
-      if (kind === 'zombie') countZombie(cell);
+      if (kind === 'zombie') countZombie();
     },
   };
   return createDedup({ consumer, store, system, log: silentLog, meter, effects: effectsAre, options })((_, { signal }) => handle(signal));
@@ -66,7 +64,6 @@ function inboxConsumer(
 ): VerdictHandler {
   const inbox = unprotectedInbox(firestoreInbox(db, system.clock, collection), without, system);
   const store = stoppingInbox(troubledInbox(inbox, trouble, troubled), stopAt);
-  const options = trouble === 'late commit' ? { storeTimeoutMs: timeoutOf(trouble) } : {};
   return createInbox({ consumer, store, system, log: silentLog, options })(async (_, { transaction }) => {
     await stopAt('before the write');
     if (trouble === 'frozen in its handler, before the effect') await troubled.held();
@@ -74,12 +71,3 @@ function inboxConsumer(
     await stopAt('after the write');
   });
 }
-
-/** The timers of renewals never come. */
-const withoutRenewals = (system: System, leaseMs: number): System => ({
-  ...system,
-  clock: {
-    ...system.clock,
-    after: (delayMs, run) => (delayMs === leaseMs / 3 ? () => {} : system.clock.after(delayMs, run)),
-  },
-});

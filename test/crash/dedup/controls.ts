@@ -16,8 +16,6 @@ export type Protection =
 
 type Store = RecordStore<DedupRecord>;
 
-const tickMs = 20;
-
 /** A store without one protection of the protocol; as it is where the protection is no matter of the store. */
 export function unprotected(store: Store, without: Protection | 'nothing', clock: Clock): Store {
   switch (without) {
@@ -68,12 +66,7 @@ export function unprotected(store: Store, without: Protection | 'nothing', clock
 export function unprotectedClock(system: System, without: Protection | 'nothing'): System {
   if (without !== 'the look at the clock') return system;
   const { clock } = system;
-  let [atMs, seenMs] = [clock.monotonicMs(), clock.monotonicMs()];
-  setInterval(() => {
-    const nowMs = clock.monotonicMs();
-    atMs += Math.min(nowMs - seenMs, 2 * tickMs);
-    seenMs = nowMs;
-  }, tickMs).unref();
+  const atMs = clock.monotonicMs();
   return { ...system, clock: { ...clock, monotonicMs: () => atMs } };
 }
 

@@ -1,15 +1,12 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import { textOf } from '../../../src/shared/core/errors.ts';
+import { hangMs } from '../../support/until.ts';
 import { holds } from '../timing.ts';
 import type { Book } from './book.ts';
 import { type Cell, lateElsewhereCells, lateHereCells, lateRenewalCells } from './cells.ts';
 import { entered, recordOf, type Workers } from './leases.ts';
-import { givesUpAfterMs, heldAt, leases } from './plan.ts';
+import { heldAt } from './plan.ts';
 import type { Stage } from './stage.ts';
 import { verdictOf, type Worker } from './worker-process.ts';
-
-/** Well before the end of a lease that nobody holds. */
-const soonMs = leases.long / 2;
-const longestCommitMs = 5_000;
 
 /** Writes that land when whoever sent them has given them up. */
 export async function latePart(stage: Stage, { holder, heir }: Workers, book: Book, chosen: (cell: Cell) => boolean): Promise<void> {
@@ -17,14 +14,14 @@ export async function latePart(stage: Stage, { holder, heir }: Workers, book: Bo
     ...lateRenewalCells.filter(chosen).map((cell) => lateRenewal(stage, holder, book, cell)),
     ...lateHereCells.filter(chosen).map(async (cell) => {
       await landsGivenBack(stage, holder, book, cell);
-      await soon(book, cell, async () => {
+      await withinLease(book, cell, async () => {
         stage.sink.release(heldAt(cell));
         await holder.until(`${cell.cell}: done`, verdictOf(cell.cell, 'ack'));
       });
     }),
     ...lateElsewhereCells.filter(chosen).map(async (cell) => {
       await landsGivenBack(stage, holder, book, cell);
-      await soon(book, cell, async () => {
+      await withinLease(book, cell, async () => {
         await stage.publish('heir', cell);
         await heir.until(`${cell.cell}: done`, verdictOf(cell.cell, 'ack'));
       });
@@ -38,7 +35,7 @@ async function lateRenewal(stage: Stage, holder: Worker, book: Book, cell: Cell)
   stage.sink.hold(cell.cell);
   await stage.publish('holder', cell);
   await stage.sink.entered(cell.cell);
-  await lands(stage, holder, book, cell, givesUpAfterMs);
+  await lands(stage, holder, book, cell);
   stage.sink.release(cell.cell);
   await holder.until(`${cell.cell}: ended`, verdictOf(cell.cell, 'ack'));
   const { state } = (await recordOf(stage, cell)) ?? {};
@@ -48,23 +45,20 @@ async function lateRenewal(stage: Stage, holder: Worker, book: Book, cell: Cell)
 async function landsGivenBack(stage: Stage, holder: Worker, book: Book, cell: Cell): Promise<void> {
   await entered(stage, 'holder', cell);
   if (cell.trouble === 'late claim') return lands(stage, holder, book, cell);
-  const isCommitted = await holds(longestCommitMs, async () => (await stage.made(cell)) > 0);
+  const isCommitted = await holds(hangMs, async () => (await stage.made(cell)) > 0);
   if (!isCommitted) book.lost(cell, 'the late commit was refused: the cell shows nothing');
 }
 
-async function lands(stage: Stage, holder: Worker, book: Book, cell: Cell, afterMs = 0): Promise<void> {
+async function lands(stage: Stage, holder: Worker, book: Book, cell: Cell): Promise<void> {
   await holder.until(`${cell.cell}: a write held back`, (line) => line.said === 'held back' && line.cell === cell.cell);
   const line = holder.lines.find((each) => each.said === 'held back' && each.cell === cell.cell);
   if (line?.said !== 'held back') return;
-  await pause(afterMs);
   const { key, record, expected, keepMs } = line.write;
   const put = await (await stage.stores.truthOf(cell.setup)).put(key, record, expected, keepMs);
   if (!('version' in put)) book.lost(cell, 'the late write was refused: the cell shows nothing');
 }
 
-async function soon(book: Book, cell: Cell, done: () => Promise<void>): Promise<void> {
-  const startMs = performance.now();
-  await done();
-  const tookMs = Math.round(performance.now() - startMs);
-  if (tookMs > soonMs) book.lost(cell, `its message was done ${tookMs} ms after the late write, expected ${soonMs} at most`);
+/** The stores' time does not advance here, so a message that waits for the lease of the late write to end is never done. */
+async function withinLease(book: Book, cell: Cell, done: () => Promise<void>): Promise<void> {
+  await done().catch((error: unknown) => book.lost(cell, `its message was not done within the lease of the late write: ${textOf(error)}`));
 }

@@ -2,7 +2,7 @@ import { documentId, hash } from '../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { Book } from './book.ts';
 import { type Cell, clockCells, frozenCells, pausedCells, unrenewedCells } from './cells.ts';
-import { consumer, heldAt } from './plan.ts';
+import { consumer, heldAt, leaseMs } from './plan.ts';
 import type { Stage } from './stage.ts';
 import { verdictOf, type Worker } from './worker-process.ts';
 
@@ -11,6 +11,7 @@ export type Workers = Readonly<Record<'heir' | 'holder' | 'ahead' | 'paused', Wo
 
 /** So often a worker meets a live lease before its holder may end. */
 const meetings = 3;
+const beyondLeaseMs = leaseMs + 1_000;
 
 export async function clockPart(stage: Stage, { holder, ahead }: Workers, chosen: (cell: Cell) => boolean): Promise<void> {
   await Promise.all(
@@ -27,22 +28,34 @@ export async function clockPart(stage: Stage, { holder, ahead }: Workers, chosen
   );
 }
 
-/** A run that outlives its lease: another one takes over and ends, and the late end changes nothing. */
-export async function outlivedPart(stage: Stage, workers: Workers, book: Book, chosen: (cell: Cell) => boolean): Promise<void> {
-  const paused = [...pausedCells, ...frozenCells].filter(chosen);
-  const unrenewed = unrenewedCells.filter(chosen);
-  await Promise.all([
-    ...unrenewed.map(async (cell) => {
-      await entered(stage, 'holder', cell);
-      await outlived(stage, workers, workers.holder, book, cell, async () => {});
-    }),
-    paused.length > 0 && pausedPart(stage, workers, book, paused),
-  ]);
+/** A transaction that is frozen while another one commits. Time stands still, so it is aborted and has not expired. */
+export async function frozenInboxPart(stage: Stage, workers: Workers, book: Book, chosen: (cell: Cell) => boolean): Promise<void> {
+  const cells = frozenCells.filter((cell) => cell.setup === 'inbox' && chosen(cell));
+  await pausedPart(stage, workers, book, cells, async () => {});
 }
 
-async function pausedPart(stage: Stage, workers: Workers, book: Book, cells: readonly Cell[]): Promise<void> {
+/**
+ * A run that outlives its lease: another one takes over and ends, and the late end changes nothing.
+ * This ends every lease there is, also those of killed workers, so no other part may run beside it.
+ */
+export async function outlivedPart(stage: Stage, workers: Workers, book: Book, chosen: (cell: Cell) => boolean): Promise<void> {
+  const paused = [...pausedCells, ...frozenCells].filter((cell) => cell.setup !== 'inbox' && chosen(cell));
+  const unrenewed = unrenewedCells.filter(chosen);
+  await Promise.all(unrenewed.map((cell) => entered(stage, 'holder', cell)));
+  await pausedPart(stage, workers, book, paused, () => stage.advance(beyondLeaseMs));
+  await Promise.all(unrenewed.map((cell) => outlived(stage, workers, workers.holder, book, cell, async () => {})));
+}
+
+async function pausedPart(
+  stage: Stage,
+  workers: Workers,
+  book: Book,
+  cells: readonly Cell[],
+  whilePaused: () => Promise<void>,
+): Promise<void> {
   await Promise.all(cells.map((cell) => entered(stage, 'paused', cell)));
-  workers.paused.pause();
+  if (cells.length > 0) workers.paused.pause();
+  await whilePaused();
   let running = cells.length;
   const all = Promise.withResolvers<void>();
   const resume = () => {
@@ -67,7 +80,7 @@ async function outlived(
   await stage.publish('heir', cell);
   await heir.until(`${name}: taken over`, verdictOf(name, 'ack'));
   const before = await recordOf(stage, cell);
-  stage.sink.release(heldAt(cell));
+  stage.sink.release(heldAt(cell), beyondLeaseMs);
   await resume();
   await holder.until(`${name}: its late end`, verdictOf(name));
   const after = await recordOf(stage, cell);

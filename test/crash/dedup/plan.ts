@@ -6,10 +6,13 @@ import type { Protection } from './controls.ts';
 
 export const consumer = 'crash';
 export const projectId = 'ptk-crash-dedup';
-/** Short where a lease is to end; long where it must be held, however late a busy machine renews it. */
-export const leases = { short: 1_200, late: 9_000, long: 20_000 } as const;
-/** Of a run whose write lands late: so soon it gives a write up. */
-export const givesUpAfterMs = 2_000;
+/** The longest lease that the toolkit allows. No run lasts this long: a lease ends only when the test moves the clocks. */
+export const leaseMs = 3_600_000;
+export const renewalAfterMs = leaseMs / 3;
+/** Counted on the clock of a cell, so a write times out only where the cell moves that clock. */
+export const storeTimeoutMs = 60_000;
+/** The longest ack deadline that Pub/Sub allows. */
+export const longestAckDeadlineMs = 600_000;
 
 /** The awaits between receive and ack; `sent` is a write that has left the worker and not reached the store yet. */
 export const leaseStops = [
@@ -61,20 +64,18 @@ export type Task = {
   readonly stop: Stop | 'nowhere';
   readonly without: Protection | 'nothing';
   readonly renewals: 'made' | 'missing';
-  readonly lease: keyof typeof leases;
   /** Only a worker that is to have it has it. */
   readonly trouble: Trouble;
   readonly effectsAre: 'internal' | 'external';
 };
 
-export const attributesOf = ({ cell, setup, stop, without, renewals, lease, trouble, effectsAre }: Task): Record<string, string> => ({
+export const attributesOf = ({ cell, setup, stop, without, renewals, trouble, effectsAre }: Task): Record<string, string> => ({
   'ptk-key': cell,
   cell,
   setup,
   stop,
   without,
   renewals,
-  lease,
   trouble,
   effectsAre,
 });
@@ -85,8 +86,10 @@ export const heldAt = ({ cell, trouble }: Pick<Task, 'cell' | 'trouble'>): strin
 export type WorkerPlan = {
   readonly subscriptions: readonly string[];
   readonly stops: boolean;
+  /** A handler that stops also starts a renewal, so the kill meets a renewed lease or a renewal in flight. */
+  readonly renewsAtStop: boolean;
   readonly hasTrouble: boolean;
-  /** The client keeps its acks for a minute, as it keeps them for 100 ms by itself. */
+  /** The client keeps its acks for an hour, as it keeps them for 100 ms by itself. */
   readonly keepsAcks: boolean;
   /** Of its wall clock, and so of `system.clock.nowMs`. */
   readonly clockAheadMs: number;
@@ -110,6 +113,6 @@ export type Line =
   | { readonly said: 'stopped'; readonly cell: string; readonly write?: LateWrite }
   /** Sent, and never answered: it lands when it is written elsewhere. */
   | { readonly said: 'held back'; readonly cell: string; readonly write: LateWrite }
-  | { readonly said: 'verdict'; readonly cell: string; readonly kind: Verdict['kind']; readonly reason: string }
+  | { readonly said: 'verdict'; readonly cell: string; readonly messageId: string; readonly kind: Verdict['kind']; readonly reason: string }
   | { readonly said: 'zombie'; readonly cell: string }
   | { readonly said: 'failed'; readonly reason: string };

@@ -3,8 +3,6 @@ import { type Cell, leaseSetups, raceCells } from './cells.ts';
 import type { Workers } from './leases.ts';
 import type { Stage } from './stage.ts';
 
-const longestMs = 120_000;
-
 export type Race = { readonly keys: number; readonly copies: number };
 
 /** Copies of each message at once, on one subscription that four workers pull. */
@@ -18,7 +16,7 @@ export async function racePart(
   const cells = leaseSetups.flatMap((setup) => raceCells(setup, keys)).filter(chosen);
   const startMs = performance.now();
   await Promise.all(cells.map((cell) => stage.publish('race', cell, copies)));
-  const left = await stage.backlog(longestMs);
+  const left = await stage.unacked();
   const tookMs = performance.now() - startMs;
   const said: string[] = [];
   for (const [setup, ofSetup] of Map.groupBy(cells, ({ setup }) => setup)) {

@@ -1,4 +1,5 @@
 import { createServer } from 'node:http';
+import { until } from '../../support/until.ts';
 
 /** Where handlers post: an effect is a post under the name of its cell. */
 export type Sink = {
@@ -8,11 +9,12 @@ export type Sink = {
   hold(cell: string): void;
   /** Resolves with the first post of a held cell. */
   entered(cell: string): Promise<void>;
-  release(cell: string): void;
+  /** @param passedMs sent as the answer: the worker moves the cell's clock by this much before it goes on */
+  release(cell: string, passedMs?: number): void;
   close(): void;
 };
 
-type Hold = { readonly entered: PromiseWithResolvers<void>; readonly released: PromiseWithResolvers<void> };
+type Hold = PromiseWithResolvers<number>;
 
 export async function openSink(): Promise<Sink> {
   const counts = new Map<string, number>();
@@ -28,20 +30,19 @@ export async function openSink(): Promise<Sink> {
     const cell = Buffer.concat(chunks).toString();
     const count = (counts.get(cell) ?? 0) + 1;
     counts.set(cell, count);
-    if (count === 1) {
-      holds.get(cell)?.entered.resolve();
-      await holds.get(cell)?.released.promise;
-    }
-    response.writeHead(204).end();
+    const passedMs = count === 1 ? await holds.get(cell)?.promise : 0;
+    response.end(String(passedMs ?? 0));
   });
+  // Closing an idle connection could race with a worker's next post.
+  server.keepAliveTimeout = 0;
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = server.address();
   return {
     url: `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`,
     made: (cell) => counts.get(cell) ?? 0,
-    hold: (cell) => void holds.set(cell, { entered: Promise.withResolvers(), released: Promise.withResolvers() }),
-    entered: (cell) => holdOf(cell).entered.promise,
-    release: (cell) => holdOf(cell).released.resolve(),
+    hold: (cell) => void holds.set(cell, Promise.withResolvers()),
+    entered: (cell) => until(`the sink has a post of "${cell}"`, () => counts.has(cell)),
+    release: (cell, passedMs = 0) => holdOf(cell).resolve(passedMs),
     close() {
       server.closeAllConnections();
       server.close();

@@ -4,6 +4,7 @@ import { createClient } from 'redis';
 import { startFaultyRedis } from '../../support/redis-faults.ts';
 import { startRedisServer } from '../../support/redis-server.ts';
 import { firestoreClient } from '../../support/targets.ts';
+import { hangMs } from '../../support/until.ts';
 import { startEmulatorProcess } from '../emulator-process.ts';
 import { holds } from '../timing.ts';
 import { effects } from './consumers.ts';
@@ -19,19 +20,25 @@ export type Stage = {
   readonly db: Firestore;
   /** A topic and its subscription, both of this name. */
   open(name: string): Promise<void>;
-  publish(topic: string, task: Task, copies?: number): Promise<void>;
+  /** @returns the message ids */
+  publish(topic: string, task: Task, copies?: number): Promise<string[]>;
   start(name: string, plan: Pick<WorkerPlan, 'subscriptions'> & Partial<WorkerPlan>): Promise<Worker>;
   /** Every effect of the cell, in its sink or its document. */
   made(task: Task): Promise<number>;
   /** What each of these Redis servers held is gone. */
   loseRedis(fault: RedisFault): Promise<void>;
-  /** How many messages are without an ack, once there are none or the time is over. */
-  backlog(withinMs: number): Promise<number>;
+  /** Moves the time of Pub/Sub and of the stores. It stands still otherwise, apart from Redis's own. */
+  advance(ms: number): Promise<void>;
+  /** Waits until every message is acked. After a hang, returns how many are not. */
+  unacked(): Promise<number>;
   close(): Promise<void>;
 };
 
+/** Only ends a hang. The full races take thousands of deliveries. */
+const drainMs = 3 * hangMs;
+
 export async function openStage(): Promise<Stage> {
-  const emulator = await startEmulatorProcess();
+  const emulator = await startEmulatorProcess('--time', 'manual');
   const { addresses } = emulator;
   const [sound, flushed, restarted, failedOver] = await Promise.all([
     startRedisServer(),
@@ -41,7 +48,6 @@ export async function openStage(): Promise<Stage> {
   ]);
   await failedOver.holdReplication();
   const redisUrls = { sound: sound.url, flushed: flushed.url, restarted: restarted.url, 'failed over': failedOver.url };
-  let replacement = restarted;
   const sink = await openSink();
   const pubsub = new PubSub({ projectId, apiEndpoint: addresses.pubsub, emulatorMode: true });
   const db = firestoreClient(addresses.firestore, projectId);
@@ -58,10 +64,18 @@ export async function openStage(): Promise<Stage> {
     },
     async publish(topic, task, copies = 1) {
       const message = { data: Buffer.from(task.cell), attributes: attributesOf(task) };
-      await Promise.all(Array.from({ length: copies }, () => pubsub.topic(topic).publishMessage(message)));
+      return Promise.all(Array.from({ length: copies }, () => pubsub.topic(topic).publishMessage(message)));
     },
     async start(name, plan) {
-      const defaults = { stops: false, hasTrouble: false, keepsAcks: false, clockAheadMs: 0, sinkUrl: sink.url, redisUrls };
+      const defaults = {
+        stops: false,
+        renewsAtStop: false,
+        hasTrouble: false,
+        keepsAcks: false,
+        clockAheadMs: 0,
+        sinkUrl: sink.url,
+        redisUrls,
+      };
       const env = { PUBSUB_EMULATOR_HOST: addresses.pubsub, FIRESTORE_EMULATOR_HOST: addresses.firestore };
       const worker = await startWorker(name, { ...defaults, ...plan }, env);
       workers.push(worker);
@@ -80,23 +94,22 @@ export async function openStage(): Promise<Stage> {
         return client.destroy();
       }
       await restarted.kill();
-      // The last of two options of one name counts.
-      replacement = await startRedisServer('--port', String(restarted.port));
+      await restarted.restart();
     },
-    async backlog(withinMs) {
-      let messages = 0;
-      await holds(withinMs, async () => {
-        messages = await emulator.backlog();
-        return messages === 0;
-      });
-      return messages;
+    async advance(ms) {
+      await emulator.advance(ms);
+      await stores.ageRedis(ms);
+    },
+    async unacked() {
+      await holds(drainMs, async () => (await emulator.backlog()) === 0);
+      return emulator.backlog();
     },
     async close() {
       await Promise.all(workers.map((worker) => worker.kill()));
       stores.close();
       sink.close();
       await Promise.all([pubsub.close(), db.terminate()]);
-      await Promise.all([sound.kill(), flushed.kill(), replacement.kill(), failedOver.close(), emulator.kill()]);
+      await Promise.all([sound.kill(), flushed.kill(), restarted.kill(), failedOver.close(), emulator.kill()]);
     },
   };
 }

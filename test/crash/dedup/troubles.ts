@@ -9,6 +9,8 @@ export type Troubled = {
   held(): Promise<void>;
   /** Resolves when its delivery has its first verdict. */
   readonly givenUp: Promise<void>;
+  /** Lets the store timeout of the call in progress pass. */
+  timeOut(): Promise<void>;
   /** Tells of a write that was sent and has not arrived. */
   heldBack(write: LateWrite): void;
 };
@@ -16,7 +18,11 @@ export type Troubled = {
 const never = new Promise<never>(() => {});
 
 /** A store that is silent to one kind of write, or whose answer to the claim is read by a process that was frozen meanwhile. */
-export function troubledStore(store: RecordStore<DedupRecord>, trouble: Trouble, { held, heldBack }: Troubled): RecordStore<DedupRecord> {
+export function troubledStore(
+  store: RecordStore<DedupRecord>,
+  trouble: Trouble,
+  { held, timeOut, heldBack }: Troubled,
+): RecordStore<DedupRecord> {
   let heldWrites = 0;
   return {
     ...store,
@@ -25,7 +31,9 @@ export function troubledStore(store: RecordStore<DedupRecord>, trouble: Trouble,
       const isRenewal = record.state === 'running' && expected !== 'absent';
       // Each renewal, so that none but the first can have landed when the run ends.
       if ((trouble === 'late renewal' && isRenewal) || (trouble === 'late claim' && isClaim && heldWrites === 0)) {
-        if (heldWrites++ === 0) heldBack({ key, record, expected, keepMs });
+        const isFirst = heldWrites++ === 0;
+        await timeOut();
+        if (isFirst) heldBack({ key, record, expected, keepMs });
         await never;
       }
       const result = await store.put(key, record, expected, keepMs);
@@ -36,7 +44,7 @@ export function troubledStore(store: RecordStore<DedupRecord>, trouble: Trouble,
 }
 
 /** A commit of an effect is sent when its delivery was given up. */
-export function troubledInbox(store: InboxStore<Transaction>, trouble: Trouble, { givenUp }: Troubled): InboxStore<Transaction> {
+export function troubledInbox(store: InboxStore<Transaction>, trouble: Trouble, { timeOut, givenUp }: Troubled): InboxStore<Transaction> {
   if (trouble !== 'late commit') return store;
   return {
     ...store,
@@ -45,7 +53,9 @@ export function troubledInbox(store: InboxStore<Transaction>, trouble: Trouble, 
         key,
         async (marker, transaction) => {
           const write = await work(marker, transaction);
-          if (write?.state === 'done') await givenUp;
+          if (write?.state !== 'done') return write;
+          await timeOut();
+          await givenUp;
           return write;
         },
         keepMs,

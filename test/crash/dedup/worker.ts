@@ -1,12 +1,25 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Firestore } from '@google-cloud/firestore';
-import { type Message as Delivery, PubSub } from '@google-cloud/pubsub';
+import { type Message as Delivery, Duration, PubSub } from '@google-cloud/pubsub';
 import type { VerdictHandler } from '../../../src/shared/core/delivery.ts';
+import type { Message } from '../../../src/shared/core/message.ts';
 import { system } from '../../../src/shared/core/time.ts';
 import { startPull } from '../../../src/shared/transports/pull.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
+import { type CellClock, cellClock } from './clock.ts';
 import { createConsumer } from './consumers.ts';
-import { heldAt, type Line, projectId, type Task, taskOf, type WorkerPlan } from './plan.ts';
+import {
+  heldAt,
+  type Line,
+  leaseMs,
+  longestAckDeadlineMs,
+  projectId,
+  renewalAfterMs,
+  storeTimeoutMs,
+  type Task,
+  taskOf,
+  type WorkerPlan,
+} from './plan.ts';
 import type { StopAt } from './stops.ts';
 import { createStores } from './stores.ts';
 import type { Troubled } from './troubles.ts';
@@ -22,49 +35,64 @@ process.on('uncaughtException', fail);
 if (plan.clockAheadMs > 0) setClockAhead(plan.clockAheadMs);
 
 const db = new Firestore({ projectId });
-const parts = {
-  db,
-  stores: createStores(db, plan.redisUrls),
-  system,
-  async effect(cell: string) {
-    const response = await fetch(plan.sinkUrl, { method: 'POST', body: cell });
-    await response.body?.cancel();
-  },
-  countZombie: (cell: string) => say({ said: 'zombie', cell }),
-};
+const stores = createStores(db, plan.redisUrls);
 
-const clientSendsAcksWithinMs = 1_000;
+/** @returns how much time has passed for the cell while the sink held the post */
+async function post(name: string): Promise<number> {
+  const response = await fetch(plan.sinkUrl, { method: 'POST', body: name });
+  return Number(await response.text());
+}
+
 const never = new Promise<never>(() => {});
 const stopOf =
-  ({ cell, stop }: Task): StopAt =>
+  ({ cell, stop }: Task, clock: CellClock): StopAt =>
   async (point, write) => {
     if (!plan.stops) return;
     if (point === stop) {
+      if (plan.renewsAtStop && point.endsWith('the effect')) clock.advance(renewalAfterMs);
       say({ said: 'stopped', cell, ...(write && { write }) });
       await never;
     }
     // The handler of a run that is to be renewed must go on.
-    if (point === 'before the effect' && stop.startsWith('renewal')) await never;
+    if (point === 'before the effect' && stop.startsWith('renewal')) {
+      clock.advance(renewalAfterMs);
+      await never;
+    }
   };
 
 /** The handler of a cell, and what happens once a delivery has its verdict, which is told then. */
-type Consumer = { readonly handle: Promise<VerdictHandler>; readonly judged: () => Promise<void> };
+type Consumer = { readonly handle: Promise<VerdictHandler>; readonly stopAt: StopAt; readonly judged: () => Promise<void> };
 const consumers = new Map<string, Consumer>();
 const consumerOf = (task: Task): Consumer => {
-  const known = consumers.get(task.cell) ?? newConsumer(task);
+  const known = consumers.get(task.cell) ?? newConsumer(plan.hasTrouble ? task : { ...task, trouble: 'none' });
   consumers.set(task.cell, known);
   return known;
 };
 const newConsumer = (task: Task): Consumer => {
-  const { cell, trouble } = task;
+  const { cell, trouble, renewals } = task;
+  const clock = cellClock();
+  const stopAt = stopOf(task, clock);
   const givenUp = Promise.withResolvers<void>();
   const troubled: Troubled = {
-    held: () => parts.effect(heldAt(task)),
+    held: async () => clock.jump(await post(heldAt(task))),
     givenUp: givenUp.promise,
+    async timeOut() {
+      // The caller sets its timer after it has made the call.
+      await nextTurn();
+      clock.advance(storeTimeoutMs);
+    },
     heldBack: (write) => say({ said: 'held back', cell, write }),
   };
+  const effect = async () => {
+    if (trouble === 'late renewal') clock.advance(renewalAfterMs);
+    const passedMs = await post(cell);
+    if (renewals === 'made') clock.advance(passedMs);
+    else clock.jump(passedMs);
+  };
+  const parts = { db, stores, system: { ...system, clock }, effect, countZombie: () => say({ said: 'zombie', cell }) };
   return {
-    handle: createConsumer(parts, task, stopOf(task), troubled),
+    handle: createConsumer(parts, task, stopAt, troubled),
+    stopAt,
     async judged() {
       givenUp.resolve();
       if (trouble === 'late claim' || trouble === 'late commit') await troubled.held();
@@ -73,18 +101,21 @@ const newConsumer = (task: Task): Consumer => {
 };
 const deliveries = new Map<string, Delivery>();
 
+/** Resolves once Pub/Sub has applied the ack. The client's own `ack` only queues it. */
+const ackNow = ({ messageId, subscription }: Message) =>
+  new Promise<void>((resolve, reject) => {
+    const reqOpts = { subscription, ackIds: [deliveries.get(messageId)?.ackId] };
+    pubsub.request({ client: 'SubscriberClient', method: 'acknowledge', reqOpts }, (error) => (error ? reject(error) : resolve()));
+  });
+
 const handle: VerdictHandler = async (message, context) => {
-  const given = taskOf(message);
-  const task: Task = plan.hasTrouble ? given : { ...given, trouble: 'none' };
-  const stopAt = stopOf(task);
-  await stopAt('received');
-  if (task.without === 'the ack after the handler') {
-    deliveries.get(message.messageId)?.ack();
-    await pause(clientSendsAcksWithinMs);
-  }
+  const task = taskOf(message);
   const consumer = consumerOf(task);
+  const { stopAt } = consumer;
+  await stopAt('received');
+  if (task.without === 'the ack after the handler') await ackNow(message).catch(fail);
   const verdict = await (await consumer.handle)(message, context);
-  say({ said: 'verdict', cell: task.cell, kind: verdict.kind, reason: verdict.reason });
+  say({ said: 'verdict', cell: task.cell, messageId: message.messageId, kind: verdict.kind, reason: verdict.reason });
   await consumer.judged();
   await stopAt('verdict known');
   return verdict;
@@ -94,14 +125,16 @@ const pubsub = new PubSub({ projectId });
 for (const name of plan.subscriptions) {
   const subscription = pubsub.subscription(name, {
     streamingOptions: { maxStreams: 1 },
-    ...(plan.keepsAcks && { batching: { maxMilliseconds: 60_000 } }),
+    ...(plan.keepsAcks && { batching: { maxMilliseconds: leaseMs } }),
+    // The emulator redelivers once per deadline while its time advances, so a worker that lives through that takes the longest one.
+    ...(!plan.stops && { minAckDeadline: Duration.from({ milliseconds: longestAckDeadlineMs }) }),
   });
   subscription.on('message', (delivery: Delivery) => {
     deliveries.set(delivery.id, delivery);
     const acked = delivery.ack.bind(delivery);
     delivery.ack = () => {
       acked();
-      void stopOf(delivery.attributes as unknown as Task)('ack called');
+      void consumerOf(delivery.attributes as unknown as Task).stopAt('ack called');
     };
   });
   const deadLetters = { publish: async () => fail('there is nothing to dead-letter') };
