@@ -1,13 +1,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { Addresses } from '../../bench/emulator/servers.ts';
 import { printTable } from '../../bench/measure/figures.ts';
 import { run } from '../../src/cli/processes.ts';
 import { seededRandom } from '../../src/emulator/faults.ts';
+import { seed as defaultSeed } from '../support/seed.ts';
+import { until } from '../support/until.ts';
 import { documentsPart } from './emulator/documents.ts';
 import { messagesPart } from './emulator/messages.ts';
 import type { Finding, Part } from './emulator/part.ts';
@@ -18,9 +19,11 @@ const here = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 const anyPorts = ['--pubsub-port', '0', '--firestore-port', '0', '--tasks-port', '0', '--json'];
 const command = { script: here('../../src/cli/main.ts'), args: ['emulator', ...anyPorts] };
 const everyControl = ['writing before the answer', 'writing deletions'];
-const controlKills = 3;
-const shortestLoadMs = 300;
-const longestLoadMs = 1_200;
+/** Each control fails at every kill. */
+const controlKills = 1;
+/** The kill comes once every service has confirmed a number of operations in this range. The load goes on until then. */
+const fewestOperations = 100;
+const mostOperations = 500;
 
 type Program = { readonly script: string; readonly args: readonly string[] };
 type Totals = { confirmed: number; lost: number; repeated: number };
@@ -31,7 +34,7 @@ export const crashTest: CrashTest = async (args) => {
     args: [...args],
     options: { seed: { type: 'string' }, kills: { type: 'string', default: '20' }, controls: { type: 'string' } },
   });
-  const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 32));
+  const seed = Number(values.seed ?? defaultSeed);
   const kills = Number(values.kills);
   console.log(`seed ${seed}`);
   const totals = await killed(command, kills, seededRandom(seed), console.log);
@@ -71,17 +74,19 @@ async function killed(program: Program, kills: number, random: () => number, say
   try {
     for (const part of parts) await part.prepare(addresses);
     for (let kill = 1; kill <= kills; kill++) {
-      const loadMs = Math.round(shortestLoadMs + random() * (longestLoadMs - shortestLoadMs));
+      const operations = Math.round(fewestOperations + random() * (mostOperations - fewestOperations));
       let isKilled = false;
       const loads = Promise.all(parts.map((part) => part.load(addresses, () => isKilled)));
-      await Promise.race([pause(loadMs), loads]);
+      const isLoaded = () => parts.every((part) => part.confirmed() >= operations);
+      await Promise.race([until(`each service has confirmed ${operations} operations`, isLoaded), loads]);
       isKilled = true;
       await emulator.kill();
       await loads;
+      for (const part of parts) await part.afterKill?.();
       await emulator.restart();
       const findings = (await Promise.all(parts.map((part) => part.check(addresses)))).flat();
       for (const finding of findings) add(totals, finding, say);
-      say(`kill ${kill} after ${loadMs} ms: ${findings.map(({ confirmed }) => confirmed).join(' ')} confirmed`);
+      say(`kill ${kill} after ${operations} operations: ${findings.map(({ confirmed }) => confirmed).join(' ')} confirmed`);
     }
   } finally {
     for (const part of parts) part.close();

@@ -18,6 +18,7 @@ export function documentsPart(random: () => number): Part {
   /** Commits without an answer: the pair holds this, or what it held before. */
   const uncertain = new Map<string, Content>();
   let serial = 0;
+  let commits = 0;
   const nameOf = (side: string, pair: string) => `${database}/documents/${side}/${pair}`;
   const pairs = Array.from({ length: lanes * pairsOfLane }, (_, index) => `pair-${index}`);
 
@@ -34,6 +35,7 @@ export function documentsPart(random: () => number): Part {
     await client.unary(`${service}/Commit`, encode('google.firestore.v1.CommitRequest', { database, writes }));
     uncertain.delete(pair);
     held.set(pair, after);
+    commits += 1;
   };
   const readAll = async (client: RawClient): Promise<Map<string, string>> => {
     const documents = pairs.flatMap((pair) => sides.map((side) => nameOf(side, pair)));
@@ -44,7 +46,9 @@ export function documentsPart(random: () => number): Part {
 
   return {
     prepare: async () => {},
+    confirmed: () => commits,
     async load({ firestore }, isKilled) {
+      commits = 0;
       const client = rawClient(firestore);
       await inLanes(lanes, async (lane) => {
         // A pair without an answer is left alone: nobody can say which precondition would fit.

@@ -1,5 +1,5 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { encodedFields, encoderOf, fieldBytes, type RawClient, rawClient } from '../../../bench/emulator/raw-client.ts';
+import { until } from '../../support/until.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 
 const topic = 'projects/crash/topics/messages';
@@ -10,8 +10,6 @@ const publishers = 4;
 const mostPublished = 10;
 /** The others stay in the backlog, through all kills to come. */
 const ackedShare = 0.8;
-/** After so long without a delivery there is none to come: the next process has every message available at once. */
-const quietMs = 2_000;
 
 type Received = { readonly ackId: Uint8Array; readonly messageId: string };
 
@@ -23,6 +21,8 @@ export function messagesPart(random: () => number): Part {
   /** Their ack got no answer: they may come again or not. */
   const uncertain = new Set<string>();
   const repeated = new Set<string>();
+  let publishes = 0;
+  let acks = 0;
   const requests = Array.from({ length: mostPublished }, (_, index) =>
     encode('google.pubsub.v1.PublishRequest', {
       topic,
@@ -30,9 +30,14 @@ export function messagesPart(random: () => number): Part {
     }),
   );
 
-  const publish = async (client: RawClient) => {
+  /** @returns the message ids */
+  const publish = async (client: RawClient): Promise<string[]> => {
     const request = requests[Math.floor(random() * mostPublished)] ?? Buffer.alloc(0);
-    for (const id of fieldBytes(await client.unary(`${publisher}/Publish`, request), 1)) waiting.add(textOf(id));
+    const ids = fieldBytes(await client.unary(`${publisher}/Publish`, request), 1).map(textOf);
+    // A message can be delivered and acked before the answer to its publish is read.
+    for (const id of ids) if (!acked.has(id)) waiting.add(id);
+    publishes += 1;
+    return ids;
   };
   const acknowledge = async (client: RawClient, received: readonly Received[]) => {
     if (received.length === 0) return;
@@ -47,6 +52,7 @@ export function messagesPart(random: () => number): Part {
       waiting.delete(messageId);
       acked.add(messageId);
     }
+    acks += received.length;
   };
   const receive = (client: RawClient, onReceived: (received: Received[]) => void) => {
     const stream = client.bidiStream(`${subscriber}/StreamingPull`);
@@ -59,7 +65,7 @@ export function messagesPart(random: () => number): Part {
       for (const { messageId } of received) if (acked.has(messageId)) repeated.add(messageId);
       onReceived(received);
     });
-    stream.write(encode('google.pubsub.v1.StreamingPullRequest', { subscription, streamAckDeadlineSeconds: 60 }));
+    stream.write(encode('google.pubsub.v1.StreamingPullRequest', { subscription, streamAckDeadlineSeconds: 600 }));
     return stream;
   };
 
@@ -70,34 +76,34 @@ export function messagesPart(random: () => number): Part {
       await client.unary(`${subscriber}/CreateSubscription`, encode('google.pubsub.v1.Subscription', { name: subscription, topic }));
       client.close();
     },
+    confirmed: () => Math.min(publishes, acks),
     async load({ pubsub }, isKilled) {
+      publishes = 0;
+      acks = 0;
       const client = rawClient(pubsub);
-      let toAck: Received[] = [];
+      const toAck: Received[] = [];
       const stream = receive(client, (received) => toAck.push(...received.filter(() => random() < ackedShare)));
-      await Promise.all([
-        inLanes(publishers, () => untilKilled(isKilled, () => publish(client))),
+      await inLanes(publishers, () =>
         untilKilled(isKilled, async () => {
-          const batch = toAck;
-          toAck = [];
-          await (batch.length > 0 ? acknowledge(client, batch) : pause(1));
+          await publish(client);
+          await acknowledge(client, toAck.splice(0));
         }),
-      ]);
+      );
       stream.cancel();
       client.close();
     },
     async check({ pubsub }) {
       const client = rawClient(pubsub);
       const came = new Map<string, Received>();
-      let lastMs = performance.now();
       const stream = receive(client, (received) => {
-        lastMs = performance.now();
         for (const one of received) came.set(one.messageId, one);
       });
       const confirmed = [...waiting].filter((id) => !uncertain.has(id));
       const ackedBefore = acked.size;
-      const missing = () => confirmed.filter((id) => !came.has(id));
-      while (performance.now() - lastMs < (missing().length > 0 ? quietMs : quietMs / 10)) await pause(20);
-      const lost = missing();
+      // A restarted emulator delivers its backlog in order, so whatever it has kept comes before these markers.
+      const markers = await publish(client);
+      await until('the messages published after the restart are delivered', () => markers.every((id) => came.has(id)));
+      const lost = confirmed.filter((id) => !came.has(id));
       for (const id of lost) waiting.delete(id);
       for (const id of uncertain) {
         if (!came.has(id)) acked.add(id);

@@ -14,6 +14,10 @@ export type Part = {
   prepare(addresses: Addresses): Promise<void>;
   /** Runs until the process is killed, and resolves once nothing waits for an answer any more. */
   load(addresses: Addresses, isKilled: () => boolean): Promise<void>;
+  /** How many operations of the current load have been confirmed. */
+  confirmed(): number;
+  /** Runs when the killed process is gone, before the next one starts. */
+  afterKill?(): Promise<void>;
   /** Compares the next process with the book. */
   check(addresses: Addresses): Promise<Finding[]>;
   close(): void;

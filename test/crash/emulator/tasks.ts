@@ -1,7 +1,8 @@
-import { createServer } from 'node:http';
+import { once } from 'node:events';
+import { createServer, request as httpRequest } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { setTimeout as pause } from 'node:timers/promises';
 import { encodedFields, encoderOf, fieldBytes, type RawClient, rawClient } from '../../../bench/emulator/raw-client.ts';
+import { until } from '../../support/until.ts';
 import { inLanes, type Part, textOf, untilKilled } from './part.ts';
 
 const location = 'projects/crash/locations/europe-west1';
@@ -14,7 +15,6 @@ const deletedShare = 0.3;
 /** So many deleted names are asked for again after each kill. */
 const namesAsked = 10;
 const alreadyExists = 6;
-const quietMs = 5_000;
 
 /** Tasks due at once, which a server of this process answers with 200, and tasks due in an hour, of which some are deleted. */
 export async function tasksPart(random: () => number): Promise<Part> {
@@ -28,15 +28,22 @@ export async function tasksPart(random: () => number): Promise<Part> {
   const repeated = new Set<string>();
   let processes = 1;
   let serial = 0;
-  let lastMs = 0;
+  let operations = 0;
+  let connections = 0;
   const target = createServer((request, response) => {
+    if (request.method === 'HEAD') return void response.end();
     const name = `${dueNow}/tasks/${request.headers['x-cloudtasks-taskname']}`;
     const before = dispatched.get(name);
     // A kill between the 200 and its record is the one documented repeat, by the process that follows.
     if (before !== undefined && before !== processes - 1) repeated.add(name);
     dispatched.set(name, processes);
-    lastMs = performance.now();
     request.resume().once('end', () => response.end());
+  });
+  target.on('connection', (socket) => {
+    connections += 1;
+    socket.once('close', () => {
+      connections -= 1;
+    });
   });
   await new Promise<void>((resolve) => target.listen(0, '127.0.0.1', resolve));
   const url = `http://127.0.0.1:${(target.address() as AddressInfo).port}/`;
@@ -51,6 +58,7 @@ export async function tasksPart(random: () => number): Promise<Part> {
     const name = `${parent}/tasks/task-${++serial}`;
     await createTask(client, parent, name);
     book.add(name);
+    operations += 1;
   };
   const remove = async (client: RawClient) => {
     const [name] = later;
@@ -60,12 +68,13 @@ export async function tasksPart(random: () => number): Promise<Part> {
     await client.unary(`${service}/DeleteTask`, encodedFields(1, [Buffer.from(name)]));
     uncertain.delete(name);
     deleted.add(name);
+    operations += 1;
   };
-  const listLater = async (client: RawClient): Promise<Set<string>> => {
+  const list = async (client: RawClient, parent: string): Promise<Set<string>> => {
     const names = new Set<string>();
     let pageToken = '';
     do {
-      const request = encode('google.cloud.tasks.v2.ListTasksRequest', { parent: dueLater, pageSize: 1_000, pageToken });
+      const request = encode('google.cloud.tasks.v2.ListTasksRequest', { parent, pageSize: 1_000, pageToken });
       const page = await client.unary(`${service}/ListTasks`, request);
       for (const task of fieldBytes(page, 1)) names.add(textOf(fieldBytes(task, 1)[0]));
       pageToken = textOf(fieldBytes(page, 2)[0]);
@@ -87,19 +96,26 @@ export async function tasksPart(random: () => number): Promise<Part> {
       }
       client.close();
     },
+    confirmed: () => operations,
     async load({ tasks }, isKilled) {
+      operations = 0;
       const client = rawClient(tasks);
       await inLanes(lanes, () => untilKilled(isKilled, () => (random() < deletedShare ? remove : create)(client)));
       client.close();
     },
-    async check({ tasks }) {
+    async afterKill() {
+      // Every request of the dead process must be counted as its own. Connections are accepted in order, so this one comes last.
+      const [marker] = await once(httpRequest(url, { method: 'HEAD', agent: false }).end(), 'response');
+      marker.resume();
+      await until('the connections of the killed emulator are closed', () => connections === 0);
       processes += 1;
+    },
+    async check({ tasks }) {
       const client = rawClient(tasks);
-      lastMs = performance.now();
-      const undispatched = () => [...now].filter((name) => !dispatched.has(name));
-      while (undispatched().length > 0 && performance.now() - lastMs < quietMs) await pause(20);
-      const listed = await listLater(client);
-      const missing = [...undispatched(), ...[...later].filter((name) => !listed.has(name))];
+      await until('no task is due any more', async () => (await list(client, dueNow)).size === 0);
+      const undispatched = [...now].filter((name) => !dispatched.has(name));
+      const listed = await list(client, dueLater);
+      const missing = [...undispatched, ...[...later].filter((name) => !listed.has(name))];
       const back = [...deleted].filter((name) => listed.has(name));
       const asked = [...deleted].slice(-namesAsked).filter((name) => !back.includes(name));
       const free: string[] = [];

@@ -9,16 +9,30 @@ import { realTime } from '../../../src/emulator/time.ts';
 
 /** The emulator with a data folder and one protection less: the control of its crash test. */
 const { values } = parseArgs({ options: { 'data-dir': { type: 'string', default: '' }, without: { type: 'string', default: '' } } });
-const lateMs = 50;
+/** More than the load can have in flight, and far fewer than it has confirmed before a kill. */
+const documentsPerBatch = 30;
 
 const weakened: Readonly<Record<string, (journal: Journal) => Journal>> = {
+  /** Writes a batch of changes only when the next one is full, so a kill at any moment loses confirmed commits. */
   'writing before the answer'(journal) {
-    const late =
-      <Args extends unknown[]>(note: (...args: Args) => void) =>
-      (...args: Args) => {
-        setTimeout(() => note(...args), lateMs);
-      };
-    return { ...journal, put: late(journal.put), delete: late(journal.delete), saved: () => undefined };
+    let full: (() => void)[] = [];
+    let filling: (() => void)[] = [];
+    let documents = 0;
+    const rotate = () => {
+      for (const write of full) write();
+      [full, filling, documents] = [filling, [], 0];
+    };
+    const hold = (kind: string, write: () => void) => {
+      filling.push(write);
+      // In a turn of its own, so that a batch does not end in the middle of a commit.
+      if (kind === 'firestore documents' && ++documents === documentsPerBatch) setImmediate(rotate);
+    };
+    return {
+      ...journal,
+      put: (kind, key, value) => hold(kind, () => journal.put(kind, key, value)),
+      delete: (kind, key) => hold(kind, () => journal.delete(kind, key)),
+      saved: () => undefined,
+    };
   },
   'writing deletions': (journal) => ({ ...journal, delete: () => {} }),
 };
