@@ -30,7 +30,7 @@ function setUp() {
   };
 }
 
-describe.concurrent('a document that is its own marker', () => {
+describe('a document that is its own marker', () => {
   test('the first message makes it, and a copy of that message is a duplicate', async () => {
     const { ref } = setUp();
     expect(await createOnce(ref, order)).toEqual(ack('processed'));

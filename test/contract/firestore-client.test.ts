@@ -10,6 +10,7 @@ import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { breakStreams } from '../support/broken-streams.ts';
 import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { isOfficial } from '../support/official.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 import { searchSize, seed } from '../support/seed.ts';
 import { firestoreClient } from '../support/targets.ts';
@@ -21,6 +22,8 @@ const transactions = searchSize({ usual: 12, nightly: 200 });
 /** Outside of a transaction, and as often inside. */
 const readings = searchSize({ usual: 4, nightly: 20 });
 const right = { count: 20, total: 2_000 };
+/** Google's client waits about 1 s before it retries. Tests that end as not run must not be concurrent, or the wrong one is marked. */
+const waitingTogether = { concurrent: !isOfficial };
 const clients: Firestore[] = [];
 afterAll(() => Promise.all(clients.map((client) => client.terminate())));
 
@@ -90,12 +93,13 @@ const reads: Record<string, (db: Firestore, reader?: Reader) => Promise<unknown>
   },
 };
 
-test.concurrent.each([
+test.each([
   ['made with firestoreSettings', withSettings],
   ['that has the flag alone', withFlagAlone],
   ['that has the flag alone and was used before it was given to a store', usedBefore],
 ])(
   `while queries break half way, each of ${transactions} transactions of a client %s commits the right total, or gives its message back`,
+  waitingTogether,
   async (_, connect) => {
     const { db, projectId } = await order(connect);
     const store = firestoreInbox(db, system.clock, 'ptk-dedup');
@@ -123,11 +127,11 @@ test.concurrent.each([
   },
 );
 
-describe.concurrent.each([
+describe.each([
   ['made with firestoreSettings', withSettings],
   ['that deployables make', ofDeployables],
   ['of another copy of the package that was given firestoreSettings later', ofAnotherCopy],
-])('while streams break half way, a client %s', (_, connect) => {
+])('while streams break half way, a client %s', waitingTogether, (_, connect) => {
   test.each(Object.entries(reads))('reads %s as it is, outside of a transaction and inside', async (_, read) => {
     const { db, projectId } = await order(connect);
     const points = breakPoints(readings - 1);

@@ -14,7 +14,7 @@ import { context, numbered } from '../support/memory-fifo-processes.ts';
 const databases = await firestoreDatabases();
 const processed = (count: number) => Array(count).fill(ack('processed'));
 
-describe.concurrent('inboxFifo', () => {
+describe('inboxFifo', () => {
   test('writes the effects, the records and the position of a whole run in one commit', async () => {
     const { db, process, cursor, effects, count } = inboxFifo(databases);
     expect(await deliverAll(process(writing(db)), [3, 2, 5, 4, 1])).toEqual(processed(5));

@@ -49,7 +49,7 @@ function setUp() {
   };
 }
 
-describe.concurrent('inbox on firestore', () => {
+describe('inbox on firestore', () => {
   test('the effect and the record of being done are one write', async () => {
     const { db, inbox, account, handler, balance, marker } = setUp();
     expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
