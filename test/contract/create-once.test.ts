@@ -2,9 +2,9 @@ import { FieldValue, Timestamp } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
 import { createOnce as createOnceWithDefaults } from '../../src/documents/create-once.ts';
 import { ack, type Verdict } from '../../src/shared/core/delivery.ts';
-import { patientSystem } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { manualSystem, settled } from '../support/manual-system.ts';
+import { patientSystem } from '../support/patient-system.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 
 const createOnce: typeof createOnceWithDefaults = (ref, data, options) =>

@@ -8,9 +8,9 @@ import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
-import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { gate, manualSystem } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { newKeyPrefix } from '../support/unique-names.ts';
 
 const databases = await firestoreDatabases();

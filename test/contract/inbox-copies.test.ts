@@ -6,10 +6,11 @@ import type { System } from '../../src/shared/core/ports.ts';
 import { createInbox, type InboxContext, type InboxParts } from '../../src/shared/dedup/inbox.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { shortestTimeoutMs, patientSystem as system } from '../support/clocks.ts';
+import { shortestTimeoutMs } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { gate, manualSystem } from '../support/manual-system.ts';
 import { isOfficial, notRun } from '../support/official.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 
 const databases = await firestoreDatabases();

@@ -4,12 +4,12 @@ import { ToolkitError } from '../../src/shared/core/errors.ts';
 import type { Message } from '../../src/shared/core/message.ts';
 import { firestoreFifoTransactions } from '../../src/shared/firestore/transactions.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
-import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { deliverAll, type InboxHandler, inboxFifo, summing, writing } from '../support/emulator-inbox-fifo.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
 import { losing } from '../support/losing-client.ts';
 import { context, numbered } from '../support/memory-fifo-processes.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const processed = (count: number) => Array(count).fill(ack('processed'));

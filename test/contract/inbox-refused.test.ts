@@ -4,9 +4,9 @@ import { ack } from '../../src/shared/core/delivery.ts';
 import { createInbox } from '../../src/shared/dedup/inbox.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { manualSystem } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const manual = manualSystem();

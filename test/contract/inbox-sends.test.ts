@@ -9,9 +9,9 @@ import { decideRedrive } from '../../src/shared/dedup/redrive.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { sequencing } from '../support/emulator-sequencing.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const message = testMessage({ attributes: { 'ptk-key': 'k' }, data: 'payment' });

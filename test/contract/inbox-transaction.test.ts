@@ -7,9 +7,9 @@ import { createInbox, type InboxContext, type InboxParts } from '../../src/share
 import { firestoreSettings } from '../../src/shared/firestore/client.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { patientSystem as system } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { losing } from '../support/losing-client.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const databases = await firestoreDatabases();

@@ -1,18 +1,7 @@
-import type { Clock, System } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
-import { hangMs } from './until.ts';
+import type { Clock } from '../../src/shared/core/ports.ts';
 
 /** In the toolkit, shorter timers are pauses between attempts. Timers of this length or more are timeouts and lease renewals. */
 export const shortestTimeoutMs = 5_000;
-
-/** The real system, except that no timeout fires before `hangMs`: a store that is slow on a busy machine does not change a result. */
-export const patientSystem: System = {
-  ...system,
-  clock: {
-    ...system.clock,
-    after: (delayMs, run) => system.clock.after(delayMs < shortestTimeoutMs ? delayMs : Math.max(delayMs, hangMs), run),
-  },
-};
 
 /** A clock whose pauses end in the next turn of the event loop, so that code can retry while manual time stands still. */
 export const withoutPauses = (clock: Clock): Clock => ({

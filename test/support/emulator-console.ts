@@ -20,8 +20,8 @@ import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { patientSystem } from './clocks.ts';
 import { sequencing } from './emulator-sequencing.ts';
+import { patientSystem } from './patient-system.ts';
 import { firestoreClient } from './targets.ts';
 import { newProjectId } from './unique-names.ts';
 

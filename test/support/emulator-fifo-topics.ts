@@ -12,10 +12,11 @@ import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
-import { countingTimers, patientSystem } from './clocks.ts';
+import { countingTimers } from './clocks.ts';
 import type { Databases } from './databases.ts';
 import { draft, sequencing } from './emulator-sequencing.ts';
 import { keptMeter } from './memory-dedup-workers.ts';
+import { patientSystem } from './patient-system.ts';
 import { hangMs } from './until.ts';
 
 /** What a handler was called with; `attempt`: as Pub/Sub counts deliveries, where it does. */

@@ -10,10 +10,10 @@ import { createInboxFifo, type InboxFifoParts } from '../../src/shared/fifo/inbo
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreFifoTransactions, firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
-import { patientSystem } from './clocks.ts';
 import type { Databases } from './databases.ts';
 import { sequencing } from './emulator-sequencing.ts';
 import { numbered } from './memory-fifo-processes.ts';
+import { patientSystem } from './patient-system.ts';
 
 export type InboxHandler = Handler<InboxContext<Transaction>>;
 

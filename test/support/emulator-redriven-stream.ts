@@ -13,10 +13,10 @@ import { createNextNumbers } from '../../src/shell/redrive/next-number.ts';
 import type { RedriveParts } from '../../src/shell/redrive/redriving.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../src/testing/memory.ts';
-import { patientSystem as system } from './clocks.ts';
 import type { Databases } from './databases.ts';
 import { draft, sequencing } from './emulator-sequencing.ts';
 import { redriving } from './memory-redriving.ts';
+import { patientSystem as system } from './patient-system.ts';
 
 /** The topic that `memoryLetters` knows of the subscription of `testMessage`. */
 export const sourceTopic = 'projects/test/topics/source';
