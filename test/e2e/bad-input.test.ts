@@ -6,8 +6,9 @@ import { type Backend, startBackend } from '../support/backend.ts';
 import { type Deployed, post, pushBody, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
-const projectId = 'ptk-bad';
+const projectId = newProjectId();
 let emulator: Backend;
 let pubsub: PubSub;
 let db: Firestore;

@@ -79,6 +79,7 @@ describe('in an Express app, read-only and behind a login', () => {
     const { ptk, url, lines } = await start();
     const before = await writes(ptk.firestore);
     const headers = { authorization: 'ada', 'sec-fetch-site': 'same-origin' };
+    expect(namesOf('actions')).toContain('fifo.skip');
     for (const action of namesOf('actions')) {
       const body = new URLSearchParams({ action, consumer: 'billing', stream: 'order-17', number: '2', id: 'later', at: 'now' });
       const response = await fetch(`${url}admin/ptk/stream?stream=order-17`, { method: 'POST', headers, body });

@@ -8,8 +8,9 @@ import { type Backend, longAckDeadline, startBackend } from '../support/backend.
 import { type Deployed, post, startAppEngine, startFunction } from '../support/deployables.ts';
 import { isOfficial } from '../support/official.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
-const projectId = 'ptk-delay';
+const projectId = newProjectId();
 const queue = `projects/${projectId}/locations/local/queues/q`;
 let emulator: Backend;
 let pubsub: PubSub;

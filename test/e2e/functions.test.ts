@@ -8,8 +8,9 @@ import { manualTime } from '../../src/emulator/time.ts';
 import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, post, pushBody, startFunction } from '../support/deployables.ts';
 import { firestoreClient } from '../support/targets.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
-const projectId = 'ptk-functions';
+const projectId = newProjectId();
 type Call = {
   readonly headers: IncomingHttpHeaders;
   readonly body: { message: Record<string, unknown>; subscription: string };

@@ -8,8 +8,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort, untilAnswers } from '../../src/cli/processes.ts';
 import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { gate } from '../support/manual-system.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
-const projectId = 'ptk-sigterm';
+const projectId = newProjectId();
 const framework = join(dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')), 'main.js');
 const functions = fileURLToPath(new URL('../../dist/deploy/functions', import.meta.url));
 

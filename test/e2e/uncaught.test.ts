@@ -24,5 +24,6 @@ test.each(['timer', 'immediate', 'tick', 'file', 'rejection', 'socket', 'listene
 
 test('an error of no call ends the instance', async () => {
   await pushed('outside').catch(() => {});
-  await expect(pushed('release')).rejects.toThrow();
+  // The instance may answer once more before it exits.
+  await expect.poll(() => pushed('release').catch(() => 'gone')).toBe('gone');
 });
