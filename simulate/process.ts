@@ -123,7 +123,8 @@ export function startProgram(parts: ProgramParts, old: Released | undefined): Pr
   });
   const within = createDelaysWithin({
     ...delaying(today),
-    transactions: firestoreDelayTransactions(db, clock),
+    transactions: firestoreDelayTransactions(db, clock, '', {}),
+    schedulerFor: () => scheduler,
     storeTimeoutMs: delayOptions.storeTimeoutMs.default,
   });
   if (isRelay) within.startTaskMaking();

@@ -227,14 +227,14 @@ export const protections: readonly Protection[] = [
   {
     name: 'a transaction leaves a mark for the task that is to be made',
     file: 'connect/task-marks.ts',
-    line: 'transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0 });',
+    line: 'transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named });',
     without: '',
   },
   {
     name: 'the mark of a task goes once there is the task',
     file: 'connect/delays-within.ts',
-    line: "if (record.state === 'pending') await armEntry(parts.scheduler, record);",
-    without: "if (record.state === 'pending') void armEntry(parts.scheduler, record).catch(() => {});",
+    line: "if (record.state === 'pending') await armEntry(scheduler, record);",
+    without: "if (record.state === 'pending') void armEntry(scheduler, record).catch(() => {});",
   },
   {
     name: 'the relay publishes what its publisher did not',

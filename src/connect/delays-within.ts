@@ -1,6 +1,6 @@
 import { type RunningWork, startDueWork } from '../shared/core/due-work.ts';
 import { textOf } from '../shared/core/errors.ts';
-import type { Stored } from '../shared/core/ports.ts';
+import type { Scheduler, Stored } from '../shared/core/ports.ts';
 import { isReadable, settledGet } from '../shared/core/records.ts';
 import { inTimeOf, timed } from '../shared/core/time.ts';
 import { contentOf } from '../shared/delay/attributes.ts';
@@ -8,9 +8,16 @@ import { decideSchedule } from '../shared/delay/decide.ts';
 import { armEntry, type DelayRequest, type EntryParts, publishOwed, wantedOf, withoutOlderOwed } from '../shared/delay/entries.ts';
 import { type DelayRecord, ledgerKeyOf } from '../shared/delay/ledger.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
+import type { ReleaseTarget } from '../shared/google/tasks.ts';
 
 /** Says that an entry was written in a transaction, and that its task is still to be made (**wire**). */
-export type TaskMark = { readonly id: string; readonly entryKey: string; readonly attempts: number };
+export type TaskMark = {
+  readonly id: string;
+  readonly entryKey: string;
+  readonly attempts: number;
+  /** The release that the task must call: its publisher's. Absent in marks of 0.2.0. */
+  readonly release?: ReleaseTarget;
+};
 
 /** What stands under an id, and the store's clock. */
 export type LookedUp = { readonly nowMs: number; readonly stored: Stored<DelayRecord> | undefined };
@@ -33,7 +40,11 @@ export interface DelayTransactions<Transaction> {
   watch(fromMs: number, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void): () => void;
 }
 
-export type DelaysWithinParts<Transaction> = EntryParts & { readonly transactions: DelayTransactions<Transaction> };
+export type DelaysWithinParts<Transaction> = EntryParts & {
+  readonly transactions: DelayTransactions<Transaction>;
+  /** Creates tasks that call another process's release. */
+  readonly schedulerFor: (release: ReleaseTarget) => Scheduler;
+};
 
 /** An entry that was written in a transaction, which may not have committed. */
 export type WrittenEntry = { readonly record: DelayRecord; readonly markId: string };
@@ -57,8 +68,8 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
   const parts = { ...given, payloads: given.payloads && timedPayloads(given.payloads, system, storeTimeoutMs) };
 
   /** Makes the task of an entry, unless it has ended, and removes the mark. @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE */
-  const makeTask = async (record: DelayRecord, markId: string): Promise<void> => {
-    if (record.state === 'pending') await armEntry(parts.scheduler, record);
+  const makeTask = async (record: DelayRecord, markId: string, scheduler = parts.scheduler): Promise<void> => {
+    if (record.state === 'pending') await armEntry(scheduler, record);
     // Whoever cancelled it, or replaced a number, may have died before the number went back.
     await publishOwed(parts, record.owed);
     await transactions.unmark(markId);
@@ -69,7 +80,7 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
     if (!(await transactions.claim(mark, clock.nowMs() + waitMs))) return false;
     const stored = await settledGet({ ...parts, store: parts.ledger }, mark.entryKey);
     if (stored && !isReadable(stored.record)) return false;
-    if (stored) await makeTask(stored.record, mark.id);
+    if (stored) await makeTask(stored.record, mark.id, mark.release && given.schedulerFor(mark.release));
     else await transactions.unmark(mark.id);
     return true;
   };
@@ -95,7 +106,7 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
     try {
       while (lastWrittenAtMs !== undefined && (await makeTasksDue(lastWrittenAtMs)));
     } catch (error) {
-      log.warn({ reason: textOf(error) }, 'the task of a delayed message is not made yet; it will be tried again');
+      log.warn({ reason: textOf(error) }, 'could not check for delayed messages without a task before closing; the next process checks');
     }
   };
 

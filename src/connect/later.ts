@@ -1,4 +1,4 @@
-import { createServer, type IncomingMessage } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import type { Transaction } from '@google-cloud/firestore';
 import { calendar } from '../shared/calendar.ts';
 import type { RunningWork } from '../shared/core/due-work.ts';
@@ -15,7 +15,8 @@ import { createTaskCalls, type TaskAnswer, type TaskCall } from '../shell/task-c
 import type { Toolkit } from './connect.ts';
 import { deadLettersOf } from './dead-letters.ts';
 import { createDelaysWithin, type DelaysWithin } from './delays-within.ts';
-import { queuesOf, releaseOf } from './queues.ts';
+import { serveReleases } from './emulator-release.ts';
+import { queuesOf, releasedQueuesOf, releaseOf } from './queues.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
 import type { Base } from './toolkit.ts';
 
@@ -42,14 +43,14 @@ export async function openLater(base: Base): Promise<Later> {
   const release: ReleaseTarget = base.release ?? releaseOf(settings);
   const db = base.firestore();
   const client = cloudTasksClient(projectId, emulators.tasks);
-  const scheduler = cloudTasksScheduler({ client, release, system });
+  const schedulerFor = (target: ReleaseTarget) => cloudTasksScheduler({ client, release: target, system });
   await Promise.all(queues.map((queue) => checkQueue(base, client, queue)));
 
   const parts = {
     publisher,
     finalTopic: settings.FINAL_TOPIC,
     targets: 'any' as const,
-    scheduler,
+    scheduler: schedulerFor(release),
     queues,
     ledger: firestoreDelayLedger(db, system.clock, prefix),
     payloads: firestorePayloadStore(db, system.clock, prefix),
@@ -61,14 +62,14 @@ export async function openLater(base: Base): Promise<Later> {
   };
   const within = createDelaysWithin({
     ...parts,
-    transactions: firestoreDelayTransactions(db, system.clock, prefix),
+    transactions: firestoreDelayTransactions(db, system.clock, prefix, release),
+    schedulerFor,
     storeTimeoutMs: delayOptions.storeTimeoutMs.default,
   });
-  const draining = settings.DRAINING_QUEUES === '' ? [] : settings.DRAINING_QUEUES.split(',');
   const answer = createTaskCalls({
     ...parts,
     release: createRelease({ ...parts, store: base.dedupStore() }),
-    queues: [...queues, ...draining],
+    queues: releasedQueuesOf(base),
     verify: await verifierOf(base, release),
   });
   const taskMaking: RunningWork | undefined = base.relays ? within.startTaskMaking() : undefined;
@@ -125,32 +126,6 @@ async function verifierOf({ isEmulated, environment }: Base, release: ReleaseTar
     };
   const { oidcVerifier } = await import('../shell/oidc.ts');
   return oidcVerifier({ audience: release.url, account: release.account });
-}
-
-/** Releases delayed messages for an emulator, which has no App Engine. */
-async function serveReleases({ emulator, emulators, log }: Base, answer: Later['release']) {
-  const server = createServer((request, response) => void answer(request, response));
-  await new Promise<void>((resolve, reject) => server.once('error', reject).listen(0, '127.0.0.1', resolve));
-  const address = server.address();
-  const url = `http://127.0.0.1:${typeof address === 'object' && address ? address.port : 0}`;
-  const tell = async (method: 'PUT' | 'DELETE'): Promise<void> => {
-    if (emulator) return method === 'PUT' ? emulator.tasks.serveAppEngine(url) : emulator.tasks.leaveAppEngine(url);
-    const response = await fetch(`http://${emulators.tasks}/app-engine`, { method, body: JSON.stringify({ url }) });
-    if (!response.ok) throw new Error(`it answered ${response.status}`);
-  };
-  await tell('PUT').catch((error: unknown) =>
-    log.warn(
-      { reason: textOf(error) },
-      'the emulator of Cloud Tasks was not told who releases delayed messages; start it with the URL of an app that does',
-    ),
-  );
-  return {
-    async close() {
-      await tell('DELETE').catch(() => {});
-      server.closeAllConnections();
-      await new Promise((resolve) => server.close(resolve));
-    },
-  };
 }
 
 /** Takes a request of Node's `http`, or of Express, which may have read its body. */

@@ -12,6 +12,12 @@ export function queuesIn({ TASK_QUEUES, GOOGLE_CLOUD_PROJECT: project }: Setting
 export const queuesOf = ({ queues = [], settings, isEmulated }: Pick<Base, 'queues' | 'settings' | 'isEmulated'>): readonly string[] =>
   queues.length > 0 ? queues : queuesIn(settings, isEmulated);
 
+/** The queues whose tasks a connection releases: its own, and those that are being drained. */
+export const releasedQueuesOf = (base: Parameters<typeof queuesOf>[0]): readonly string[] => [
+  ...queuesOf(base),
+  ...base.settings.DRAINING_QUEUES.split(',').filter((queue) => queue !== ''),
+];
+
 /** Who publishes a delayed message when it is due. */
 export const releaseOf = ({ RELEASE_URL, RELEASE_ACCOUNT, RELEASE_SERVICE }: Settings): ReleaseTarget =>
   RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };

@@ -6,15 +6,23 @@ import { mended } from '../shared/firestore/client.ts';
 import { withKeyHash } from '../shared/firestore/delays.ts';
 import { fieldsOf, guarded, recordOf, unchangedSince, unlessConflict, versionSeen } from '../shared/firestore/records.ts';
 import { storeClock } from '../shared/firestore/store-clock.ts';
+import type { ReleaseTarget } from '../shared/google/tasks.ts';
 import type { DelayTransactions, TaskMark } from './delays-within.ts';
 
 /**
  * The ledger in transactions, with marks in `ptk-untasked`; both names with the prefix given.
+ * @param release what the tasks of this process call; its marks name it
  */
-export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DelayTransactions<Transaction> {
+export function firestoreDelayTransactions(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix = '',
+  release?: ReleaseTarget,
+): DelayTransactions<Transaction> {
   mended(db);
   const entryOf = (key: string) => db.collection(`${prefix}ptk-delays`).doc(key);
   const marks = db.collection(`${prefix}ptk-untasked`);
+  const named = release && { release: releaseIn(release) };
   const versions = new WeakMap<TaskMark, string>();
   const { nowMs: storeMs, asked } = storeClock(clock);
   return {
@@ -26,15 +34,20 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
     setWithin(transaction, record, markId, dueAtMs) {
       const key = ledgerKeyOf(record.id);
       transaction.set(entryOf(key), fieldsOf(withKeyHash(record), clock, keepMsOf(record)));
-      transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0 });
+      transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named });
     },
     async marks(nowMs, limit) {
       const due = marks.where('dueAt', '<=', new Date(nowMs)).orderBy('dueAt').limit(limit);
       const { docs } = await asked(() => due.get());
       return docs.flatMap((document) => {
-        const { v, entry, attempts } = document.data();
+        const { v, entry, attempts, release: target } = document.data();
         if (!isReadable({ v })) return [];
-        const mark = { id: document.id, entryKey: String(entry), attempts: Number(attempts) };
+        const mark = {
+          id: document.id,
+          entryKey: String(entry),
+          attempts: Number(attempts),
+          ...(target && { release: releaseIn(target) }),
+        };
         versions.set(mark, versionSeen(db, document.updateTime));
         return [mark];
       });
@@ -51,3 +64,7 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
     },
   };
 }
+
+/** A release target with exactly the fields that are stored: Firestore refuses `undefined`. */
+const releaseIn = (target: ReleaseTarget): ReleaseTarget =>
+  'url' in target ? { url: target.url ?? '', account: target.account ?? '' } : { service: target.service ?? '' };

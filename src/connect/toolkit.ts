@@ -20,6 +20,7 @@ import { watchAbandonedDelays } from './abandoned-delays.ts';
 import { type Clients, type Emulators, openClients } from './clients.ts';
 import type { ConnectOptions, Outgoing, SubscribeOptions, Toolkit } from './connect.ts';
 import { delaysOf } from './delays.ts';
+import { type ReleaseServer, serveReleases } from './emulator-release.ts';
 import type { Later } from './later.ts';
 import { createPublishing, type Outboxes } from './publish.ts';
 import { checkTopicName, createResources, type Resources } from './resources.ts';
@@ -130,6 +131,13 @@ export function createToolkit(given: Given): Toolkit {
     checkTopic: resources.topic,
     delays: async () => (await openedLater()).within,
   });
+  const release: Toolkit['release'] = async (request, response) => (await openedLater()).release(request, response);
+  let standby: Promise<ReleaseServer> | undefined;
+  /** On an emulator a subscriber releases the delayed messages of publishers that have ended. */
+  const standBy = async (): Promise<void> => {
+    if (isEmulated && emulators.tasks && base.relays) standby ??= serveReleases(base, release, { standby: true });
+    await standby;
+  };
   const subscriptions = new Set<RunningSubscription>();
   const underWay = new Set<Promise<unknown>>();
   let closing: Promise<void> | undefined;
@@ -154,8 +162,14 @@ export function createToolkit(given: Given): Toolkit {
     await Promise.all([...subscriptions].map((subscription) => subscription.close()));
     isClosed = true;
     await Promise.allSettled(underWay);
-    // First, because it may be opening the delays.
-    await abandonedDelays?.stop();
+    // First, because these may be opening the delays.
+    await Promise.all([
+      abandonedDelays?.stop(),
+      standby?.then(
+        (server) => server.close(),
+        () => {},
+      ),
+    ]);
     await Promise.all([
       duplicates?.close(),
       opened?.sequencer.close(),
@@ -186,6 +200,7 @@ export function createToolkit(given: Given): Toolkit {
       })) as Toolkit['publish'],
     subscribe: ((name: string, handle: () => unknown, how?: SubscribeOptions) =>
       whileOpen(async () => {
+        await standBy();
         const subscription = await subscribe(base, name, handle, how);
         subscriptions.add(subscription);
         return {
@@ -197,7 +212,7 @@ export function createToolkit(given: Given): Toolkit {
       })) as Toolkit['subscribe'],
     delays: delaysOf(base, onDelays),
     streams: streamsOf(base, subscriptions),
-    release: async (request, response) => (await openedLater()).release(request, response),
+    release,
     close() {
       closing ??= shutDown();
       return closing;

@@ -25,8 +25,13 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   },
   'GET /backlog': ({ emulator: { pubsub } }) => ok({ messages: pubsub.backlog() }),
   'PUT /app-engine': async ({ emulator: { tasks }, body }) => {
-    const url = processUrl(await body());
-    tasks.serveAppEngine(url);
+    const given = await body();
+    const url = processUrl(given);
+    const { queues, standby = false } = given as { readonly queues?: unknown; readonly standby?: unknown };
+    if (!(queues === undefined || (Array.isArray(queues) && queues.every((queue) => typeof queue === 'string'))))
+      return refused('queues must be a list of full queue names');
+    if (typeof standby !== 'boolean') return refused('standby must be true or false');
+    tasks.serveAppEngine(url, { standby, ...(queues && { queues }) });
     return ok({ url });
   },
   'DELETE /app-engine': async ({ emulator: { tasks }, body }) => {

@@ -6,7 +6,7 @@ import { connect } from '../../src/connect/connect.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { manualTime } from '../../src/emulator/time.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
-import { connections, recorder } from '../support/connected.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
 const { emulator, backlog, tasks, connected, connectedAnew, waitingKeys } = connections({ time });
@@ -73,6 +73,42 @@ describe('a delayed message', () => {
     );
   });
 
+  test('is released by a subscriber once its publisher has closed', async () => {
+    const { got, handle, until } = recorder();
+    await (await connectedAnew()).subscribe('calls', handle);
+    const job = await connected();
+    await job.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
+    await job.close();
+    await time.advance(1_000);
+    await until(1);
+    expect(got).toEqual(['a']);
+  });
+
+  test('is released by a connection of its own project', async () => {
+    const { got, handle, until } = recorder();
+    for (const text of ['shop', 'mail']) {
+      const ptk = await connectedAnew();
+      await ptk.subscribe('calls', handle);
+      await ptk.publish('calls', { key: 'a', text, delayMs: 1_000 });
+    }
+    await time.advance(1_000);
+    await until(2);
+    expect(got.sort()).toEqual(['mail', 'shop']);
+  });
+
+  test('is not released by a subscriber with another collection prefix while its publisher runs', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('calls', handle);
+    await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
+    const other = await openToolkit({ projectId: ptk.projectId, emulator: emulator(), log: silentLog }, { COLLECTION_PREFIX: 'other-' });
+    onTestFinished(() => other.close());
+    await other.subscribe('other', recorder().handle);
+    await time.advance(1_000);
+    await until(1);
+    expect(got).toEqual(['a']);
+  });
+
   test('that recurs is copied at the call', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
@@ -88,7 +124,7 @@ describe('a delayed message', () => {
 
   test('that can never be published becomes a dead letter', async () => {
     const ptk = await connectedAnew();
-    await ptk.subscribe('dead-letters', recorder().handle).then((letters) => letters.close());
+    await createSubscription(ptk, 'dead-letters');
     await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
     await ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-delays'));
     await time.advance(1_000);
@@ -98,13 +134,13 @@ describe('a delayed message', () => {
 
   test('that can never be published keeps its task where there is no dead-letter topic', async () => {
     const creating = await connectedAnew();
+    await creating.subscribe('calls', recorder().handle);
     await creating.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
     await creating.firestore.recursiveDelete(creating.firestore.collection('ptk-delays'));
     await creating.close();
     const warnings: object[] = [];
     const strict = await connected({ create: false, log: { ...silentLog, warn: (fields) => void warnings.push(fields) } });
-    // The first use of delays starts this connection's release server.
-    await strict.delays.get('none');
+    await strict.subscribe('calls', recorder().handle);
     await time.advance(1_000);
     await expect
       .poll(() => warnings)

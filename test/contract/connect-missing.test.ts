@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { connections, recorder } from '../support/connected.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const { connected, connectedAnew } = connections();
 
@@ -45,7 +45,7 @@ describe('what is not there, and may not be made', () => {
 
   test('a subscription of another topic is not taken for the one that is meant', async () => {
     const ptk = await connectedAnew();
-    await ptk.subscribe('billing', recorder().handle, { topic: 'orders' }).then((billing) => billing.close());
+    await createSubscription(ptk, 'billing', 'orders');
     await expect(ptk.subscribe('billing', recorder().handle, { topic: 'returns' })).rejects.toThrow(
       `subscription billing is of projects/${ptk.projectId}/topics/orders, and not of topic returns`,
     );

@@ -1,6 +1,6 @@
+import { FieldValue } from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { silentLog } from '../../src/testing/doubles.ts';
-import { connections, recorder } from '../support/connected.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const { connected, connectedAnew, tasks } = connections();
 
@@ -61,7 +61,7 @@ describe('what is published in a transaction', () => {
 
   test('comes also where its process died at once, by the next one', async () => {
     const dying = await connectedAnew({ relay: false });
-    await dying.subscribe('billing', recorder().handle, { topic: 'orders' }).then((billing) => billing.close());
+    await createSubscription(dying, 'billing', 'orders');
     await dying.firestore.runTransaction((transaction) =>
       dying.publish(
         'orders',
@@ -91,17 +91,28 @@ describe('what is published in a transaction', () => {
     expect(tasks()).toHaveLength(1);
   });
 
-  test('is reported, and left alone, by a process that has other queues', async () => {
-    const dying = await connectedAnew({ relay: false });
+  test('gets a task that calls its publisher’s release, whichever process creates it', async () => {
+    const dying = await connectedAnew({ relay: false, release: { url: 'http://127.0.0.1:9/shop', account: 'shop@example.com' } });
     await dying.firestore.runTransaction((transaction) =>
       dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
     );
     await dying.close();
-    const warn = vi.fn();
-    await connected({ queues: [`projects/${dying.projectId}/locations/local/queues/other`], log: { ...silentLog, warn } });
-    const queue = `projects/${dying.projectId}/locations/local/queues/ptk`;
-    await expect.poll(() => warn.mock.calls).toContainEqual([{ queue }, expect.stringContaining('has no task')]);
-    expect(tasks()).toEqual([]);
+    await connected({ queues: [`projects/${dying.projectId}/locations/local/queues/other`] });
+    await expect
+      .poll(tasks)
+      .toMatchObject([{ name: expect.stringContaining('/queues/ptk/'), url: 'http://127.0.0.1:9/shop/tasks/release' }]);
+  });
+
+  test('gets its task from a mark of 0.2.0, which names no release', async () => {
+    const dying = await connectedAnew({ relay: false });
+    const { firestore: db } = dying;
+    await db.runTransaction((transaction) => dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+    const { docs } = await db.collection('ptk-untasked').get();
+    expect(docs.map((mark) => mark.get('release'))).toEqual([{ service: '' }]);
+    await docs[0]?.ref.update({ release: FieldValue.delete() });
+    await dying.close();
+    await connected();
+    await expect.poll(tasks).toMatchObject([{ url: '/tasks/release' }]);
   });
 
   test('can be cancelled from the commit on, before anybody has made its task', async () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
-import { connections, recorder } from '../support/connected.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const { emulator, backlog, connected, connectedAnew } = connections();
 
@@ -85,7 +85,7 @@ describe('connect', () => {
 
   test('a message that can never be handled stays where nobody keeps dead letters', async () => {
     const ptk = await connectedAnew();
-    await ptk.subscribe('billing', recorder().handle).then((billing) => billing.close());
+    await createSubscription(ptk, 'billing');
     const strict = await connected({ create: false });
     const tries = vi.fn((message) => message.json());
     await strict.subscribe('billing', tries);
@@ -127,6 +127,16 @@ describe('a message is copied at the call', () => {
 });
 
 describe('a connection that closes', () => {
+  test('a subscription right after opening it leaves no stream that would take its messages', async () => {
+    const ptk = await connectedAnew();
+    await (await ptk.subscribe('billing', recorder().handle)).close();
+    const { handle, until } = recorder();
+    await ptk.subscribe('audit', handle, { topic: 'billing' });
+    await ptk.publish('billing', { text: 'a' });
+    await until(1);
+    await expect.poll(() => emulator().pubsub.openStreams()).not.toContain(`projects/${ptk.projectId}/subscriptions/billing`);
+  });
+
   test('waits for what is being handled, which may still publish', async () => {
     const ptk = await connectedAnew();
     const { promise: begun, resolve: begin } = Promise.withResolvers<void>();

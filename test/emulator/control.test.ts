@@ -161,6 +161,14 @@ describe('App Engine tasks', () => {
     await client.close();
   });
 
+  test.each([
+    [{ queues: 'ptk' }, 'queues must be a list of full queue names'],
+    [{ standby: 'yes' }, 'standby must be true or false'],
+  ])('are not routed by %j', async (scope, reason) => {
+    const { ask } = await started();
+    expect(await ask('PUT', '/app-engine', JSON.stringify({ url: 'http://127.0.0.1:9', ...scope }))).toEqual({ status: 400, body: reason });
+  });
+
   test.each(['{"url":"http://example.com"}', '{"url":"ftp://127.0.0.1"}', '{}', 'null'])(
     'are sent to this machine alone, and not to %s',
     async (body) => {

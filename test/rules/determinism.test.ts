@@ -63,6 +63,10 @@ const examples: Record<Rule, { readonly found: readonly string[]; readonly allow
     ],
     allowed: ['run({ env: { ...process.env, A } });', 'const a = process.env.A;'],
   },
+  'passes a bare RegExp to toMatchObject, which cannot fail': {
+    found: ['expect(a).toMatchObject({ message: /b/ });', 'expect(a).rejects.toMatchObject([{ b: { c: /d/ } }]);'],
+    allowed: ['expect(a).toMatchObject({ message: expect.stringMatching(/b/) });'],
+  },
   'counts the backlog of a whole emulator': {
     found: ['emulator.pubsub.backlog();', 'emulator().pubsub.backlog();'],
     allowed: ['emulator.pubsub.backlog(subscription);'],

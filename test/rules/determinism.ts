@@ -66,6 +66,16 @@ export const checks = {
     (calleeOf(node) === 'Object.assign' && isProcessEnv(argumentsOf(node)[0])) ||
     calleeOf(node) === 'vi.stubEnv',
 
+  // Vitest compares a bare RegExp there as an object without properties, which every value matches.
+  'passes a bare RegExp to toMatchObject, which cannot fail': (node) => {
+    const hasRegExp = (value: unknown): boolean => {
+      const { type, regex, properties, elements } = (value ?? {}) as Partial<SyntaxNode>;
+      if (type === 'ObjectExpression') return (properties as SyntaxNode[]).some((property) => hasRegExp(property.value));
+      return type === 'ArrayExpression' ? (elements as unknown[]).some(hasRegExp) : regex !== undefined;
+    };
+    return calleeOf(node).endsWith('.toMatchObject') && argumentsOf(node).some(hasRegExp);
+  },
+
   'counts the backlog of a whole emulator': (node) => /(^|\.)pubsub\.backlog$/.test(calleeOf(node)) && argumentsOf(node).length === 0,
 } satisfies Record<string, Check>;
 

@@ -46,6 +46,12 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
   };
 }
 
+/** Creates a subscription and its topic. Subscribing and closing would do so too, but a stream that is still closing may take the next message. */
+export async function createSubscription({ pubsub }: Toolkit, name: string, topic = name): Promise<void> {
+  await pubsub.topic(topic).get({ autoCreate: true });
+  await pubsub.createSubscription(topic, name);
+}
+
 /** What the toolkit logged tells why a test failed. */
 function shownOnFailure(): Log {
   const lines: string[] = [];

@@ -77,7 +77,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     }
   };
   const dispatch = (task: Task, calledAtMs?: number) => {
-    const appEngineUrl = appEngine.url();
+    const appEngineUrl = appEngine.url(name);
     const request = requestOf(task, queueName, appEngineUrl);
     const attempt = { scheduledAtMs: task.dueAtMs, dispatchedAtMs: time.nowMs() };
     task.firstAttemptAtMs ??= attempt.dispatchedAtMs;

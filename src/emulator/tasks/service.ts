@@ -3,7 +3,7 @@ import { addService, type CallParts, invalidArgument, type Registry, serviceOf, 
 import { iamMethods, tasksAndIamProtos } from '../iam.ts';
 import { createIdentity, type Identity } from '../oidc.ts';
 import { realTime } from '../time.ts';
-import { createAppEngine } from './app-engine.ts';
+import { type AppEngineScope, createAppEngine } from './app-engine.ts';
 import { type Inspection, inspect } from './inspection.ts';
 import { createQueueMethods } from './queue-methods.ts';
 import { createQueues } from './queues.ts';
@@ -17,7 +17,7 @@ export type { InspectedQueue, PendingTask } from './inspection.ts';
 export type TasksEmulator = Inspection & {
   register(server: Registry): void;
   /** A process takes App Engine tasks at this URL from now on; where the emulator was started with `appEngineUrl`, that one goes on to take them. */
-  serveAppEngine(url: string): void;
+  serveAppEngine(url: string, scope?: AppEngineScope): void;
   leaveAppEngine(url: string): void;
   /** What production bills as operations, since the start: calls of the API, refused ones too, and attempts of tasks. */
   usage(): { readonly calls: number; readonly dispatches: number };
@@ -62,8 +62,8 @@ export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, appEngi
     ...inspect(queues),
     register: (server) =>
       addService(server, serviceOf(tasksAndIamProtos(), 'google.cloud.tasks.v2.CloudTasks'), Object.fromEntries(handlers)),
-    serveAppEngine(url) {
-      appEngine.serve(url);
+    serveAppEngine(url, scope) {
+      appEngine.serve(url, scope);
       for (const queue of queues.all()) queue.appEngineCame();
     },
     leaveAppEngine: appEngine.leave,
