@@ -18,6 +18,7 @@ const targets = {
   firestoreCreateRatioToOfficial: { atLeast: 1 },
   firestoreTransactionRatioToOfficial: { atLeast: 1.5 },
   contendedCounterRatioToOfficial: { atLeast: 3 },
+  burstFailures: { atMost: 0 },
   rssMb100k: { atMost: 400 },
   tasksPerSecond: { atLeast: 800 },
   refusalMs: { atMost: 100 },
@@ -71,6 +72,15 @@ const parts: Readonly<Record<string, (repeats: number) => Promise<Figures>>> = {
       await officialCounter?.close();
       return { contendedCounterRatioToOfficial: ratio };
     }),
+
+  burst: async (repeats) => {
+    const ours = await startOurs();
+    const counter = await openContendedCounter(ours.addresses.firestore);
+    const { ours: burstFailures } = await sideBySide('burstFailures', repeats, { ours: counter.burstFailures });
+    await counter.close();
+    await ours.stop();
+    return { burstFailures };
+  },
 
   memory: async (repeats) => ({ rssMb100k: (await sideBySide('rssMb100k', repeats, { ours: rssMb100k })).ours }),
 

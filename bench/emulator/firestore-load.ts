@@ -55,6 +55,8 @@ const writers = 20;
 export type ContendedCounter = {
   /** Increments a second while 20 of them always compete; each is tried until it is in. */
   increments(durationMs: number): Promise<number>;
+  /** How many of 50 increments that start at once fail after the client's default of five attempts. */
+  burstFailures(): Promise<number>;
   close(): Promise<void>;
 };
 
@@ -68,22 +70,26 @@ export async function openContendedCounter(address: string): Promise<ContendedCo
   const counter = firestore.doc('counters/contended');
   await counter.set({ count: 0 });
   let expected = 0;
-  const increment = async () => {
+  const increment = async (maxAttempts: number) => {
     await firestore.runTransaction(
       async (transaction) => {
         const count: number = (await transaction.get(counter)).get('count');
         transaction.set(counter, { count: count + 1 });
       },
-      { maxAttempts: 1_000 },
+      { maxAttempts },
     );
     expected += 1;
   };
   return {
     async increments(durationMs) {
-      const rate = await ratePerSecond(writers, durationMs, increment);
+      const rate = await ratePerSecond(writers, durationMs, () => increment(1_000));
       const count = (await counter.get()).get('count');
       if (count !== expected) throw new Error(`the counter is at ${count} after ${expected} increments`);
       return rate;
+    },
+    async burstFailures() {
+      const ends = await Promise.allSettled(Array.from({ length: 50 }, () => increment(5)));
+      return ends.filter(({ status }) => status === 'rejected').length;
     },
     close: () => firestore.terminate(),
   };
