@@ -60,7 +60,9 @@ export function fuzzService({ client, methods, plausible, live, waiting = [], al
   const judged = async (method: WireMethod, bodies: readonly Uint8Array[]) => {
     const waits = waiting.includes(method.name);
     const answer = await client.send(method, bodies, waits ? waitMs : undefined);
-    expectPermanent(answer, waits ? [...alsoAllowed, 'DEADLINE_EXCEEDED'] : alsoAllowed);
+    // IAM answers ABORTED to a policy with a stale etag.
+    const ofMethod = [...(waits ? ['DEADLINE_EXCEEDED'] : []), ...(method.name === 'SetIamPolicy' ? ['ABORTED'] : [])];
+    expectPermanent(answer, [...alsoAllowed, ...ofMethod]);
     expect(await live()).toMatchObject({ code: 'OK' });
     return answer.code;
   };
