@@ -2,6 +2,7 @@ import type { Transaction } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
+import { barrier } from './barrier.ts';
 import { attemptsOn, codeOf, embeddedFirestore, firestoreTargets, withFirestore } from './firestore-targets.ts';
 
 /** Time stands still, so a transaction that waited for a lock to time out would hang. */
@@ -17,12 +18,28 @@ for (const target of firestoreTargets(emulator)) {
       '50 that add to one counter at once lose nothing, and none fails',
       withFirestore(target, async (db) => {
         const counter = db.doc('c/counter');
-        const increment = async (transaction: Transaction) => {
-          const n = (await transaction.get(counter)).get('n') ?? 0;
-          transaction.set(counter, { n: n + 1 });
+        // The client's random back-off separates retries only on a machine that is fast enough, which `npm run bench -- emulator` checks.
+        // Here all first attempts collide, and retries take turns. Google's emulator decides by its locks.
+        const isForced = target.name === 'embedded';
+        const allHaveRead = barrier(50);
+        const ends: Promise<unknown>[] = [];
+        let turn: Promise<unknown> | undefined;
+        const incrementOf = (index: number) => {
+          let attempts = 0;
+          return async (transaction: Transaction) => {
+            if (isForced && ++attempts === 2) {
+              const before = turn;
+              turn = ends[index];
+              await before;
+            }
+            const n = (await transaction.get(counter)).get('n') ?? 0;
+            if (isForced) await allHaveRead();
+            transaction.set(counter, { n: n + 1 });
+          };
         };
+        for (let index = 0; index < 50; index++) ends.push(codeOf(db.runTransaction(incrementOf(index))));
         // All end before the client does: one that tries again after that throws outside of the test.
-        const codes = await Promise.all(Array.from({ length: 50 }, () => codeOf(db.runTransaction(increment))));
+        const codes = await Promise.all(ends);
         expect(new Set(codes)).toEqual(new Set(['OK']));
         expect((await counter.get()).get('n')).toBe(50);
       }),

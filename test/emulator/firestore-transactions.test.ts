@@ -2,22 +2,12 @@ import type { Transaction } from '@google-cloud/firestore';
 import { afterAll, describe, expect } from 'vitest';
 import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
+import { barrier } from './barrier.ts';
 import { attemptsOn, codeOf, embeddedFirestore, firestoreTargets, withFirestore, withRawFirestore } from './firestore-targets.ts';
 
 /** Time stands still, so a transaction that waited for a lock to time out would hang. */
 const emulator = await embeddedFirestore(manualTime(Date.now()));
 afterAll(() => emulator.stop());
-
-/** Lets nobody pass before `parties` have come. */
-function barrier(parties: number): () => Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  let come = 0;
-  return () => {
-    come += 1;
-    if (come === parties) resolve();
-    return promise;
-  };
-}
 
 for (const target of firestoreTargets(emulator)) {
   describe(`Firestore transactions: ${target.name}`, () => {

@@ -1,7 +1,8 @@
+import { Duration } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
-import { type RawPubsub, type RawReceived, textOf, textsOf } from './pubsub-raw.ts';
+import { longestAckSeconds, type RawPubsub, type RawReceived, textOf, textsOf } from './pubsub-raw.ts';
 import { embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';
 
 const embedded = await embeddedPubsub();
@@ -29,7 +30,10 @@ for (const target of pubsubTargets(embedded)) {
       '1,000 messages of each of 20 keys come in order within their key, over five streams',
       withPubsub(target, async (pubsub) => {
         const [topic] = await pubsub.createTopic('orders');
-        const [subscription] = await topic.createSubscription('worker', ordered);
+        const [subscription] = await topic.createSubscription('worker', { ...ordered, ackDeadlineSeconds: longestAckSeconds });
+        // On Google's emulator a deadline that a busy machine misses would bring messages twice.
+        const deadline = Duration.from({ seconds: longestAckSeconds });
+        subscription.setOptions({ minAckDeadline: deadline, maxAckDeadline: deadline });
         const publisher = pubsub.topic('orders', { messageOrdering: true });
         const keys = Array.from({ length: 20 }, (_, index) => `key-${index}`);
         const numbers = Array.from({ length: 1_000 }, (_, index) => String(index));

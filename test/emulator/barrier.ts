@@ -1,0 +1,10 @@
+/** Lets nobody pass before `parties` have come. */
+export function barrier(parties: number): () => Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  let come = 0;
+  return () => {
+    come += 1;
+    if (come === parties) resolve();
+    return promise;
+  };
+}
