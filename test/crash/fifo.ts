@@ -1,32 +1,32 @@
 import { parseArgs } from 'node:util';
 import { seededRandom } from '../../src/emulator/faults.ts';
 import { attribute } from '../../src/shared/core/message.ts';
+import { seedOf } from '../support/seed.ts';
 import { type Book, createBook } from './fifo/book.ts';
 import type { Cell } from './fifo/cells.ts';
 import { judgeCopies } from './fifo/copies.ts';
+import { encounterControls } from './fifo/encounters.ts';
 import { latePart } from './fifo/late.ts';
 import { killedLives, type Life } from './fifo/lives.ts';
-import { type Operation, operatedControls, operatorsPart } from './fifo/operated.ts';
+import { type Operation, operatorsPart } from './fifo/operated.ts';
 import { type Load, pairPart } from './fifo/pair.ts';
 import { pausedPart } from './fifo/paused.ts';
-import { deadTopic } from './fifo/plan.ts';
-import { isRun, numberRaces, outboxes, races, raceTopic } from './fifo/race.ts';
+import { ackDeadlineMs, deadTopic } from './fifo/plan.ts';
+import { forceRaces, isRun, numberRaces, races, raceTopic } from './fifo/race.ts';
 import { doomedProcesses, walk } from './fifo/rounds.ts';
 import { lossyRelayTopic, publishAgain, publisherTopic, relayTopic, type SentCell } from './fifo/senders.ts';
 import { lostAnswers, openStage, type Recorded, type Stage } from './fifo/stage.ts';
 import { publishFurther } from './fifo/subscribers.ts';
 import { openWaiting, waitingPart, waitingTopic } from './fifo/waiting.ts';
 import type { CrashTest } from './figures.ts';
-import { holds, timing } from './timing.ts';
+import { timing } from './timing.ts';
 
 const load: Load = { messages: 500, streams: 3, kills: 6 };
 const shortLoad: Load = { messages: 120, streams: 3, kills: 2 };
-const [predecessorMs, shortPredecessorMs] = [20_000, 5_000];
-const operation: Operation = { streams: 6, commands: 8, overMs: 20_000, troubles: 6 };
-const shortOperation: Operation = { streams: 2, commands: 3, overMs: 5_000, troubles: 2 };
-/** Minutes, in which the other parts go on; in the short form until another process has. */
+const operation: Operation = { streams: 6, commands: 8, ticks: 24, troubles: 6 };
+const shortOperation: Operation = { streams: 2, commands: 3, ticks: 8, troubles: 2 };
+/** Manual time; in the short form the process is frozen until another one has gone on. */
 const frozenMs = 120_000;
-const longestMs = 240_000;
 const furtherTopic = 'lossy-further';
 const controls = [
   'the outbox',
@@ -35,24 +35,26 @@ const controls = [
   'the look behind the head',
   'the park in the commit',
   'parking',
-  ...operatedControls,
-] as const satisfies readonly Cell['without'][];
+  ...encounterControls,
+] satisfies readonly Cell['without'][];
 
 /**
  * Publishers, relays and subscribers killed at each await, whichever those are; two subscribers that are killed and replaced; a paused one;
  * writes that land late; operators' commands in between; messages that wait; while answers are lost. `--short` kills two processes with all that the long form kills one by one.
+ *
+ * Time is manual in every process (see `fifo/time.ts`), and the parts run one after the other because they share it.
  */
 export const crashTest: CrashTest = async (args) => {
   const { values } = parseArgs({
     args: [...args],
     options: { seed: { type: 'string' }, cells: { type: 'string', default: '' }, short: { type: 'boolean', default: false } },
   });
-  const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 32));
+  const seed = seedOf(values.seed);
   console.log(`seed ${seed}`);
   const random = seededRandom(seed);
   const chosen = ({ cell }: Cell) => cell.includes(values.cells);
   const isChosen = (name: string) => name.includes(values.cells);
-  const stage = await openStage();
+  const stage = await openStage(seed);
   const book = createBook(stage.sink);
   const mark = timing();
   try {
@@ -61,41 +63,43 @@ export const crashTest: CrashTest = async (args) => {
     const [relayed = [], raced = [], dead = [], nacked = []] = await Promise.all([...recorded, openWaiting(stage)]);
     const ways = await walk(stage);
     mark('every way gone through once');
-    await stage.setFaults(lostAnswers);
     const doomed = doomedProcesses(ways, values.short, chosen);
-    await numberRaces(stage);
-    const lives = await killedLives(stage, book, doomed, random);
+    // The controls stop first, since a lost answer could take one of them past its stop.
+    const controlLives = await killedLives(stage, book, doomed.controls);
+    await stage.setFaults(lostAnswers);
+    const lives = [...controlLives, ...(await killedLives(stage, book, doomed.others))];
     mark(`${lives.length} workers killed`);
     const early = (index: number) => index % 2 === 0;
     const sent = lives.flatMap((life) => life.publishers.map((each) => ({ ...each, told: toldBy(life) })));
     await Promise.all(sent.map((each, index) => early(index) && called(stage, book, each, each.told)));
+    await numberRaces(stage);
+    // The leases and ack deadlines of the dead expire.
+    await stage.pass(ackDeadlineMs);
+    await forceRaces(stage);
     await startHeirs(stage, lives, ways.topics);
     const killed = lives
       .flatMap(({ publishers, relays, subscribers }) => [...publishers, ...relays, ...subscribers])
       .map(({ cell }) => cell);
     await handled(stage, book, killed);
     mark('heirs have gone on');
-    // Their processes all at once would starve the emulator on two cores, and leases would end that no cell means to end.
-    const inTurn = async () => ({
-      late: isChosen('late') ? await latePart(stage, book, furtherTopic) : [],
-      pair: isChosen('pair') ? await pairPart(stage, book, values.short ? shortLoad : load, random) : [],
-      operated: isChosen('operated')
-        ? await operatorsPart(stage, book, furtherTopic, values.short ? shortOperation : operation, random)
-        : undefined,
-    });
-    const [{ late, pair, operated }, paused, waiting] = await Promise.all([
-      inTurn(),
-      isChosen('paused') ? pausedPart(stage, book, furtherTopic, values.short ? 0 : frozenMs) : [],
-      isChosen('waiting') ? waitingPart(stage, values.short ? shortPredecessorMs : predecessorMs) : [],
-    ]);
-    mark('late writes, pairs, operators, pauses and waits gone through');
+    const late = isChosen('late') ? await latePart(stage, book, furtherTopic) : [];
+    mark('late writes gone through');
+    const pair = isChosen('pair') ? await pairPart(stage, book, values.short ? shortLoad : load, random) : [];
+    mark('pairs gone through');
+    const operated = isChosen('operated')
+      ? await operatorsPart(stage, book, furtherTopic, values.short ? shortOperation : operation, random)
+      : undefined;
+    mark('operators gone through');
+    const paused = isChosen('paused') ? await pausedPart(stage, book, furtherTopic, values.short ? 0 : frozenMs) : [];
+    const waiting = isChosen('waiting') ? await waitingPart(stage, nacked) : [];
+    mark('pauses and waits gone through');
     await Promise.all([
       ...sent.map((each, index) => early(index) || called(stage, book, each, each.told)),
       ...lives.flatMap(({ relays }) => relays.map((each) => called(stage, book, each, new Map()))),
       ...lives.flatMap(({ subscribers }) => subscribers.map((each) => publishFurther(stage, furtherTopic, each))),
     ]);
     const all = [...killed, ...pair, ...paused, ...late, ...waiting];
-    await holds(longestMs, () => isRun(raced));
+    await stage.tickUntil(() => isRun(raced));
     const unacked = await handled(stage, book, all);
     mark(`further messages handled, ${unacked} without an ack; deliveries: ${stage.verdicts()}`);
     for (const cell of all) book.judge(cell);
@@ -140,8 +144,8 @@ async function startHeirs(stage: Stage, lives: readonly Life[], walked: readonly
     ...walked,
     ...lives.flatMap(({ pulled }) => pulled),
   ];
-  const plan = { outboxes, subscriptions, sweeps: ['swept', 'waiting'] };
-  const [heir] = await Promise.all([stage.start('heir-1', { ...plan, takesPushes: true }), stage.start('heir-2', plan)]);
+  const plan = { keepsRelaying: true, subscriptions, sweeps: ['swept', 'waiting'] };
+  const [heir] = await Promise.all([stage.start('heir-1', plan), stage.start('heir-2', plan)]);
   await stage.pushTo(
     lives.flatMap(({ pushed }) => pushed),
     heir,
@@ -152,12 +156,12 @@ async function startHeirs(stage: Stage, lives: readonly Life[], walked: readonly
 async function handled(stage: Stage, book: Book, cells: readonly Cell[]): Promise<number> {
   const isAtEnd = ({ cell, last, dead }: Cell) => new Set(stage.sink.begins(cell).map(({ seq }) => seq)).size >= last - dead.length;
   const left = new Set(cells.filter(({ without }) => without === 'nothing'));
-  await holds(longestMs, () => {
+  await stage.tickUntil(() => {
     for (const cell of left) if (isAtEnd(cell)) left.delete(cell);
     return left.size === 0;
   });
   let unacked = 0;
-  await holds(longestMs, async () => {
+  await stage.tickUntil(async () => {
     unacked = await stage.backlog();
     return unacked === 0;
   });

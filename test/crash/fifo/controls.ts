@@ -1,3 +1,4 @@
+import { errorCodeOf } from '../../../src/shared/core/errors.ts';
 import type { DeadLetters, RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
@@ -32,8 +33,14 @@ function blindFifo(store: FifoStore): FifoStore {
   const blind = (cursors: RecordStore<Cursor>): RecordStore<Cursor> => ({
     get: cursors.get,
     async put(key, record, expected, keepMs) {
-      const found = expected === 'absent' ? undefined : await cursors.get(key);
-      return cursors.put(key, record, found?.version ?? expected, keepMs);
+      // Until it is applied: after an error the caller would read the cursor, and notice the other writer after all.
+      for (;;) {
+        const found = expected === 'absent' ? undefined : await cursors.get(key);
+        const result = await cursors.put(key, record, found?.version ?? expected, keepMs).catch((error: unknown) => {
+          if (errorCodeOf(error) !== 'STORE_UNAVAILABLE') throw error;
+        });
+        if (result && ('version' in result || !found)) return result;
+      }
     },
   });
   return { ...store, ...blind(store), beside: (change) => blind(store.beside(change)) };

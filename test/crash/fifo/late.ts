@@ -1,14 +1,11 @@
-import { setTimeout as pause } from 'node:timers/promises';
-import { holds } from '../timing.ts';
 import type { Book } from './book.ts';
 import { type Cell, cellOf, mayRepeat, taskFor } from './cells.ts';
-import { givesUpAfterMs, type LateWrite, type Line, leases, plainPart, troubleAt } from './plan.ts';
+import { type LateWrite, type Line, plainPart, troubleAt } from './plan.ts';
 import type { Stage } from './stage.ts';
 import type { Worker } from './worker-process.ts';
 
 const topic = 'late';
 const last = 3;
-const longestMs = 60_000;
 
 /** A process whose write of a cursor lands when it was given up; then another one goes on in the stream. */
 export async function latePart(stage: Stage, book: Book, heirTopic: string): Promise<readonly Cell[]> {
@@ -27,61 +24,47 @@ export async function latePart(stage: Stage, book: Book, heirTopic: string): Pro
   stage.sink.hold(renewal.cell, 3);
   stage.sink.hold(troubleAt(claim), 1);
   await Promise.all([publish(topic, renewal, [2, 3]), publish(topic, claim, [1]), publish(topic, heldOn, [2])]);
-  const worker = await stage.start('late', { mode: 'walk', subscriptions: [topic], leaseMs: leases.late, hasTrouble: true });
+  const worker = await stage.start('late', { mode: 'walk', subscriptions: [topic], hasTrouble: true });
 
-  /** So many deliveries of it. */
-  const ended = (cell: Cell, count: number) =>
-    worker.until(`${cell.cell}: ${count} deliveries`, (line) => line.said === 'verdict' && line.cell === cell.cell, count);
-  const renewed = async () => {
-    // Parked, so that the run of 2 holds on for 3: a renewal looks like the commit between the two.
-    await ended(renewal, 2);
-    await publish(topic, renewal, [1]);
-    await stage.sink.entered(renewal.cell, 2);
-    await lands(stage, worker, renewal, givesUpAfterMs);
-    stage.sink.release(renewal.cell, 2);
-    await stage.sink.entered(renewal.cell, 3);
-    const { last: done } = await stage.lastOf(renewal);
-    if (done !== 2) book.lost(renewal, `number 3 has begun, and the cursor is at ${done}`);
-    stage.sink.release(renewal.cell, 3);
+  const answered = ({ cell }: Cell, seq: number, kind: 'ack' | 'nack') =>
+    worker.until(
+      `${cell}: ${kind} of ${seq}`,
+      (line: Line) => line.said === 'verdict' && line.cell === cell && line.seq === seq && line.kind === kind,
+    );
+  const lands = async (cell: Cell) => {
+    if (!(await stage.land(await heldBack(worker, cell)))) throw new Error(`${cell.cell}: the late write was refused: it shows nothing`);
   };
-  const claimed = async () => {
-    await stage.sink.entered(troubleAt(claim), 1);
-    await lands(stage, worker, claim, 0);
-    stage.sink.release(troubleAt(claim), 1);
-  };
-  const committed = async (cell: Cell, parked: number) => {
-    await ended(cell, parked);
-    await publish(topic, cell, [1]);
-    await heldBack(worker, cell);
-    const isGivenBack = (line: Line) => line.said === 'verdict' && line.cell === cell.cell && line.kind === 'nack';
-    await worker.until(`${cell.cell}: given back`, isGivenBack);
-    await lands(stage, worker, cell, 0);
-  };
-  const refused = async () => {
-    await publish(topic, tooLate, [1]);
-    const write = await heldBack(worker, tooLate);
-    // Nobody can know that it had its effect.
-    mayRepeat(tooLate, 1);
-    if (!(await holds(longestMs, async () => (await stage.lastOf(tooLate)).last === 1))) book.lost(tooLate, 'no other run has gone on');
-    if (await stage.land(write)) book.lost(tooLate, 'its late commit was applied over that of another run');
-  };
-  await Promise.all([renewed(), claimed(), committed(commit, 0), committed(heldOn, 1), refused()]);
+  // Parked, so that the run of 2 holds on for 3: a renewal looks like the commit between the two.
+  await Promise.all([answered(renewal, 2, 'ack'), answered(renewal, 3, 'ack'), answered(heldOn, 2, 'ack')]);
+  await Promise.all([renewal, commit, heldOn, tooLate].map((cell) => publish(topic, cell, [1])));
+  await Promise.all([stage.sink.entered(renewal.cell, 2), ...[claim, commit, heldOn, tooLate].map((cell) => heldBack(worker, cell))]);
+
+  // The claim and the commits are given up, and the renewal is sent.
+  await stage.tick();
+  await Promise.all([stage.sink.entered(troubleAt(claim), 1), ...[commit, heldOn, tooLate].map((cell) => answered(cell, 1, 'nack'))]);
+  await Promise.all([claim, commit, heldOn].map(lands));
+  stage.sink.release(troubleAt(claim), 1);
+
+  // The renewal is given up.
+  await stage.tick();
+  await lands(renewal);
+  stage.sink.release(renewal.cell, 2);
+  await stage.sink.entered(renewal.cell, 3);
+  const { last: done } = await stage.lastOf(renewal);
+  if (done !== 2) book.lost(renewal, `number 3 has begun, and the cursor is at ${done}`);
+  stage.sink.release(renewal.cell, 3);
+  await answered(renewal, 1, 'ack');
+
+  // Nobody can know that it had its effect.
+  mayRepeat(tooLate, 1);
+  if (!(await stage.tickUntil(async () => (await stage.lastOf(tooLate)).last === 1))) book.lost(tooLate, 'no other run has gone on');
+  if (await stage.land(await heldBack(worker, tooLate))) book.lost(tooLate, 'its late commit was applied over that of another run');
+
   await Promise.all(cells.map((cell) => publish(heirTopic, cell, [2, 3])));
-  await Promise.all(
-    cells.map(async (cell) => {
-      const startMs = performance.now();
-      const isDone = await holds(longestMs, async () => (await stage.lastOf(cell)).last === last);
-      if (!isDone) book.lost(cell, `its stream has not gone on within ${longestMs} ms`);
-      console.log(`${cell.cell}: gone on after ${Math.round(performance.now() - startMs)} ms`);
-    }),
-  );
+  for (const cell of cells)
+    if (!(await stage.tickUntil(async () => (await stage.lastOf(cell)).last === last))) book.lost(cell, 'its stream has not gone on');
+  await stage.dismiss([worker]);
   return cells;
-}
-
-async function lands(stage: Stage, worker: Worker, cell: Cell, afterMs: number): Promise<void> {
-  const write = await heldBack(worker, cell);
-  await pause(afterMs);
-  if (!(await stage.land(write))) throw new Error(`${cell.cell}: the late write was refused: it shows nothing`);
 }
 
 async function heldBack(worker: Worker, { cell }: Cell): Promise<LateWrite> {

@@ -2,8 +2,8 @@ import type { Finding } from '../book.ts';
 import type { Operated } from './plan.ts';
 import type { Begin } from './sink.ts';
 
-/** When what a worker had begun might come again: it was killed or frozen then, or its writes landed late. */
-export type Excuse = { readonly worker: string; readonly fromMs: number; readonly toMs: number };
+/** When what a worker had begun might come again: it was killed or frozen then, or its writes landed late. The instants are of `Sink.now`. */
+export type Excuse = { readonly worker: string; readonly from: number; readonly to: number };
 
 export type Seen = {
   /** The last number of the stream. */
@@ -38,9 +38,9 @@ export function judgeOperated({ last, begins, commands, letters, excuses }: Seen
   const repeated = (text: string) => void findings.push({ kind: 'repeated', text });
   /** Where a command took the stream from its holder. */
   const taken = commands.filter(({ force }) => force).flatMap(({ revs }) => revs.slice(0, 1));
-  const isExcused = (begun: Begin, again: Pick<Begin, 'fence' | 'atMs'>): boolean =>
+  const isExcused = (begun: Begin, again: Pick<Begin, 'fence' | 'at'>): boolean =>
     taken.some((rev) => begun.fence < rev && rev < again.fence) ||
-    excuses.some(({ worker, fromMs, toMs }) => worker === begun.worker && begun.atMs <= toMs && again.atMs >= fromMs);
+    excuses.some(({ worker, from, to }) => worker === begun.worker && begun.at <= to && again.at >= from);
 
   /** Passed over, and not gone back behind since. */
   const passed = new Set<number>();
@@ -69,7 +69,7 @@ export function judgeOperated({ last, begins, commands, letters, excuses }: Seen
     if (verb === 'resume') return;
     if (verb === 'skip') {
       const isTaken =
-        next === undefined && begun?.seq === seq && isExcused(begun, { fence: (revs.at(-1) ?? 0) + 1, atMs: performance.now() });
+        next === undefined && begun?.seq === seq && isExcused(begun, { fence: (revs.at(-1) ?? 0) + 1, at: Number.POSITIVE_INFINITY });
       if (seq !== due && !isTaken) lost(`number ${seq} was skipped, and ${due} was the next one`);
       pass(seq, seq);
     } else if (verb === 'reset') {
@@ -94,7 +94,7 @@ export function judgeOperated({ last, begins, commands, letters, excuses }: Seen
     for (const worker of run.beside) {
       const other = begins.slice(0, begins.indexOf(run)).findLast((each) => each.worker === worker);
       const [first, second] = other && other.fence > run.fence ? [run, other] : [other, run];
-      if (first && second && !isExcused(first, { fence: second.fence, atMs: run.atMs }))
+      if (first && second && !isExcused(first, { fence: second.fence, at: run.at }))
         lost(`number ${run.seq} began while number ${other?.seq} was in flight`);
     }
   }

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import type { Firestore } from '@google-cloud/firestore';
 import type { PubSub } from '@google-cloud/pubsub';
 import { seededRandom } from '../../../src/emulator/faults.ts';
@@ -7,58 +6,48 @@ import { keyOrIdOf, type Message } from '../../../src/shared/core/message.ts';
 import { forwarded } from '../../../src/shared/core/onward.ts';
 import type { DeadLetters, RecordStore } from '../../../src/shared/core/ports.ts';
 import { isWrite } from '../../../src/shared/core/records.ts';
-import { system } from '../../../src/shared/core/time.ts';
 import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../../../src/shared/fifo/commands.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../../src/shared/firestore/fifo.ts';
 import { pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import { holds } from '../timing.ts';
 import { unprotectedCommands } from './controls.ts';
-import {
-  attributesOf,
-  consumerOf,
-  type Encounter,
-  encounterLast,
-  type Line,
-  type Operated,
-  type OperatorPlan,
-  operatedLast,
-  operatedPart,
-  type Task,
-} from './plan.ts';
+import { attributesOf, consumerOf, type Line, type Operated, type OperatorPlan, operatedLast, operatedPart, type Task } from './plan.ts';
 import type { Subscriber } from './subscribing.ts';
+import type { ProcessTime } from './time.ts';
 
 export type OperatorParts = {
   readonly db: Firestore;
   readonly pubsub: PubSub;
   readonly deadLetters: DeadLetters;
-  readonly sweep: Subscriber['sweep'];
+  readonly time: ProcessTime;
+  /** Without it, what a command has made possible is delivered again. */
+  readonly sweep?: Subscriber['sweep'] | undefined;
   readonly say: (line: Line) => void;
 };
 
 type Choice = Pick<Operated, 'verb' | 'seq' | 'force'>;
 
-const betweenCommandsMs = 3_000;
-const encounterMs = 60_000;
-const betweenLooksMs = 500;
-/** Commands take their time between two steps, in which others go on. */
-const longestStepMs = 100;
+export type Operator = {
+  commandsFor(task: Task): FifoCommands;
+  /** Gives a command and reports its answer. `meanwhile` runs after the command has stored its dead letter, before it moves the cursor. */
+  give(task: Task, choice: Choice, meanwhile?: () => Promise<void>): Promise<Operated['kind']>;
+};
 
-/** Gives its commands at random moments; then it lets go on whatever stands still and is told to, until it is killed. */
-export async function operate(plan: OperatorPlan, parts: OperatorParts): Promise<never> {
-  const random = seededRandom(plan.seed);
-  const { pubsub, say } = parts;
-  const publisher = pubsubPublisher(pubsub);
+/** @param beforeStep runs before each call that a command makes */
+export function createOperator(parts: OperatorParts, beforeStep: () => Promise<unknown> = async () => {}): Operator {
+  const { pubsub, time, sweep, say } = parts;
+  const { system } = time;
+  const publisher = time.tracked(pubsubPublisher(pubsub));
   /** As the command line does it. */
   const bring = async (message: Message): Promise<void> => {
-    const [{ topic }] = await pubsub.subscription(message.subscription).getMetadata();
+    const [{ topic }] = await time.track(pubsub.subscription(message.subscription).getMetadata());
     await publisher.publish(topic ?? '', [forwarded(message, keyOrIdOf(message))]);
   };
   const commandsFor = (task: Task, revs: number[] = [], meanwhile?: () => Promise<void>): FifoCommands => {
-    const slow = slowed(noted(firestoreFifoStore(parts.db, system.clock), revs), random);
-    const ports = unprotectedCommands({ store: slow, deadLetters: slowed(parts.deadLetters, random) }, task.without);
+    const slow = slowed(noted(time.tracked(firestoreFifoStore(parts.db, system.clock)), revs), beforeStep);
+    const ports = unprotectedCommands({ store: slow, deadLetters: slowed(parts.deadLetters, beforeStep) }, task.without);
     const deadLetters: DeadLetters = {
       async publish(...args) {
         await ports.deadLetters.publish(...args);
@@ -66,11 +55,10 @@ export async function operate(plan: OperatorPlan, parts: OperatorParts): Promise
       },
     };
     const consumer = consumerOf(task);
-    const wake = plan.wakes === 'bring' ? { bring } : { sweep: (stream: string) => parts.sweep(consumer, stream) };
+    const wake = sweep ? { sweep: (stream: string) => sweep(consumer, stream) } : { bring };
     return createFifoCommands({ ...ports, deadLetters, ...wake, consumer, system, log: silentLog });
   };
-  /** @returns whether it was done */
-  const give = async (task: Task, { verb, seq, force }: Choice, meanwhile?: () => Promise<void>): Promise<boolean> => {
+  const give: Operator['give'] = async (task, { verb, seq, force }, meanwhile) => {
     const { cell } = task;
     const revs: number[] = [];
     const commands = commandsFor(task, revs, meanwhile);
@@ -85,47 +73,42 @@ export async function operate(plan: OperatorPlan, parts: OperatorParts): Promise
       (error: unknown) => ({ kind: 'failed' as const, reason: textOf(error) }),
     );
     say({ said: 'operated', cell, verb, seq, force, ...answer, revs });
-    const isDone = answer.kind === 'done';
-    if (answer.kind === 'refused' || (verb !== 'replay' && verb !== 'reset')) return isDone;
-    const seqs = Array.from({ length: operatedLast - seq + 1 }, (_, index) => seq + index).filter((each) => each > 0);
-    const copies = seqs.map((each) => ({ data: Buffer.from(String(each)), attributes: attributesOf(task, operatedPart(each)) }));
-    await publisher.publish(plan.topic, copies);
-    return isDone;
+    return answer.kind;
   };
+  return { commandsFor, give };
+}
 
-  const operated = async (task: Task) => {
+/** Gives its commands at random ticks; then it lets go on whatever stands still and is told to, until it is killed. */
+export async function operate(plan: OperatorPlan, parts: OperatorParts): Promise<never> {
+  const { db, time, say } = parts;
+  const publisher = time.tracked(pubsubPublisher(parts.pubsub));
+  const stepRandom = seededRandom(plan.seed);
+  // An extra read before half of the steps gives other processes more chances to get in between.
+  const beforeStep = async () => stepRandom() < 0.5 && time.track(db.doc('delays/none').get());
+  const { commandsFor, give } = createOperator({ ...parts, sweep: plan.wakes === 'sweep' ? parts.sweep : undefined }, beforeStep);
+
+  const operated = async (task: Task, index: number) => {
+    const random = seededRandom(plan.seed + 1 + index);
     for (let count = 0; count < plan.commands; count++) {
-      await pause(random() * betweenCommandsMs);
+      for (let ticks = Math.floor((random() * plan.ticks) / plan.commands); ticks >= 0; ticks--) await time.nextTick();
       const { last, state } = await commandsFor(task).status(task.cell);
       // At the end none goes back any more, so that what is passed over then stays so.
-      await give(task, chosen(last, state === 'blocked', count < plan.commands / 2, random));
+      const choice = chosen(last, state === 'blocked', count < plan.commands / 2, random);
+      const { verb, seq } = choice;
+      if ((await give(task, choice)) === 'refused' || (verb !== 'replay' && verb !== 'reset')) continue;
+      const seqs = Array.from({ length: operatedLast - seq + 1 }, (_, offset) => seq + offset).filter((each) => each > 0);
+      const copies = seqs.map((each) => ({ data: Buffer.from(String(each)), attributes: attributesOf(task, operatedPart(each)) }));
+      await publisher.publish(plan.topic, copies);
     }
   };
-  const met = async ({ task, other }: Encounter) => {
-    const reaches = (last: number, isSo: (state: string) => boolean) =>
-      holds(encounterMs, async () => {
-        await pause(betweenLooksMs);
-        const status = await commandsFor(task).status(task.cell);
-        return status.last === last && isSo(status.state);
-      });
-    const resumed = async () => {
-      const isDone = await give(task, { verb: 'resume', seq: 0, force: other === 'resumes by force' });
-      if (isDone) await reaches(encounterLast, () => true);
-    };
-    const wanted = other === 'nobody' ? 'waiting' : 'blocked';
-    // A skip that is refused would pass for a control that was caught.
-    if (!(await reaches(1, (state) => state === wanted))) throw new Error(`${task.cell}: not ${wanted} within ${encounterMs} ms`);
-    await give(task, { verb: 'skip', seq: 2, force: false }, other === 'nobody' ? undefined : resumed);
-  };
-  await Promise.all([...plan.tasks.map(operated), ...plan.encounters.map(met)]);
+  await Promise.all(plan.tasks.map(operated));
   say({ said: 'operated all' });
-  const kept = [...plan.tasks, ...plan.encounters.map(({ task }) => task)].filter(({ without }) => without === 'nothing');
-  const [any] = kept;
+  const [any] = plan.tasks;
   for (;;) {
+    await time.nextTick();
     const told = any ? await commandsFor(any).blocked() : [];
-    const stopped = kept.filter(({ cell }) => told.some(({ stream, blocked }) => stream === cell && blocked));
+    const stopped = plan.tasks.filter(({ cell }) => told.some(({ stream, blocked }) => stream === cell && blocked));
     await Promise.all(stopped.map((task) => give(task, { verb: 'resume', seq: 0, force: false })));
-    await pause(betweenLooksMs);
   }
 }
 
@@ -161,14 +144,14 @@ function noted(store: FifoStore, revs: number[]): FifoStore {
   return { ...store, ...noting(store), beside: (change) => noting(store.beside(change)) };
 }
 
-function slowed<Port extends object>(port: Port, random: () => number): Port {
+function slowed<Port extends object>(port: Port, beforeStep: () => Promise<unknown>): Port {
   return new Proxy(port, {
     get(target, property, receiver) {
       const call: unknown = Reflect.get(target, property, receiver);
       if (typeof call !== 'function' || property === 'due') return call;
-      if (property === 'beside') return (...args: unknown[]) => slowed(Reflect.apply(call, target, args), random);
+      if (property === 'beside') return (...args: unknown[]) => slowed(Reflect.apply(call, target, args), beforeStep);
       return async (...args: unknown[]) => {
-        await pause(random() * longestStepMs);
+        await beforeStep();
         return await Reflect.apply(call, target, args);
       };
     },

@@ -1,15 +1,11 @@
-import { holds } from '../timing.ts';
 import type { Book } from './book.ts';
 import { type Cell, cellOf, taskFor } from './cells.ts';
-import { leases, plainPart } from './plan.ts';
+import { pairConsumer as consumer, plainPart } from './plan.ts';
 import type { Stage } from './stage.ts';
 import type { Worker } from './worker-process.ts';
 
 const topic = 'lossy-pair';
-const consumer = 'pair';
-const longestHandlerMs = 50;
 const shareOfCopies = 0.1;
-const longestMs = 180_000;
 
 export type Load = { readonly messages: number; readonly streams: number; readonly kills: number };
 
@@ -27,26 +23,35 @@ export async function pairPart(
     const cell = cells[index % streams];
     if (!cell) throw new Error('there are no streams');
     cell.last += 1;
-    return { cell, part: plainPart(cell.last, 0, Math.floor(random() * (longestHandlerMs + 1))) };
+    return { cell, part: plainPart(cell.last) };
   });
   const copies = parts.filter(() => random() < shareOfCopies);
   await stage.open(topic);
-  await Promise.all(shuffled([...parts, ...copies], random).map(({ cell, part }) => stage.publish(topic, taskFor(cell), part)));
 
   let started = 0;
-  const start = () => stage.start(`pair-${++started}`, { subscriptions: [topic], sweeps: [consumer], leaseMs: leases.short });
+  const start = () => stage.start(`pair-${++started}`, { subscriptions: [topic], sweeps: [consumer] });
   const pair: [Worker, Worker] = await Promise.all([start(), start()]);
   const handled = () => cells.reduce((sum, { cell }) => sum + new Set(stage.sink.begins(cell).map(({ seq }) => seq)).size, 0);
+  // The messages wait in the workers until the first tick, so that the first kill cannot come too late.
+  await stage.rest();
+  await Promise.all(shuffled([...parts, ...copies], random).map(({ cell, part }) => stage.publish(topic, taskFor(cell), part)));
   for (let kill = 1; kill <= kills; kill++) {
     // Somewhere in the part of the messages that is this kill's.
     const at = ((kill - random()) / kills) * messages * 0.9;
-    if (!(await holds(longestMs, () => handled() >= at))) break;
-    const victim = random() < 0.5 ? 0 : 1;
+    const begun = stage.sink.nextBegin(() => handled() >= at);
+    let busy: string | undefined;
+    // The victim is not held: the kill hits it wherever it is by then.
+    await stage.tickUntil(async () => {
+      busy = (await Promise.race([begun, stage.rest()]))?.worker;
+      return busy !== undefined || handled() >= messages;
+    });
+    const victim = busy === pair[0].name ? 0 : 1;
     await stage.kill(pair[victim], cells);
     pair[victim] = await start();
   }
-  await holds(longestMs, () => handled() >= messages);
-  for (const cell of cells) if (handled() < messages) book.lost(cell, `${handled()} of ${messages} messages of all after ${longestMs} ms`);
+  await stage.tickUntil(() => handled() >= messages);
+  for (const cell of cells) if (handled() < messages) book.lost(cell, `only ${handled()} of ${messages} messages of all were handled`);
+  await stage.dismiss(pair);
   return cells;
 }
 

@@ -1,15 +1,12 @@
-import { setTimeout as pause } from 'node:timers/promises';
-import { holds } from '../timing.ts';
 import type { Book } from './book.ts';
 import { type Cell, cellOf, mayRepeat, taskFor } from './cells.ts';
-import { leases, plainPart, type Trouble, troubleAt } from './plan.ts';
+import { plainPart, type Trouble, troubleAt } from './plan.ts';
 import type { Stage } from './stage.ts';
 
 /** What the paused process is at: its messages in their order, and the one in whose handler it is. */
 type Pause = { readonly cell: Cell; readonly order: readonly number[]; readonly at: number };
 
 const topic = 'lossy-paused';
-const longestMs = 60_000;
 const last = 3;
 
 const frozen = (trouble: Trouble): Pause => ({
@@ -42,24 +39,20 @@ export async function pausedPart(stage: Stage, book: Book, heirTopic: string, fr
   for (const each of pauses) sink.hold(heldAt(each), each.at);
   await Promise.all(pauses.flatMap((each) => publish(topic, each, each.order, false)));
   // It walks: so its messages come one after the other.
-  const paused = await stage.start('paused', { mode: 'walk', subscriptions: [topic], leaseMs: leases.short, hasTrouble: true });
+  const paused = await stage.start('paused', { mode: 'walk', subscriptions: [topic], hasTrouble: true });
   await Promise.all(pauses.map((each) => sink.entered(heldAt(each), each.at)));
-  paused.pause();
-  const thawed = pause(frozenMs);
+  stage.freeze(paused);
   sink.gone('paused');
   // Who has begun nothing yet has no effect when it is thawed.
   for (const { cell, at } of pauses) if (cell.trouble === 'none') mayRepeat(cell, at);
   await Promise.all(pauses.flatMap((each) => publish(heirTopic, each, [1, 2, 3], true)));
-  await Promise.all(
-    pauses.map(async ({ cell }) => {
-      const isDone = await holds(longestMs, async () => (await stage.lastOf(cell)).last === last);
-      if (!isDone) book.lost(cell, `nobody went on within ${longestMs} ms after a lease of ${leases.short} ms`);
-    }),
-  );
-  await thawed;
+  await stage.pass(frozenMs);
+  for (const { cell } of pauses)
+    if (!(await stage.tickUntil(async () => (await stage.lastOf(cell)).last === last)))
+      throw new Error(`${cell.cell}: nobody went on after its lease`);
   const before = await Promise.all(pauses.map(({ cell }) => stage.lastOf(cell)));
+  await stage.thaw(paused);
   for (const each of pauses) sink.release(heldAt(each), each.at);
-  paused.resume();
   await Promise.all(
     pauses.map(async ({ cell }, index) => {
       const ended = (line: (typeof paused.lines)[number]) => line.said === 'verdict' && line.cell === cell.cell && line.seq === 1;
@@ -76,5 +69,6 @@ export async function pausedPart(stage: Stage, book: Book, heirTopic: string, fr
   );
   // Copies of all, and the number that follows.
   await Promise.all(pauses.flatMap((each) => publish(heirTopic, each, [1, 2, 3, 4], true)));
+  await stage.dismiss([paused]);
   return pauses.map(({ cell }) => cell);
 }

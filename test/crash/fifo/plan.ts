@@ -6,10 +6,18 @@ import type { Place } from '../../../src/shared/fifo/store.ts';
 import type { Protection } from './controls.ts';
 
 export const projectId = 'ptk-crash-fifo';
-/** Short where the process is to be killed; long where the lease must be held, however late a busy machine renews it. */
-export const leases = { short: 3_000, late: 9_000, long: 20_000 } as const;
-/** Of a run whose write lands late: so soon it gives a write up. */
-export const givesUpAfterMs = 2_000;
+/** One step of manual time. All durations here are manual time, of the emulator and of the workers alike. */
+export const tickMs = 10_000;
+/** A holder renews its lease at every tick. The lease of a dead or frozen holder expires at the third. */
+export const leaseMs = 25_000;
+/** Longer than a lease, so that a dead worker's stream is free when its messages are redelivered. */
+export const ackDeadlineMs = 60_000;
+/** The store timeout of a run whose write lands late: it gives the write up at the next tick. */
+export const givesUpAfterMs = 5_000;
+/** The stop of a cell whose deliveries all end, and whose acks never leave the process. */
+export const acksKept = 'acks kept';
+/** Its workers are killed at any point, so one number may meet any number of kills. */
+export const pairConsumer = 'pair';
 /** Topics of this name lose answers. */
 export const lossy = 'lossy';
 /** It stands still at poison, until an operator says how they go on. */
@@ -48,7 +56,6 @@ export type Task = {
 export type Part = {
   readonly seq: number;
   readonly index: number;
-  readonly delayMs: number;
   readonly isPoison: boolean;
   /** So many tries of its handler fail, whoever makes them. */
   readonly fails?: number;
@@ -59,14 +66,14 @@ export type Part = {
 export const keyOf = (cell: string, seq: number): string => `${cell}/${seq}`;
 
 /** A part that is just handled. */
-export const plainPart = (seq: number, index = 0, delayMs = 0): Part => ({ seq, index, delayMs, isPoison: false });
+export const plainPart = (seq: number, index = 0): Part => ({ seq, index, isPoison: false });
 
 /** Of a stream that operators change, and of one in which two of them meet. */
 export const operatedLast = 40;
 export const encounterLast = 3;
 /** One of its numbers, the same whoever publishes it: one fails until its stream stands still, and once more after that. */
 export const operatedPart = (seq: number): Part => ({
-  ...plainPart(seq, 0, (seq * 7) % 40),
+  ...plainPart(seq),
   originMs: Date.UTC(2026, 0, 1) + seq * 1_000,
   ...(seq === 7 && { fails: 4 }),
 });
@@ -81,7 +88,7 @@ export const attributesOf = (task: Task, part: Part): Record<string, string> => 
   task: JSON.stringify(task),
   part: JSON.stringify(part),
 });
-export const taskOf = ({ attributes }: Message): Task => JSON.parse(attributes.task ?? '');
+export const taskOf = ({ attributes }: Pick<Message, 'attributes'>): Task => JSON.parse(attributes.task ?? '');
 export const partOf = ({ attributes }: Message): Part => JSON.parse(attributes.part ?? '');
 
 /** Under this name the sink holds the first process where its trouble comes. */
@@ -94,12 +101,11 @@ export const consumerOf = ({ consumer, without }: Pick<Task, 'consumer' | 'witho
 /** What one publisher or relay of a process does, once. */
 export type SenderCell = Pick<Task, 'cell' | 'stop' | 'consumer' | 'without'> & {
   readonly topic: string;
-  readonly prefix: string;
   readonly mode?: 'compact';
 };
 
-/** What relays keep looking at: the collections of a prefix. */
-export type Outbox = Pick<SenderCell, 'prefix' | 'without' | 'mode'>;
+/** How a sequencer or a relay is set up. */
+export type Outbox = Pick<SenderCell, 'without' | 'mode'>;
 
 export type WorkerPlan = {
   readonly name: string;
@@ -107,33 +113,30 @@ export type WorkerPlan = {
   readonly mode: 'walk' | 'stop' | 'work';
   readonly publishers: readonly SenderCell[];
   readonly relays: readonly SenderCell[];
-  readonly outboxes: readonly Outbox[];
+  /** It relays whatever is due, at every tick. */
+  readonly keepsRelaying: boolean;
   readonly subscriptions: readonly string[];
-  /** The client keeps its acks for a minute, as it keeps them for 100 ms by itself. */
-  readonly keepsAcks: boolean;
   readonly hasTrouble: boolean;
-  readonly takesPushes: boolean;
   /** By this seed it gives up writes of cursors, which land later; 0: none. */
   readonly lateSeed: number;
   readonly operator: OperatorPlan | null;
   /** Consumers whose forgotten messages it looks for. */
   readonly sweeps: readonly string[];
   readonly sinkUrl: string;
-  readonly leaseMs: number;
+  /** The emulator's time when the worker starts. */
+  readonly startMs: number;
 };
-
-/** Number 2 of a stream is skipped once its consumer waits there; while its dead letter is stored, another operator resumes the stream. */
-export type Encounter = { readonly task: Task; readonly other: 'nobody' | 'resumes' | 'resumes by force' };
 
 /** An operator's commands at random moments. */
 export type OperatorPlan = {
   readonly seed: number;
   readonly tasks: readonly Task[];
-  readonly encounters: readonly Encounter[];
   /** Where messages are published again after a replay, as a seek would bring them. */
   readonly topic: string;
   /** For each stream. */
   readonly commands: number;
+  /** The commands are spread over at most this many ticks. */
+  readonly ticks: number;
   /** What a command has made possible is delivered again, as by the command line, or runs in the operator's own process. */
   readonly wakes: 'bring' | 'sweep';
 };
@@ -154,7 +157,7 @@ export type Operated = {
 
 /** What a worker says, one line of JSON each. */
 export type Line =
-  | { readonly said: 'ready'; readonly pid: number; readonly pushUrl: string }
+  | { readonly said: 'ready'; readonly pid: number; readonly url: string }
   | { readonly said: 'numbered'; readonly cell: string; readonly key: string; readonly sequence: number }
   | { readonly said: 'verdict'; readonly cell: string; readonly seq: number; readonly kind: Verdict['kind']; readonly reason: string }
   | { readonly said: 'stopped'; readonly cell: string }

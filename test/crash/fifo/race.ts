@@ -1,30 +1,39 @@
 import { attribute } from '../../../src/shared/core/message.ts';
 import { type Cell, cellOf } from './cells.ts';
-import { keyOf, type Outbox, type SenderCell } from './plan.ts';
+import { keyOf, type SenderCell } from './plan.ts';
 import type { SentCell } from './senders.ts';
-import { draftOf, sequencerOf } from './sending.ts';
+import { draftOf, relayCell, sequencerOf } from './sending.ts';
 import type { Recorded, Stage } from './stage.ts';
 
 /** Nothing but its record is behind it, and no answer of it is lost. */
 export const raceTopic = 'raced';
-const streams = 3;
 /** More than one request of a relay. */
 const entries = 150;
 
-/** Streams that several relays get at once, from their outbox; nobody is killed. */
-export const races: readonly SentCell[] = (['nothing', 'the lease of the relay'] as const).flatMap((without) =>
-  Array.from({ length: streams }, (_, index) => {
-    const given = { role: 'none', situation: `two relays at once, ${entries} entries`, stop: 'nowhere', consumer: 'sent', without };
-    const cell: Cell = cellOf({ ...given, round: index, last: entries });
-    const prefix = without === 'nothing' ? '' : 'control-';
-    return { cell, sender: { cell: cell.cell, stop: 'nowhere', consumer: 'sent', without, topic: raceTopic, prefix } };
-  }),
-);
+function race(round: number, without: Cell['without'] = 'nothing'): SentCell {
+  const given = { role: 'none', situation: `two relays at once, ${entries} entries`, stop: 'nowhere', consumer: 'sent', without };
+  const cell = cellOf({ ...given, round, last: entries });
+  return { cell, sender: { cell: cell.cell, stop: 'nowhere', consumer: 'sent', without, topic: raceTopic } };
+}
 
-export const outboxes: readonly Outbox[] = [
-  { prefix: '', without: 'nothing' },
-  { prefix: 'control-', without: 'the lease of the relay' },
-];
+const forced = [race(0), race(0, 'the lease of the relay')];
+/** Streams that several relays get at once, from their outbox; nobody is killed. Those that `forceRaces` does not take are left to the heirs. */
+export const races: readonly SentCell[] = [...forced, race(1), race(2)];
+
+/** A second relay makes a whole pass after the first one has published its first request, and before it has marked the entries. */
+export async function forceRaces({ sending }: Stage): Promise<void> {
+  for (const { sender } of forced) {
+    let rival: Promise<void> | undefined;
+    const publish: typeof sending.publisher.publish = async (...args) => {
+      const messageIds = await sending.publisher.publish(...args);
+      rival ??= relayCell(sending, sender);
+      await rival;
+      return messageIds;
+    };
+    await relayCell({ ...sending, publisher: { publish } }, sender);
+    if (!rival) throw new Error(`${sender.cell}: the first relay published nothing`);
+  }
+}
 
 export async function numberRaces(stage: Stage): Promise<void> {
   const publisher = { publish: () => Promise.reject(new Error('left to the relay')) };

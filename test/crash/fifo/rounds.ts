@@ -1,8 +1,9 @@
 import type { Cell } from './cells.ts';
 import type { Doomed } from './lives.ts';
 import { compact, leaveToRelay, publisherCell, relayCell } from './senders.ts';
+import { handoffMs } from './sending.ts';
 import type { Stage } from './stage.ts';
-import { keepsItsAcks, publishCells, type Steps, stepsOf, stepsOfCell, subscriberCells, walkedCells } from './subscribers.ts';
+import { publishCells, type Steps, stepsOf, stepsOfCell, subscriberCells, walkedCells } from './subscribers.ts';
 
 /** So often each await is met with a kill. */
 const rounds = { publisher: 20, relay: 5, pull: 2, push: 1, compact: 5 } as const;
@@ -29,6 +30,7 @@ export async function walk(stage: Stage): Promise<Ways> {
   ];
   const relays = [relayCell({ stop: 'nowhere' }), compact(relayCell({ stop: 'nowhere' }))];
   const [topics] = await Promise.all([publishCells(stage, 'walked', walkedCells), leaveToRelay(stage, relays)]);
+  await stage.pass(handoffMs);
   const worker = await stage.start('walker', {
     mode: 'walk',
     publishers: publishers.map(({ sender }) => sender),
@@ -43,8 +45,8 @@ export async function walk(stage: Stage): Promise<Ways> {
   return ways;
 }
 
-/** All cells with the processes in which they stop. */
-export function doomedProcesses(ways: Ways, short: boolean, chosen: (cell: Cell) => boolean): Doomed[] {
+/** All cells with the processes in which they stop. The controls have a process of their own. */
+export function doomedProcesses(ways: Ways, short: boolean, chosen: (cell: Cell) => boolean): { controls: Doomed[]; others: Doomed[] } {
   const times = short ? shortRounds : rounds;
   const ofRounds = (count: number, name: string, cellsOf: (round: number) => Partial<Doomed>) =>
     Array.from({ length: count }, (_, round): Doomed => ({ ...nothing, ...cellsOf(round), name: `${name}-${round}` }));
@@ -62,27 +64,27 @@ export function doomedProcesses(ways: Ways, short: boolean, chosen: (cell: Cell)
     })),
     ...ofRounds(times.pull, 'pull', (round) => ({ subscribers: subscriberCells('pull', ways.subscriber, round, short) })),
     ...ofRounds(times.push, 'push', (round) => ({ subscribers: subscriberCells('push', ways.subscriber, round, short) })),
-  ].map(
-    (doomed): Doomed => ({
-      name: doomed.name,
-      publishers: doomed.publishers.filter(({ cell }) => chosen(cell)),
-      relays: doomed.relays.filter(({ cell }) => chosen(cell)),
-      subscribers: doomed.subscribers.filter(({ cell }) => chosen(cell)),
-    }),
-  );
-  const keeping = merged('acks', all, keepsItsAcks);
-  const others = all.map((each): Doomed => ({ ...each, subscribers: each.subscribers.filter((cell) => !keepsItsAcks(cell)) }));
-  return [keeping, ...(short ? [merged('all', others)] : others)].filter(
-    ({ publishers, relays, subscribers }) => publishers.length + relays.length + subscribers.length > 0,
-  );
+  ].map((doomed) => only(doomed, chosen));
+  const controls = [only(merged('controls', all), ({ without }) => without !== 'nothing')];
+  const others = (short ? [merged('all', all)] : all).map((doomed) => only(doomed, ({ without }) => without === 'nothing'));
+  return { controls: controls.filter(hasCells), others: others.filter(hasCells) };
 }
 
 const nothing = { publishers: [], relays: [], subscribers: [] } as const;
 
-/** One process for all; of those subscribers alone where a choice is given. */
-const merged = (name: string, all: readonly Doomed[], choice?: typeof keepsItsAcks): Doomed => ({
+const hasCells = ({ publishers, relays, subscribers }: Doomed) => publishers.length + relays.length + subscribers.length > 0;
+
+const only = ({ name, publishers, relays, subscribers }: Doomed, fits: (cell: Cell) => boolean): Doomed => ({
   name,
-  publishers: choice ? [] : all.flatMap(({ publishers }) => publishers),
-  relays: choice ? [] : all.flatMap(({ relays }) => relays),
-  subscribers: all.flatMap(({ subscribers }) => (choice ? subscribers.filter(choice) : subscribers)),
+  publishers: publishers.filter(({ cell }) => fits(cell)),
+  relays: relays.filter(({ cell }) => fits(cell)),
+  subscribers: subscribers.filter(({ cell }) => fits(cell)),
+});
+
+/** One process for all. */
+const merged = (name: string, all: readonly Doomed[]): Doomed => ({
+  name,
+  publishers: all.flatMap(({ publishers }) => publishers),
+  relays: all.flatMap(({ relays }) => relays),
+  subscribers: all.flatMap(({ subscribers }) => subscribers),
 });

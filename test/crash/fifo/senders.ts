@@ -1,7 +1,6 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { type Cell, cellOf } from './cells.ts';
 import { compactConsumer, keyOf, type SenderCell } from './plan.ts';
-import { draftOf, groups, handoffMs, sequencerOf } from './sending.ts';
+import { draftOf, groups, sequencerOf } from './sending.ts';
 import type { Stage } from './stage.ts';
 
 /** A stream that is sent by a publisher or a relay which is killed. */
@@ -19,14 +18,14 @@ type Made = { readonly stop: string; readonly without?: Cell['without']; readonl
 export function publisherCell({ stop, without = 'nothing', round }: Made): SentCell {
   const given = { role: 'publisher', situation: 'a message, then three at once', stop, consumer, without };
   const cell = cellOf({ ...given, ...(round !== undefined && { round }) });
-  return { cell, sender: { cell: cell.cell, stop, consumer, without, topic: publisherTopic, prefix: '' } };
+  return { cell, sender: { cell: cell.cell, stop, consumer, without, topic: publisherTopic } };
 }
 
 export function relayCell({ stop, round }: Made): SentCell {
   const given = { role: 'relay', situation: 'four entries', stop, consumer };
   const cell = cellOf({ ...given, ...(round !== undefined && { round }) });
   const topic = (round ?? 0) % 2 === 0 ? relayTopic : lossyRelayTopic;
-  return { cell, sender: { cell: cell.cell, stop, consumer, without: 'nothing', topic, prefix: '' } };
+  return { cell, sender: { cell: cell.cell, stop, consumer, without: 'nothing', topic } };
 }
 
 /** The same cell with a publisher in compact mode. */
@@ -35,7 +34,7 @@ export function compact({ cell, sender }: SentCell): SentCell {
   return { cell: { ...cell, ...own, role: `compact ${cell.role}` }, sender: { ...sender, ...own, mode: 'compact' } };
 }
 
-/** Numbered, and left to the relay. Resolves when it is due. */
+/** Numbered, and left to the relay. It is due after `handoffMs`. */
 export async function leaveToRelay(stage: Stage, cells: readonly SentCell[]): Promise<void> {
   const publisher = { publish: () => Promise.reject(new Error('left to the relay')) };
   const left = cells.map(async ({ sender }) => {
@@ -44,7 +43,6 @@ export async function leaveToRelay(stage: Stage, cells: readonly SentCell[]): Pr
     await sequencer.flush();
   });
   await Promise.all(left);
-  if (cells.length > 0) await pause(handoffMs);
 }
 
 /**

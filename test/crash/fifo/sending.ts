@@ -1,6 +1,5 @@
 import type { Firestore } from '@google-cloud/firestore';
 import type { Publisher } from '../../../src/shared/core/ports.ts';
-import { system } from '../../../src/shared/core/time.ts';
 import { firestoreRecordStore } from '../../../src/shared/firestore/records.ts';
 import { firestoreStreamStore } from '../../../src/shared/firestore/streams.ts';
 import type { RelayLease } from '../../../src/shared/outbox/decide.ts';
@@ -9,19 +8,20 @@ import { createSequencer, type Sequenced, type Sequencer } from '../../../src/sh
 import { silentLog } from '../../../src/testing/doubles.ts';
 import type { Walk } from '../steps.ts';
 import { unprotectedLeases, unprotectedStreams } from './controls.ts';
-import { attributesOf, keyOf, type Outbox, plainPart, type SenderCell } from './plan.ts';
+import { attributesOf, keyOf, leaseMs, type Outbox, plainPart, type SenderCell } from './plan.ts';
+import type { ProcessTime } from './time.ts';
 
-export type SendingParts = { readonly db: Firestore; readonly publisher: Publisher };
+export type SendingParts = { readonly db: Firestore; readonly publisher: Publisher; readonly time: ProcessTime };
 
-/** A call may wait until its process is killed. */
 const storeTimeoutMs = 60_000;
 /** So soon a relay takes what a publisher has left. */
-export const handoffMs = 2_000;
+export const handoffMs = 15_000;
 
-const streamsOf = ({ db }: SendingParts, { prefix }: Outbox) => firestoreStreamStore(db, system.clock, prefix);
+const streamsOf = ({ db, time }: SendingParts) => time.tracked(firestoreStreamStore(db, time.system.clock));
 
 export function sequencerOf(parts: SendingParts, outbox: Outbox, through: Walk['through'] = (port) => port): Sequencer {
-  const streams = unprotectedStreams(through(streamsOf(parts, outbox)), outbox.without);
+  const streams = unprotectedStreams(through(streamsOf(parts)), outbox.without);
+  const { system } = parts.time;
   const options = { handoffMs, storeTimeoutMs };
   return createSequencer({ streams, publisher: through(parts.publisher), system, log: silentLog, options, mode: outbox.mode ?? 'outbox' });
 }
@@ -29,11 +29,11 @@ export function sequencerOf(parts: SendingParts, outbox: Outbox, through: Walk['
 export function relayOf(
   parts: SendingParts,
   outbox: Outbox,
-  leaseMs: number,
-  streams = streamsOf(parts, outbox),
+  streams = streamsOf(parts),
   through: Walk['through'] = (port) => port,
 ): ReturnType<typeof createRelay> {
-  const leases = firestoreRecordStore<RelayLease>(parts.db, system.clock, `${outbox.prefix}ptk-relays`);
+  const { system, tracked } = parts.time;
+  const leases = tracked(firestoreRecordStore<RelayLease>(parts.db, system.clock, 'ptk-relays'));
   return createRelay({
     streams: through(streams),
     leases: unprotectedLeases(through(leases), outbox.without),
@@ -45,8 +45,8 @@ export function relayOf(
 }
 
 /** One pass of a relay that sees no other stream. */
-export async function relayCell(parts: SendingParts, cell: SenderCell, leaseMs: number, walk: Walk): Promise<void> {
-  const streams = streamsOf(parts, cell);
+export async function relayCell(parts: SendingParts, cell: SenderCell, walk?: Walk): Promise<void> {
+  const streams = streamsOf(parts);
   async function* alone(due: AsyncIterable<string> | undefined) {
     for await (const stream of due ?? []) if (stream === cell.cell) yield stream;
   }
@@ -55,7 +55,7 @@ export async function relayCell(parts: SendingParts, cell: SenderCell, leaseMs: 
     dueStreams: (nowMs) => alone(streams.dueStreams(nowMs)),
     dueCounters: (nowMs) => alone(streams.dueCounters?.(nowMs)),
   };
-  await relayOf(parts, cell, leaseMs, own, walk.through)();
+  await relayOf(parts, cell, own, walk?.through)();
 }
 
 /** What the consumer gets of a sequenced message: `name` is all of it, and its number is not known yet. */

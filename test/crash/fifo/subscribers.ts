@@ -1,6 +1,6 @@
 import { type Cell, cellOf, taskFor } from './cells.ts';
 import type { Protection } from './controls.ts';
-import { compactConsumer, plainPart } from './plan.ts';
+import { acksKept, compactConsumer, plainPart } from './plan.ts';
 import type { Stage } from './stage.ts';
 import type { Worker } from './worker-process.ts';
 
@@ -39,13 +39,12 @@ export type SubscriberCell = { readonly cell: Cell; readonly way: 'pull' | 'push
 /** What the deliveries of each variant await, found by going through it once. */
 export type Steps = ReadonlyMap<Variant, readonly string[]>;
 
-/** The acks have been given to the client, which has not sent them. */
-const acksKept = 'acks kept';
 export const keepsItsAcks = ({ cell }: SubscriberCell): boolean => cell.stop === acksKept;
 
-/** What one push subscription may have under way is limited. */
-const pushesAtOnce = 90;
-const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { seconds: 1 } };
+/** A subscription may have as few as 50 pushes under way. Stopped deliveries and their copies must leave room for the others. */
+const pushesAtOnce = 12;
+/** A nacked push comes again without a tick. */
+const retryPolicy = { minimumBackoff: { seconds: 0 }, maximumBackoff: { seconds: 0 } };
 
 function cellFor(way: 'pull' | 'push', variant: Variant, stop: string, more: { round?: number; consumer?: string } = {}): SubscriberCell {
   const { situation, without } = variant;

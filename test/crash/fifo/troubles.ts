@@ -1,7 +1,7 @@
-import type { RecordStore } from '../../../src/shared/core/ports.ts';
+import type { Clock, RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
-import { givesUpAfterMs, type LateWrite, leases, type Trouble } from './plan.ts';
+import { givesUpAfterMs, type LateWrite, leaseMs, type Trouble } from './plan.ts';
 
 export type Troubled = {
   /** Resolves when the test lets the process go on. */
@@ -32,7 +32,7 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
       };
     },
     async put(key, record, expected, keepMs) {
-      // A run frees its stream within half a second of a commit without an answer. That write would race with the late one.
+      // A run frees its stream right after a commit without an answer. That write would race with the late one.
       if (record.runId === '' && record.opId === lateRunId) await never;
       if (claim?.runId !== record.runId) claim = record;
       // It may be sent again.
@@ -57,11 +57,11 @@ export function troubledFifo(store: FifoStore, trouble: Trouble | undefined, { h
 const shareOfLate = 0.03;
 
 /** Now and then a write of a cursor, be it a claim, a renewal or a commit, lands only when its run has given it up; some after the lease of that run. */
-export function lateFifo(random: () => number): (store: FifoStore) => FifoStore {
+export function lateFifo(clock: Clock, random: () => number): (store: FifoStore) => FifoStore {
   const lateWrites = (cursors: Pick<RecordStore<Cursor>, 'put'>): Pick<RecordStore<Cursor>, 'put'> => ({
     put(...args) {
       if (random() >= shareOfLate) return cursors.put(...args);
-      setTimeout(() => void cursors.put(...args).catch(() => {}), givesUpAfterMs + random() * leases.short);
+      clock.after(givesUpAfterMs + random() * leaseMs, () => void cursors.put(...args).catch(() => {}));
       return never;
     },
   });
