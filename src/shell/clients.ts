@@ -33,7 +33,7 @@ export type Base = {
 /** gRPC would keep statistics of every call, for a service of diagnosis that nothing here serves. */
 export const withoutChannelz: typeof keepalive = { 'grpc.enable_channelz': 0 };
 
-const startTimeoutMs = 5_000;
+const warmUpMs = 5_000;
 
 /** The subscription that pushes here, where the settings name it. */
 export function pushingSubscription({
@@ -98,7 +98,7 @@ export async function connectPublisher(
 /** Opens the connection of a client that is made by Google's generator: it would wait for the first call. */
 export async function connected(client: { initialize(): Promise<unknown> }): Promise<void> {
   const stub = (await client.initialize()) as Client;
-  const untilMs = system.clock.nowMs() + startTimeoutMs;
+  const untilMs = system.clock.nowMs() + warmUpMs;
   await new Promise<void>((resolve, reject) => stub.waitForReady(untilMs, (error) => (error ? reject(error) : resolve())));
 }
 
@@ -128,13 +128,13 @@ export async function connectFirestore(
     ),
   );
   const probe = db.collection(`${settings.COLLECTION_PREFIX}ptk-dedup`).doc('start').get();
-  await reached('Firestore', probe);
+  await reached('Firestore', probe, settings);
   return db;
 }
 
 /** @throws INVALID_SETTINGS when the service does not answer in time */
-export async function reached(what: string, probe: Promise<unknown>): Promise<void> {
-  await within(system.clock, startTimeoutMs, 'STORE_UNAVAILABLE', what, probe).catch((error: unknown) => {
+export async function reached(what: string, probe: Promise<unknown>, { PROBE_TIMEOUT_MS }: Settings): Promise<void> {
+  await within(system.clock, Number(PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', what, probe).catch((error: unknown) => {
     throw invalid(`${what} cannot be reached: ${textOf(error)}`);
   });
 }

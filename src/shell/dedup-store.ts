@@ -67,7 +67,7 @@ async function openFirestore(settings: Settings, rest: Rest | undefined, environ
   }
   const db = restDatabase(rest, settings.GOOGLE_CLOUD_PROJECT, settings.FIRESTORE_DATABASE, system.clock);
   const store = db.records<DedupRecord>(`${prefix}ptk-dedup`);
-  await reached('Firestore', store.get('start'));
+  await reached('Firestore', store.get('start'), settings);
   return { store, keepDuplicates: duplicatesInDocuments(db.set, prefix), close: async () => {} };
 }
 
@@ -84,7 +84,8 @@ async function openRedis(settings: Settings, log: Log): Promise<RedisClient & { 
  * A Redis client, of one server or of a cluster, that has answered.
  * @throws INVALID_SETTINGS when the server cannot be reached
  */
-export async function connectRedis({ REDIS_URL, REDIS_CA_FILE, REDIS_CLUSTER }: Settings, log: Log) {
+export async function connectRedis(settings: Settings, log: Log) {
+  const { REDIS_URL, REDIS_CA_FILE, REDIS_CLUSTER } = settings;
   const onError = (error: unknown) => log.warn({ reason: textOf(error) }, 'connection to Redis');
   const { protocol, hostname, username, password } = new URL(REDIS_URL);
   const checkServerIdentity = identityCheck(hostname);
@@ -99,7 +100,7 @@ export async function connectRedis({ REDIS_URL, REDIS_CA_FILE, REDIS_CLUSTER }: 
     const { createCluster } = await import('redis').catch(withoutRedis);
     const cluster = createCluster({ rootNodes: [{ url: REDIS_URL }], defaults: redisClientOptions({ ...secured, ...login }) });
     cluster.on('error', onError);
-    await reached('Redis', cluster.connect());
+    await reached('Redis', cluster.connect(), settings);
     return cluster;
   }
   const { createClient } = await loadClient('redis').catch(withoutRedis);
@@ -108,6 +109,7 @@ export async function connectRedis({ REDIS_URL, REDIS_CA_FILE, REDIS_CLUSTER }: 
   await reached(
     'Redis',
     client.connect().then(() => client.ping()),
+    settings,
   );
   return client;
 }

@@ -176,6 +176,11 @@ export const settings = {
     pattern: new RegExp(`^${topic}(,${topic})*$`),
   },
   FINAL_TOPIC: { about: 'Topic of messages that are due.', requiredBy: ['delay', 'appengine'], pattern: topicName },
+  PROBE_TIMEOUT_MS: {
+    about: 'How long the check at startup, and each request of `doctor`, waits for a service: a whole number of ms from 1 to 999999.',
+    default: '5000',
+    pattern: /^[1-9]\d{0,5}$/,
+  },
   LOG_LEVEL: { about: 'Least severity that is logged.', default: 'info', oneOf: ['debug', 'info', 'warn', 'error'] },
 } as const satisfies Record<string, Setting>;
 

@@ -44,6 +44,7 @@ beforeAll(async () => {
     PATH: process.env.PATH ?? '',
     HOME: process.env.HOME ?? '',
     NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE ?? '',
+    PROBE_TIMEOUT_MS: '60000',
     ...emulator.env,
     GOOGLE_CLOUD_PROJECT: projectId,
     CONSUMER: 'billing',
@@ -185,7 +186,7 @@ test('services that give no answer are found, with the command that starts an em
   const port = await listening(silent);
   const address = `127.0.0.1:${port}`;
   const variables = { PUBSUB_EMULATOR_HOST: address, FIRESTORE_EMULATOR_HOST: address, CLOUD_TASKS_EMULATOR_HOST: address };
-  const { code, stdout } = await shell(`${built} doctor --json`, variables);
+  const { code, stdout } = await shell(`${built} doctor --json`, { ...variables, PROBE_TIMEOUT_MS: '300' });
   const start = `npx pubsub-toolkit emulator --pubsub-port ${port} --firestore-port ${port} --tasks-port ${port}`;
   const { findings }: Diagnosis = JSON.parse(stdout).doctor;
   expect([code, findings.map(({ what, command }) => [what, command])]).toEqual([

@@ -1,16 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { freePort } from '../../src/cli/processes.ts';
 import { startFunction } from '../support/deployables.ts';
-import { project, refusal } from './start-cases.ts';
+import { refusal, project as settings } from './start-cases.ts';
 
-// Each test waits for the start timeout of the function.
+const project = { ...settings, PROBE_TIMEOUT_MS: '300' };
+
 describe.concurrent('a function whose store is unreachable does not start', () => {
   test('a Firestore that does not answer', async () => {
     const closed = `127.0.0.1:${await freePort()}`;
     const message = await refusal(
       startFunction('dedup', { ...project, CONSUMER: 'c', SINK: 'topic:t-out', FIRESTORE_EMULATOR_HOST: closed }),
     );
-    expect(message).toMatch(/ended with 1: dedup does not start: Firestore cannot be reached/);
+    expect(message).toMatch(/ended with 1: dedup does not start: Firestore cannot be reached: .*within 300 ms/);
   });
 
   test('a Redis that does not answer, without telling the password', async () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Running, run } from '../../src/cli/processes.ts';
 import { refusingAddress } from '../emulator/refusing-port.ts';
+import { hangMs } from '../support/until.ts';
 import { installed } from './installed.ts';
 
 const nobody = await refusingAddress();
@@ -29,14 +30,12 @@ beforeAll(async () => {
 });
 afterAll(() => emulator.kill());
 
-const longTimeLimits = new URL('programs/long-time-limits.mjs', import.meta.url).href;
-
 /** What a command prints and with which code it ends. */
 async function told(line: string, more: Readonly<Record<string, string>> = {}): Promise<string> {
   const own = { ...more, GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'billing', TASK_QUEUES: 'projects/shop/locations/local/queues/q' };
-  const child = spawn(process.execPath, ['--import', longTimeLimits, command, ...line.split(' ')], {
+  const child = spawn(process.execPath, [command, ...line.split(' ')], {
     cwd: folder,
-    env: { ...process.env, ...own, ...env },
+    env: { ...process.env, PROBE_TIMEOUT_MS: String(hangMs), ...own, ...env },
   });
   let text = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (text += chunk));

@@ -31,7 +31,8 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
 
   test('the first program of the README says what the README says', () => {
     const [, printed] = /It prints\n+```text\n([\s\S]*?)\n```/.exec(readFileSync(join(root, 'README.md'), 'utf8')) ?? [];
-    expect(run(folder, 'quickstart.mjs')).toBe(printed);
+    // Only the lines of one stream have an order, which test/e2e/examples.test.ts checks.
+    expect(run(folder, 'quickstart.mjs').split('\n').sort()).toEqual(printed?.split('\n').sort());
   });
 
   test('it is required by CommonJS, with the classes that an import gives', () => {

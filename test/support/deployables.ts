@@ -8,6 +8,9 @@ const framework = join(dirname(createRequire(import.meta.url).resolve('@google-c
 
 export type Deployed = Running & { readonly url: string; readonly log: readonly Record<string, unknown>[] };
 
+/** A busy machine can outlast the defaults, 10 s and 5 s. */
+const longTimeouts = { STORE_TIMEOUT_MS: '60000', PROBE_TIMEOUT_MS: '50000' };
+
 /** What `npm run build` made, as a process of its own. */
 async function start(
   name: string,
@@ -24,8 +27,7 @@ async function start(
     script,
     args: args(port),
     cwd: join(dist, 'deploy', name === 'appengine' ? 'appengine' : 'functions'),
-    // The default store timeout is 10 s, which a busy machine can outlast.
-    env: { LOG_LEVEL: 'debug', STORE_TIMEOUT_MS: '60000', FUNCTION_TARGET: name, PORT: String(port), ...env },
+    env: { LOG_LEVEL: 'debug', ...longTimeouts, FUNCTION_TARGET: name, PORT: String(port), ...env },
     untilReady: () => untilAnswers(url + healthPath),
     onLine: (line) => {
       if (line.startsWith('{')) log.push(JSON.parse(line));

@@ -30,8 +30,9 @@ export type Asked = {
   readonly say: (step: string) => void;
 };
 
-/** Each answer may take so long. */
-const answerMs = 5_000;
+/** Where to ask, and how long each answer may take. */
+type Asking = Place & { readonly timeoutMs: number };
+
 const closeMs = 1_000;
 /** So many streams are looked at: whatever is wrong shows in the first of them. */
 const mostStreams = 50;
@@ -43,7 +44,8 @@ const farMs = 365 * 86_400_000;
 /** Asks the services side by side, and changes nothing. */
 export async function gatherFacts({ sound, subscriptions: named, own, folder, say }: Asked): Promise<Facts> {
   const { settings, numbers, environment } = sound;
-  const place = placeOf(settings, environment, own.folder);
+  const where = placeOf(settings, environment, own.folder);
+  const place = { ...where, timeoutMs: Number(settings.PROBE_TIMEOUT_MS) };
   const pubsub = new PubSub({ projectId: place.projectId, ...keepalive, ...pubsubEmulatorIn(environment) });
   const db = firestoreClient({ projectId: place.projectId, databaseId: place.database, ...firestoreEmulatorIn(environment) });
   try {
@@ -58,18 +60,18 @@ export async function gatherFacts({ sound, subscriptions: named, own, folder, sa
     const [subscriptions, indexes, outbox, streams, delay] = await Promise.all([
       isPubsub ? subscriptionsOf(pubsub, named, place) : [],
       isFirestore ? indexesOf(db, place) : [],
-      isFirestore ? told(() => outboxOf(db, place)) : silent,
+      isFirestore ? told(place, () => outboxOf(db, place)) : silent,
       isFirestore ? streamsOf(db, place) : { blocked: silent, parked: silent },
       isFirestore ? delayOf(settings, environment, place) : { status: silent, reach: undefined },
     ]);
     say('asking for topics');
     const pending = 'value' in outbox ? outbox.value : [];
     const needs = neededTopics(settings, subscriptions, pending, place);
-    const topics = isPubsub ? await Promise.all(needs.map((need) => topicOf(pubsub, need))) : [];
+    const topics = isPubsub ? await Promise.all(needs.map((need) => topicOf(pubsub, need, place))) : [];
     const letterTopics = new Set(needs.filter(({ isForLetters }) => isForLetters).map(({ name }) => name));
     return {
       nowMs: system.clock.nowMs(),
-      place,
+      place: where,
       settings: sound.wrong,
       clients: clientsOf(own.manifest, folder),
       services: { pubsub: pubsubReach, firestore: firestoreReach, ...(delay.reach && { tasks: delay.reach }) },
@@ -106,7 +108,8 @@ function placeOf(settings: Settings, environment: Environment, folder: string): 
   return { projectId, database, prefix, consumer, emulators, folder };
 }
 
-const timed = <T>(work: () => Promise<T>): Promise<T> => within(system.clock, answerMs, 'SERVICE_UNAVAILABLE', 'it', work());
+const timed = <T>({ timeoutMs }: Asking, work: () => Promise<T>): Promise<T> =>
+  within(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'it', work());
 
 /** The status of the call that went wrong, however the library wrapped it. */
 function statusOf(error: unknown): unknown {
@@ -115,9 +118,13 @@ function statusOf(error: unknown): unknown {
 }
 
 /** The answer, or why there is none. @param otherwise answers that a service gives as an error, by its status */
-async function told<T>(work: () => Promise<T>, otherwise: readonly (readonly [status: number, answer: T])[] = []): Promise<Told<T>> {
+async function told<T>(
+  place: Asking,
+  work: () => Promise<T>,
+  otherwise: readonly (readonly [status: number, answer: T])[] = [],
+): Promise<Told<T>> {
   try {
-    return { value: await timed(work) };
+    return { value: await timed(place, work) };
   } catch (error) {
     const known = otherwise.find(([status]) => status === statusOf(error));
     return known ? { value: known[1] } : { unchecked: textOf(error) };
@@ -126,10 +133,11 @@ async function told<T>(work: () => Promise<T>, otherwise: readonly (readonly [st
 
 const [permissionDenied, unauthenticated] = [7, 16];
 
-async function reachOf(name: ServiceName, { emulators }: Place, probe: () => Promise<unknown>): Promise<Told<Reach>> {
+async function reachOf(name: ServiceName, place: Asking, probe: () => Promise<unknown>): Promise<Told<Reach>> {
+  const { emulators } = place;
   if (emulators[name] === undefined && Object.keys(emulators).length > 0) return { value: 'elsewhere' };
   try {
-    await timed(probe);
+    await timed(place, probe);
     return { value: 'answers' };
   } catch (error) {
     const [status, text] = [statusOf(error), textOf(error)];
@@ -147,18 +155,18 @@ const answers = (reach: Told<Reach>): boolean => 'value' in reach && reach.value
 const nameIn = (full: string, { projectId }: Place): string =>
   full.startsWith(`projects/${projectId}/`) ? full.slice(full.lastIndexOf('/') + 1) : full;
 
-async function subscriptionsOf(pubsub: PubSub, named: readonly string[], place: Place): Promise<readonly Subscription[]> {
+async function subscriptionsOf(pubsub: PubSub, named: readonly string[], place: Asking): Promise<readonly Subscription[]> {
   const all = async () => (await pubsub.getSubscriptions())[0].map(({ name }) => nameIn(name, place));
   const none = { unchecked: 'neither --subscription nor SUBSCRIPTION names it' };
   // A project in the cloud may have those of many others.
-  const listed = named.length > 0 ? { value: named } : place.emulators.pubsub ? await told(all) : none;
+  const listed = named.length > 0 ? { value: named } : place.emulators.pubsub ? await told(place, all) : none;
   if ('unchecked' in listed) return [{ name: 'of the consumer', found: listed }];
   const read = async (name: string): Promise<FoundSubscription> => {
     const subscription = pubsub.subscription(name);
     const [[{ topic, deadLetterPolicy }], facts] = await Promise.all([subscription.getMetadata(), subscriptionOf(subscription)]);
     return { topic: nameIn(topic ?? '', place), deadLetterTopic: nameIn(deadLetterPolicy?.deadLetterTopic ?? '', place), facts };
   };
-  const found = (name: string) => told<FoundSubscription | undefined>(() => read(name), [[grpcCode.notFound, undefined]]);
+  const found = (name: string) => told<FoundSubscription | undefined>(place, () => read(name), [[grpcCode.notFound, undefined]]);
   return await Promise.all(listed.value.map(async (name) => ({ name, found: await found(name) })));
 }
 
@@ -193,15 +201,16 @@ function neededTopics(settings: Settings, subscriptions: readonly Subscription[]
   return [...topics.values()];
 }
 
-async function topicOf(pubsub: PubSub, need: Need): Promise<Topic> {
+async function topicOf(pubsub: PubSub, need: Need, place: Asking): Promise<Topic> {
   const names = async () => (await pubsub.topic(need.name).getSubscriptions())[0].map(({ name }) => name.slice(name.lastIndexOf('/') + 1));
-  return { ...need, subscriptions: await told<readonly string[] | undefined>(names, [[grpcCode.notFound, undefined]]) };
+  return { ...need, subscriptions: await told<readonly string[] | undefined>(place, names, [[grpcCode.notFound, undefined]]) };
 }
 
 type Definition = { readonly collectionGroup: string; readonly fields: readonly { readonly fieldPath: string }[] };
 
 /** For each index a query that no other index serves: all fields but the last are compared, and by the last it is sorted. */
-async function indexesOf(db: Firestore, { prefix, folder }: Place): Promise<Facts['indexes']> {
+async function indexesOf(db: Firestore, place: Asking): Promise<Facts['indexes']> {
+  const { prefix, folder } = place;
   const file: { readonly indexes: readonly Definition[] } = JSON.parse(
     readFileSync(join(folder, 'terraform/firestore.indexes.json'), 'utf8'),
   );
@@ -210,7 +219,7 @@ async function indexesOf(db: Firestore, { prefix, folder }: Place): Promise<Fact
       const [collection, fields] = [`${prefix}${collectionGroup}`, paths.map(({ fieldPath }) => fieldPath)];
       const compared = fields.slice(0, -1).reduce((query, field) => query.where(field, '==', ''), db.collection(collection).limit(1));
       const query = compared.orderBy(fields.at(-1) ?? '');
-      const isThere = await told(async () => (await query.get()) !== undefined, [[grpcCode.failedPrecondition, false]]);
+      const isThere = await told(place, async () => (await query.get()) !== undefined, [[grpcCode.failedPrecondition, false]]);
       return { collection, fields, isThere };
     }),
   );
@@ -235,7 +244,8 @@ async function first<T>(most: number, items: AsyncIterable<T>): Promise<readonly
   return found;
 }
 
-async function streamsOf(db: Firestore, { consumer, prefix }: Place): Promise<Pick<Facts, 'blocked' | 'parked'>> {
+async function streamsOf(db: Firestore, place: Asking): Promise<Pick<Facts, 'blocked' | 'parked'>> {
+  const { consumer, prefix } = place;
   if (consumer === '') {
     const unnamed = { unchecked: 'neither --consumer nor CONSUMER says whose' };
     return { blocked: unnamed, parked: unnamed };
@@ -248,23 +258,23 @@ async function streamsOf(db: Firestore, { consumer, prefix }: Place): Promise<Pi
     const lowest = await first(mostStreams, store.due(consumer, system.clock.nowMs() + farMs));
     return await Promise.all(lowest.map(async ({ stream, dueAtMs }) => ({ status: await commands.status(stream), dueAtMs })));
   };
-  const [blocked, others] = await Promise.all([told(() => commands.blocked()), told(parked)]);
+  const [blocked, others] = await Promise.all([told(place, () => commands.blocked()), told(place, parked)]);
   return { blocked, parked: others };
 }
 
 async function delayOf(
   settings: Settings,
   environment: Environment,
-  place: Place,
+  place: Asking,
 ): Promise<{ readonly status: Facts['delay']; readonly reach: Told<Reach> | undefined }> {
   if (settings.TASK_QUEUES === '') return { reach: undefined, status: { unchecked: 'TASK_QUEUES is not set' } };
-  const connected = await told(() => connectDelay(settings, environment));
+  const connected = await told(place, () => connectDelay(settings, environment));
   if ('unchecked' in connected) return { reach: undefined, status: connected };
   const { scheduler, queues, close, ...parts } = connected.value;
   try {
     const reach = await reachOf('tasks', place, () => scheduler.stateOf(queues[0] ?? ''));
     if (!answers(reach)) return { reach, status: { unchecked: 'Cloud Tasks was not reached' } };
-    return { reach, status: await told(() => createDelayStatus({ ...parts, scheduler, queues, system })(1)) };
+    return { reach, status: await told(place, () => createDelayStatus({ ...parts, scheduler, queues, system })(1)) };
   } finally {
     await within(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', close()).catch(() => {});
   }

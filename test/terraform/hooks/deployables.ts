@@ -43,13 +43,14 @@ export function inTurn(): <T>(begin: () => Promise<T>) => Promise<T> {
   };
 }
 
-/** Real deployables of `npm run build`, with the environment that Terraform gave them and the emulators' addresses, and no more. */
+/** Real deployables of `npm run build`, with Terraform's environment, the emulators' addresses and a longer startup timeout. */
 export function createDeployables({ emulator, appEnginePort, onLog }: DeployablesParts): Deployables {
   const services = new Map<string, Service>();
   const fronts = new Map<string, Front>();
   let appEngine: Running | undefined;
   const mounts = mkdtempSync(join(tmpdir(), 'ptk-mounts-'));
   const start = inTurn();
+  const ofTest = { ...emulator.env, PROBE_TIMEOUT_MS: '50000' };
   const lines = (resource: string) => (line: string) => {
     if (line.startsWith('{')) onLog?.(JSON.parse(line), resource);
   };
@@ -67,7 +68,7 @@ export function createDeployables({ emulator, appEnginePort, onLog }: Deployable
         script: framework,
         args: [`--target=${entryPoint}`, `--port=${port}`],
         cwd: code,
-        env: { ...functionEnvironment(values, cloud, mounts), FUNCTION_TARGET: entryPoint, PORT: String(port), ...emulator.env },
+        env: { ...functionEnvironment(values, cloud, mounts), FUNCTION_TARGET: entryPoint, PORT: String(port), ...ofTest },
         untilReady: () => untilAnswers(`http://127.0.0.1:${port}`),
         onLine: lines(text(values.name)),
       });
@@ -91,7 +92,7 @@ export function createDeployables({ emulator, appEnginePort, onLog }: Deployable
         script: join(code, script),
         cwd: code,
         // App Engine itself tells an app its project.
-        env: { GOOGLE_CLOUD_PROJECT: text(values.project), ...texts(values.env_variables), PORT: String(appEnginePort), ...emulator.env },
+        env: { GOOGLE_CLOUD_PROJECT: text(values.project), ...texts(values.env_variables), PORT: String(appEnginePort), ...ofTest },
         untilReady: () => untilAnswers(`http://127.0.0.1:${appEnginePort}/healthz`),
         onLine: lines(text(values.service)),
       });
