@@ -11,7 +11,7 @@ import { prepare } from './resources.ts';
 import { projectId, type Stack, type StackOptions, startStack, topics } from './stack.ts';
 import { unrulyPublisher } from './unruly-publisher.ts';
 
-/** For each round; Google's emulators are slow. */
+/** The demo gives up when no new effect has come for so long; Google's emulators are slow. */
 const giveUpAfterMs = { embedded: 90_000, official: 300_000 };
 const pollMs = 200;
 const scheduleEveryMs = 2_000;
@@ -76,6 +76,7 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
   const stopSchedule = runSchedule(stack);
   const killAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.3) : Number.POSITIVE_INFINITY;
   let killed = 0;
+  let progress = { done: 0, atMs: performance.now() };
   /** Doubled effects may make up the count while messages still wait for the relay or the sweep. */
   const hasEveryKey = async () => {
     const { docs } = await db.collection('ptk-demo-effects').select('key').get();
@@ -90,7 +91,9 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
       await stack.fifo.restart();
     }
     if (done >= deliveries.length && (await stack.idle()) && (await hasEveryKey())) break;
-    if (performance.now() - startedAtMs > giveUpAfterMs[options.official ? 'official' : 'embedded'] * options.rounds) break;
+    // Bounded, so that effects that keep doubling do not count as progress for ever.
+    if (done > progress.done && progress.done < deliveries.length) progress = { done, atMs: performance.now() };
+    if (performance.now() - progress.atMs > giveUpAfterMs[options.official ? 'official' : 'embedded']) break;
     await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
   stopSchedule();
