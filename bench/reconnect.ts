@@ -1,0 +1,65 @@
+import { startEmulator } from '../src/emulator/server.ts';
+import { pause, system } from '../src/shared/core/time.ts';
+import { firestoreRecordStore } from '../src/shared/firestore/records.ts';
+import { redisRecordStore } from '../src/shared/redis/records.ts';
+import { connectFirestore, connectPublisher } from '../src/shell/clients.ts';
+import { connectRedis } from '../src/shell/dedup-store.ts';
+import { readSettings } from '../src/shell/settings.ts';
+import { silentLog } from '../src/testing/doubles.ts';
+import { type Network, openNetwork } from '../test/support/network.ts';
+import { startLoneNode } from '../test/support/redis-cluster.ts';
+import { startRedisServer } from '../test/support/redis-server.ts';
+import { type Benchmark, measureParts } from './measure/figures.ts';
+
+const giveUpMs = 60_000;
+
+/** Silences a client's connections, then calls every 100 ms until a call is answered. */
+async function msUntilAnswered(network: Network, call: () => Promise<unknown>): Promise<number> {
+  await call();
+  network.silence();
+  const startMs = performance.now();
+  let tookMs: number | undefined;
+  const answered = () => {
+    tookMs ??= Math.round(performance.now() - startMs);
+  };
+  while (tookMs === undefined) {
+    if (performance.now() - startMs > giveUpMs) throw new Error(`no call was answered within ${giveUpMs} ms`);
+    call().then(answered, () => {});
+    await pause(system.clock, 100);
+  }
+  return tookMs;
+}
+
+async function reconnect() {
+  const [toRedis, toCluster, toFirestore, toPubsub] = await Promise.all([openNetwork(), openNetwork(), openNetwork(), openNetwork()]);
+  const [emulator, redisServer, node] = await Promise.all([startEmulator(), startRedisServer(), startLoneNode(toCluster.port)]);
+  toRedis.leadTo(redisServer.port);
+  toCluster.leadTo(node.port);
+  toFirestore.leadTo(Number(emulator.firestore.address.split(':')[1]));
+  toPubsub.leadTo(Number(emulator.pubsub.address.split(':')[1]));
+  const environment = { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${toFirestore.port}`, PUBSUB_EMULATOR_HOST: `127.0.0.1:${toPubsub.port}` };
+  const settingsOf = ({ port }: Network, REDIS_CLUSTER = 'off') =>
+    readSettings('redrive', { GOOGLE_CLOUD_PROJECT: 'bench', STORE: 'redis', REDIS_URL: `redis://127.0.0.1:${port}`, REDIS_CLUSTER });
+  const settings = settingsOf(toRedis);
+  const [redis, cluster, db, { pubsub, publisher }] = await Promise.all([
+    connectRedis(settings, silentLog),
+    connectRedis(settingsOf(toCluster, 'on'), silentLog),
+    connectFirestore(settings, { environment }),
+    connectPublisher(settings, environment),
+  ]);
+  await pubsub.createTopic('orders');
+  const [redisMs, clusterMs, firestoreMs, pubsubMs] = await Promise.all([
+    msUntilAnswered(toRedis, () => redisRecordStore(redis, 'bench:').get('c~k')),
+    msUntilAnswered(toCluster, () => redisRecordStore(cluster, 'bench:').get('c~k')),
+    msUntilAnswered(toFirestore, () => firestoreRecordStore(db, system.clock, 'bench').get('k')),
+    msUntilAnswered(toPubsub, () => publisher.publish('orders', [{ data: Buffer.from('17'), attributes: {} }])),
+  ]);
+  await Promise.all([redisServer.kill(), node.kill()]);
+  return { redisMs, clusterMs, firestoreMs, pubsubMs };
+}
+
+const target = { atMost: 20_000 };
+
+/** How long the clients of the deployables take to replace a connection that has stopped answering. */
+export const benchmark: Benchmark = () =>
+  measureParts({ reconnect }, ['reconnect'], undefined, { redisMs: target, clusterMs: target, firestoreMs: target, pubsubMs: target });
