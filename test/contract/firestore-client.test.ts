@@ -1,5 +1,5 @@
 import { AggregateField, type Firestore, type Transaction } from '@google-cloud/firestore';
-import { afterAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/emulator/faults.ts';
 import { createInbox } from '../../src/shared/dedup/inbox.ts';
 import { firestoreSettings } from '../../src/shared/firestore/client.ts';
@@ -58,9 +58,8 @@ async function usedBefore(projectId: string): Promise<Firestore> {
 }
 
 function ofDeployables(projectId: string): Promise<Firestore> {
-  // Google's client takes the address from `process.env` only, and `connectFirestore` passes no host.
-  vi.stubEnv('FIRESTORE_EMULATOR_HOST', databases.emulator.firestore.address);
-  return connectFirestore(readSettings('redrive', { GOOGLE_CLOUD_PROJECT: projectId }));
+  const environment = { FIRESTORE_EMULATOR_HOST: databases.emulator.firestore.address };
+  return connectFirestore(readSettings('redrive', { GOOGLE_CLOUD_PROJECT: projectId, PROBE_TIMEOUT_MS: '60000' }), { environment });
 }
 
 /** As `firebase-admin` has one, made by itself. */

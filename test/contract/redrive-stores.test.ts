@@ -1,5 +1,5 @@
 import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, inject, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
@@ -17,12 +17,9 @@ let emulator: Backend;
 
 beforeAll(async () => {
   emulator = await startBackend();
-  // `openDedupStore` makes a client of Google's, which reads the address from `process.env` only.
-  vi.stubEnv('FIRESTORE_EMULATOR_HOST', emulator.firestore.address);
 });
 
 afterAll(async () => {
-  vi.unstubAllEnvs();
   await emulator.close();
 });
 
@@ -50,7 +47,12 @@ describe('redrive on the store that the settings name', () => {
     const consumers = await consumersStore(STORE, projectId, prefix);
     const { ask, deliver, deliverPublished, ran } = await withConflict({ store: consumers.store });
     const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK: 'topic:none', COLLECTION_PREFIX: prefix };
-    const opened = await openDedupStore(readSettings('dedup', { ...environment, STORE, REDIS_URL: inject('redisUrl') }), silentLog);
+    const opened = await openDedupStore(
+      readSettings('dedup', { ...environment, STORE, REDIS_URL: inject('redisUrl'), PROBE_TIMEOUT_MS: '60000' }),
+      silentLog,
+      undefined,
+      emulator.env,
+    );
     expect(await ask('accept-new', { store: opened.store, system })).toEqual({ accepted: 1, kept: 0, left: 0 });
     await opened.close();
     expect(await deliverPublished()).toEqual(['processed']);

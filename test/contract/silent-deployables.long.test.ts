@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { keepalive } from '../../src/shared/google/grpc.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
@@ -16,19 +16,19 @@ const ways = await behindNetworks(['redis', 'cluster', 'firestore', 'pubsub']);
 test('the clients of deployables replace a silent connection, and are set to do so within 20 s', async () => {
   const environment = { GOOGLE_CLOUD_PROJECT: newProjectId(), STORE: 'redis' };
   const settings = readSettings('redrive', { ...environment, REDIS_URL: url('redis') });
-  // Google's clients read these from `process.env` only.
-  vi.stubEnv('FIRESTORE_EMULATOR_HOST', `127.0.0.1:${ways.firestore.port}`);
-  vi.stubEnv('PUBSUB_EMULATOR_HOST', `127.0.0.1:${ways.pubsub.port}`);
+  const emulators = {
+    FIRESTORE_EMULATOR_HOST: `127.0.0.1:${ways.firestore.port}`,
+    PUBSUB_EMULATOR_HOST: `127.0.0.1:${ways.pubsub.port}`,
+  };
   const restoreTimeouts = stretchSystemTimeouts();
-  const { pubsub, publisher } = await connectPublisher(settings);
+  const { pubsub, publisher } = await connectPublisher(settings, emulators);
   const [single, cluster, db] = await Promise.all([
     connectRedis(settings, silentLog),
     connectRedis(readSettings('redrive', { ...environment, REDIS_URL: url('cluster'), REDIS_CLUSTER: 'on' }), silentLog),
-    connectFirestore(settings),
+    connectFirestore(settings, { environment: emulators }),
     pubsub.createTopic('orders'),
   ]);
   restoreTimeouts();
-  vi.unstubAllEnvs();
   onTestFinished(async () => {
     single.destroy();
     cluster.destroy();

@@ -6,8 +6,38 @@ import { nonEmpty, ourFiles, textOf } from './source.ts';
 const files = nonEmpty(ourFiles('test').filter((path) => /\.[cm]?[jt]s$/.test(path) && !path.startsWith('test/rules/')));
 const breaking = new Map(files.map((path) => [path, linesBreaking(textOf(path))]));
 
+const ownProcess = 'a program with a process of its own, whose clients read process.env';
+
 /** Files that may break a rule, each with its reason. */
-const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {};
+const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
+  sleeps: { 'test/emulator/manual-time.test.ts': 'it stalls its process on purpose, to stand in for a busy machine' },
+  'sleeps by the machine’s clock': {
+    'test/contract/inbox-copies.test.ts': 'its clock passes the product’s timeouts on, and replaces the pauses',
+    'test/contract/pull-close.test.ts': 'its clock shortens the product’s own back-off',
+    'test/crash/dedup/clock.ts': 'it runs the product’s own back-off, whose length decides nothing',
+    'test/support/careless-sink.ts': 'an error thrown in a timer is the subject',
+  },
+  'asserts on speed': {
+    'test/emulator/firestore-transactions.test.ts': 'only `npm run conformance` asserts it, and expects Google’s emulator to be slower',
+  },
+  'changes the environment of its process': {
+    'test/contract/connect-later.test.ts': 'reading the variables is the subject',
+    'test/crash/delay/stage.ts': ownProcess,
+    'test/crash/emulator-process.ts': ownProcess,
+    'test/e2e/console-access.test.ts': 'google-auth-library reads its variables from process.env alone',
+    'test/e2e/examples.test.ts': 'the examples make their clients from the environment, as users do',
+    'test/emulator/pubsub-wiring.test.ts': 'how the client reads the variables is the subject',
+    'test/package/programs/once.cjs': ownProcess,
+    'test/package/programs/once.mjs': ownProcess,
+    'test/soak/main.ts': ownProcess,
+    'test/support/own-environment.ts': 'it restores the environment after each file',
+    'test/terraform/main.ts': ownProcess,
+    'test/unit/delay/calendar.test.ts': 'Node reads the time zone from process.env alone',
+  },
+  'counts the backlog of a whole emulator': { 'test/emulator/callers.test.ts': 'it checks that refused requests changed nothing at all' },
+};
+
+const realSystem = "import { pause, system } from '../core/time.ts';";
 
 const examples: Record<Rule, { readonly found: readonly string[]; readonly allowed: readonly string[] }> = {
   sleeps: {
@@ -22,8 +52,8 @@ const examples: Record<Rule, { readonly found: readonly string[]; readonly allow
     allowed: ['setImmediate(f);', 'await time.advance(1);'],
   },
   'sleeps by the machine’s clock': {
-    found: ['await pause(system.clock, 1);', 'system.clock.after(1, f);'],
-    allowed: ['await pause(time, 1);'],
+    found: [`${realSystem} await pause(system.clock, 1);`, `${realSystem} system.clock.after(1, f);`],
+    allowed: [`${realSystem} await pause(time, 1);`, 'const system = manualSystem(); await pause(system.clock, 1);'],
   },
   'draws random values without a seed': {
     found: ['Math.random();', 'f(Math.random);', 'randomInt(9);', 'fc.assert(property);', 'fc.assert(property, { numRuns: 9 });'],

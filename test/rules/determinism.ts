@@ -1,7 +1,7 @@
 import { nameOf, nodesOf, type SyntaxNode } from './source.ts';
 
-/** Whether a syntax node breaks a rule. `textOf` gives the source text of any node of the same file. */
-type Check = (node: SyntaxNode, textOf: (node: unknown) => string) => boolean;
+/** Whether a syntax node breaks a rule. `textOf` gives the source text of any node of the same file; `file` is its whole text. */
+type Check = (node: SyntaxNode, textOf: (node: unknown) => string, file?: string) => boolean;
 
 /** A shorter time limit can end a healthy test on a busy machine. */
 const shortestLimitMs = 60_000;
@@ -35,8 +35,10 @@ export const checks = {
     (node.type === 'Literal' && /\bset(Timeout|Interval)\(/.test(textOf(node))) ||
     /^(scheduler|Atomics)\.wait$/.test(calleeOf(node)),
 
-  'sleeps by the machine’s clock': (node, textOf) =>
-    calleeOf(node) === 'system.clock.after' || (calleeOf(node) === 'pause' && textOf(argumentsOf(node)[0]) === 'system.clock'),
+  'sleeps by the machine’s clock': (node, textOf, file = '') =>
+    (calleeOf(node) === 'system.clock.after' || (calleeOf(node) === 'pause' && textOf(argumentsOf(node)[0]) === 'system.clock')) &&
+    // In other files `system` has a manual clock.
+    /import \{[^}]*\bsystem\b(?! as)[^}]*\} from '[^']*(core\/time|patient-system)\.ts'/.test(file),
 
   'draws random values without a seed': (node, textOf) =>
     (node.type === 'MemberExpression' && nameOf(node) === 'Math.random') ||
@@ -86,5 +88,5 @@ export function linesBreaking(text: string): (rule: Rule) => number[] {
   const nodes = nodesOf(text);
   const textOf = (node: unknown) => (node ? text.slice(Number((node as SyntaxNode).start), Number((node as SyntaxNode).end)) : '');
   const lineOf = ({ start }: SyntaxNode) => text.slice(0, Number(start)).split('\n').length;
-  return (rule) => [...new Set(nodes.filter((node) => (checks[rule] as Check)(node, textOf)).map(lineOf))];
+  return (rule) => [...new Set(nodes.filter((node) => (checks[rule] as Check)(node, textOf, text)).map(lineOf))];
 }

@@ -15,11 +15,8 @@ export type SecondFirestore = { readonly copy: typeof firestore; readonly db: fi
  */
 export function secondFirestore(databases: Databases<Time>, projectId: string): SecondFirestore {
   const copy = secondCopy();
-  const before = process.env.FIRESTORE_EMULATOR_HOST;
-  process.env.FIRESTORE_EMULATOR_HOST = isOfficial ? officialFirestore() : databases.emulator.firestore.address;
-  const db = new copy.Firestore({ projectId });
-  if (before === undefined) delete process.env.FIRESTORE_EMULATOR_HOST;
-  else process.env.FIRESTORE_EMULATOR_HOST = before;
+  const host = isOfficial ? officialFirestore() : databases.emulator.firestore.address;
+  const db = new copy.Firestore({ projectId, host, ssl: false });
   afterAll(() => db.terminate());
   return { copy, db };
 }

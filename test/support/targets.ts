@@ -54,14 +54,6 @@ export function pubsubClient(target: Target, projectId: string): PubSub {
  */
 export const neverExtending = { maxExtensionTime: Duration.from({ seconds: 0 }) };
 
-/** Reads the address in the constructor, so the variable is set only around it. */
-export function firestoreClient(address: string, projectId: string, settings: Settings = {}): Firestore {
-  const before = process.env.FIRESTORE_EMULATOR_HOST;
-  process.env.FIRESTORE_EMULATOR_HOST = address;
-  try {
-    return new Firestore({ projectId, ...settings });
-  } finally {
-    if (before === undefined) delete process.env.FIRESTORE_EMULATOR_HOST;
-    else process.env.FIRESTORE_EMULATOR_HOST = before;
-  }
-}
+/** A client of the Firestore emulator at this address. */
+export const firestoreClient = (address: string, projectId: string, settings: Settings = {}): Firestore =>
+  new Firestore({ projectId, host: address, ssl: false, ...settings });
