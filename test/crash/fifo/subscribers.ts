@@ -75,7 +75,8 @@ export const subscriberCells = (way: 'pull' | 'push', steps: Steps, round: numbe
     const isControl = variant.without !== 'nothing';
     if (isControl && (way === 'push' || round > 0)) return [];
     if (isShort && !isControl && !inShort[way].has(variant.situation)) return [];
-    const stops = isControl ? names.filter((name) => name.includes(' done')) : way === 'pull' ? [...names, acksKept] : names;
+    const controlStop = isShort ? /^(put|unpark) done/ : / done/;
+    const stops = isControl ? names.filter((name) => controlStop.test(name)) : way === 'pull' ? [...names, acksKept] : names;
     const consumer = (index: number) => (isControl || (round + index) % 2 === 0 ? 'plain' : 'swept');
     return stops.map((stop, index) => cellFor(way, variant, stop, { round, consumer: consumer(index) }));
   });
