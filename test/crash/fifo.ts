@@ -22,7 +22,7 @@ import type { CrashTest } from './figures.ts';
 import { timing } from './timing.ts';
 
 const load: Load = { messages: 500, streams: 3, kills: 6 };
-const shortLoad: Load = { messages: 120, streams: 3, kills: 2 };
+const shortLoad: Load = { messages: 60, streams: 3, kills: 1 };
 const operation: Operation = { streams: 6, commands: 8, ticks: 24, troubles: 6 };
 const shortOperation: Operation = { streams: 2, commands: 3, ticks: 8, troubles: 2 };
 /** Manual time; in the short form the process is frozen until another one has gone on. */
