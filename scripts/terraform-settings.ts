@@ -14,10 +14,10 @@ type Allowed =
 
 /** Texts that a deployable reads and that no resource follows from, so that a user may set them. */
 const texts = {
-  dedup: /^(CONSUMER|SINK_IDEMPOTENCY_KEY|SUBSCRIPTION|LOG_LEVEL|DEDUP_\w+)$/,
-  fifo: /^(CONSUMER|SINK_IDEMPOTENCY_KEY|SUBSCRIPTION|LOG_LEVEL|DEDUP_\w+|FIFO_\w+)$/,
-  delay: /^(DELAY_LEDGER|LOG_LEVEL)$/,
-  release: /^LOG_LEVEL$/,
+  dedup: /^(CONSUMER|SINK_IDEMPOTENCY_KEY|SUBSCRIPTION|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+)$/,
+  fifo: /^(CONSUMER|SINK_IDEMPOTENCY_KEY|SUBSCRIPTION|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+|FIFO_\w+)$/,
+  delay: /^(DELAY_LEDGER|LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
+  release: /^(LOG_LEVEL|PROBE_TIMEOUT_MS)$/,
 } as const;
 
 export type Configured = keyof typeof texts;

@@ -4,6 +4,7 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { freePort } from '../../src/cli/processes.ts';
 import type { IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/emulator/server.ts';
 import { manualTime } from '../../src/emulator/time.ts';
@@ -50,7 +51,7 @@ describe('the HTTP side of the emulator', () => {
   });
 
   test('shuts down on POST /shutdown, and the ports are free again', async () => {
-    const { ask, emulator: running, addresses } = await started();
+    const { ask, emulator: running, addresses } = await started({ ports: { pubsub: await freePort() } });
     expect((await ask('POST', '/shutdown')).status).toBe(200);
     await running.closed;
     const again = await startEmulator({ ports: { pubsub: Number(addresses[0]?.split(':')[1]) } });

@@ -1,4 +1,5 @@
 import { afterAll, describe, expect } from 'vitest';
+import { freePort } from '../../src/cli/processes.ts';
 import { createFaults } from '../../src/emulator/faults.ts';
 import { noJournal } from '../../src/emulator/journal.ts';
 import { listen } from '../../src/emulator/listen.ts';
@@ -9,7 +10,8 @@ import { acking, withPubsub } from './pubsub-targets.ts';
 
 const time = manualTime();
 const emulator = createPubsubEmulator({ time, faults: createFaults(), journal: noJournal });
-let server = await listen(emulator.register, 0);
+// Not port 0: another process could be given that port while the server is down.
+let server = await listen(emulator.register, await freePort());
 const target: Target = { name: 'embedded', address: server.address };
 afterAll(async () => {
   emulator.close();

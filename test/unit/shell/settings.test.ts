@@ -63,6 +63,7 @@ describe('readSettings', () => {
       RELEASE_SERVICE: '',
       TARGET_TOPICS: '',
       FINAL_TOPIC: '',
+      PROBE_TIMEOUT_MS: '5000',
       LOG_LEVEL: 'info',
     });
   });
