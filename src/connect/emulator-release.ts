@@ -1,8 +1,10 @@
 import { createServer } from 'node:http';
 import { textOf } from '../shared/core/errors.ts';
 import type { Toolkit } from './connect.ts';
-import { releasedQueuesOf } from './queues.ts';
+import { releasedQueuesOf, releaseTargetOf } from './queues.ts';
 import type { Base } from './toolkit.ts';
+
+const registerTimeoutMs = 10_000;
 
 export type ReleaseServer = { close(): Promise<void> };
 
@@ -12,6 +14,8 @@ export type ReleaseServer = { close(): Promise<void> };
  */
 export async function serveReleases(base: Base, answer: Toolkit['release'], { standby = false } = {}): Promise<ReleaseServer> {
   const { emulator, emulators, log } = base;
+  const target = releaseTargetOf(base);
+  const scope = { queues: releasedQueuesOf(base), service: 'url' in target ? '' : (target.service ?? ''), standby };
   const server = createServer((request, response) => {
     answer(request, response).catch((error: unknown) => {
       log.warn({ reason: textOf(error) }, 'not released');
@@ -19,12 +23,13 @@ export async function serveReleases(base: Base, answer: Toolkit['release'], { st
     });
   });
   await new Promise<void>((resolve, reject) => server.once('error', reject).listen(0, '127.0.0.1', resolve));
+  if (standby) server.unref();
   const address = server.address();
   const url = `http://127.0.0.1:${typeof address === 'object' && address ? address.port : 0}`;
-  const scope = { queues: releasedQueuesOf(base), standby };
   const tell = async (method: 'PUT' | 'DELETE'): Promise<void> => {
     if (emulator) return method === 'PUT' ? emulator.tasks.serveAppEngine(url, scope) : emulator.tasks.leaveAppEngine(url);
-    const response = await fetch(`http://${emulators.tasks}/app-engine`, { method, body: JSON.stringify({ url, ...scope }) });
+    const body = JSON.stringify({ url, ...scope });
+    const response = await fetch(`http://${emulators.tasks}/app-engine`, { method, body, signal: AbortSignal.timeout(registerTimeoutMs) });
     if (!response.ok) throw new Error(`it answered ${response.status}`);
   };
   await tell('PUT').catch((error: unknown) =>

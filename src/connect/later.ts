@@ -16,7 +16,7 @@ import type { Toolkit } from './connect.ts';
 import { deadLettersOf } from './dead-letters.ts';
 import { createDelaysWithin, type DelaysWithin } from './delays-within.ts';
 import { serveReleases } from './emulator-release.ts';
-import { queuesOf, releasedQueuesOf, releaseOf } from './queues.ts';
+import { queuesOf, releasedQueuesOf, releaseTargetOf } from './queues.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
 import type { Base } from './toolkit.ts';
 
@@ -40,7 +40,7 @@ export async function openLater(base: Base): Promise<Later> {
   if (isEmulated && !emulators.tasks)
     throw invalid('Pub/Sub is an emulator and Cloud Tasks is not, so nothing can be delayed: set CLOUD_TASKS_EMULATOR_HOST');
   const queues = requiredQueues(base);
-  const release: ReleaseTarget = base.release ?? releaseOf(settings);
+  const release = releaseTargetOf(base);
   const db = base.firestore();
   const client = cloudTasksClient(projectId, emulators.tasks);
   const schedulerFor = (target: ReleaseTarget) => cloudTasksScheduler({ client, release: target, system });

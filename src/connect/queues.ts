@@ -1,3 +1,4 @@
+import { hash } from '../shared/core/message.ts';
 import type { ReleaseTarget } from '../shared/google/tasks.ts';
 import type { Settings } from '../shell/settings.ts';
 import type { Base } from './toolkit.ts';
@@ -21,3 +22,14 @@ export const releasedQueuesOf = (base: Parameters<typeof queuesOf>[0]): readonly
 /** Who publishes a delayed message when it is due. */
 export const releaseOf = ({ RELEASE_URL, RELEASE_ACCOUNT, RELEASE_SERVICE }: Settings): ReleaseTarget =>
   RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };
+
+/**
+ * What a connection's tasks call. On an emulator, connections with different ledgers share a queue by default, so each ledger but the default one
+ * gets an App Engine service of its own: a release that does not have a task's entry would make it a dead letter.
+ */
+export function releaseTargetOf(base: Pick<Base, 'release' | 'settings' | 'isEmulated' | 'firestore' | 'prefix'>): ReleaseTarget {
+  const target = base.release ?? releaseOf(base.settings);
+  if (!base.isEmulated || 'url' in target || target.service) return target;
+  const ledger = `${base.firestore().databaseId}/${base.prefix}`;
+  return ledger === '(default)/' ? target : { service: `ptk-${hash(ledger).slice(0, 12)}` };
+}

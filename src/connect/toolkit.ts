@@ -1,7 +1,7 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { Emulator } from '../emulator/server.ts';
 import type { RunningWork } from '../shared/core/due-work.ts';
-import { ToolkitError } from '../shared/core/errors.ts';
+import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import type { Log, Publisher, RecordStore, System } from '../shared/core/ports.ts';
 import { system as machine } from '../shared/core/time.ts';
 import type { DedupRecord } from '../shared/dedup/decide.ts';
@@ -132,11 +132,14 @@ export function createToolkit(given: Given): Toolkit {
     delays: async () => (await openedLater()).within,
   });
   const release: Toolkit['release'] = async (request, response) => (await openedLater()).release(request, response);
-  let standby: Promise<ReleaseServer> | undefined;
-  /** On an emulator a subscriber releases the delayed messages of publishers that have ended. */
-  const standBy = async (): Promise<void> => {
-    if (isEmulated && emulators.tasks && base.relays) standby ??= serveReleases(base, release, { standby: true });
-    await standby;
+  let standby: Promise<ReleaseServer | undefined> | undefined;
+  /** On an emulator a subscriber releases the delayed messages of publishers that have ended. Subscribing does not wait for that. */
+  const standBy = (): void => {
+    if (!isEmulated || !emulators.tasks || !base.relays) return;
+    standby ??= serveReleases(base, release, { standby: true }).catch((error: unknown) => {
+      log.warn({ reason: textOf(error) }, 'this process does not release the delayed messages of other processes');
+      return undefined;
+    });
   };
   const subscriptions = new Set<RunningSubscription>();
   const underWay = new Set<Promise<unknown>>();
@@ -163,13 +166,7 @@ export function createToolkit(given: Given): Toolkit {
     isClosed = true;
     await Promise.allSettled(underWay);
     // First, because these may be opening the delays.
-    await Promise.all([
-      abandonedDelays?.stop(),
-      standby?.then(
-        (server) => server.close(),
-        () => {},
-      ),
-    ]);
+    await Promise.all([abandonedDelays?.stop(), standby?.then((server) => server?.close())]);
     await Promise.all([
       duplicates?.close(),
       opened?.sequencer.close(),
@@ -200,7 +197,7 @@ export function createToolkit(given: Given): Toolkit {
       })) as Toolkit['publish'],
     subscribe: ((name: string, handle: () => unknown, how?: SubscribeOptions) =>
       whileOpen(async () => {
-        await standBy();
+        standBy();
         const subscription = await subscribe(base, name, handle, how);
         subscriptions.add(subscription);
         return {

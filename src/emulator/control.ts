@@ -27,11 +27,12 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   'PUT /app-engine': async ({ emulator: { tasks }, body }) => {
     const given = await body();
     const url = processUrl(given);
-    const { queues, standby = false } = given as { readonly queues?: unknown; readonly standby?: unknown };
+    const { queues, service, standby = false } = given as Readonly<Record<string, unknown>>;
     if (!(queues === undefined || (Array.isArray(queues) && queues.every((queue) => typeof queue === 'string'))))
       return refused('queues must be a list of full queue names');
+    if (!(service === undefined || typeof service === 'string')) return refused('service must be a string');
     if (typeof standby !== 'boolean') return refused('standby must be true or false');
-    tasks.serveAppEngine(url, { standby, ...(queues && { queues }) });
+    tasks.serveAppEngine(url, { standby, ...(queues && { queues }), ...(service !== undefined && { service }) });
     return ok({ url });
   },
   'DELETE /app-engine': async ({ emulator: { tasks }, body }) => {

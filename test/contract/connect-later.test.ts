@@ -1,10 +1,12 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { manualTime } from '../../src/emulator/time.ts';
+import type { Environment } from '../../src/shell/settings.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 
@@ -96,18 +98,31 @@ describe('a delayed message', () => {
     expect(got.sort()).toEqual(['mail', 'shop']);
   });
 
-  test('is not released by a subscriber with another collection prefix while its publisher runs', async () => {
-    const ptk = await connectedAnew();
-    const { got, handle, until } = recorder();
-    await ptk.subscribe('calls', handle);
-    await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
-    const other = await openToolkit({ projectId: ptk.projectId, emulator: emulator(), log: silentLog }, { COLLECTION_PREFIX: 'other-' });
-    onTestFinished(() => other.close());
-    await other.subscribe('other', recorder().handle);
-    await time.advance(1_000);
-    await until(1);
-    expect(got).toEqual(['a']);
-  });
+  test.each([{ COLLECTION_PREFIX: 'other-' }, { FIRESTORE_DATABASE: 'other' }])(
+    'is released by a subscriber that has its ledger, whoever subscribed last: %j',
+    async (ofOther) => {
+      const { projectId } = await connectedAnew();
+      const { got, handle, until } = recorder();
+      const open = (environment: Environment) => openToolkit({ projectId, emulator: emulator(), log: silentLog }, environment);
+      const services = [
+        ['shop', {}],
+        ['other', ofOther],
+      ] as const;
+      for (const [name, environment] of services) {
+        const subscriber = await open(environment);
+        onTestFinished(() => subscriber.close());
+        await subscriber.subscribe(name, handle);
+      }
+      for (const [name, environment] of services) {
+        const job = await open(environment);
+        await job.publish(name, { key: name, text: name, delayMs: 1_000 });
+        await job.close();
+      }
+      await time.advance(1_000);
+      await until(2);
+      expect(got.sort()).toEqual(['other', 'shop']);
+    },
+  );
 
   test('that recurs is copied at the call', async () => {
     const ptk = await connectedAnew();
@@ -197,6 +212,20 @@ describe('emulators that the variables of Google’s clients name', () => {
     await ptk.publish('calls', { key: 'a', text: 'a', deliverAt: new Date(time.nowMs() + 10) });
     await time.advance(5_000);
     await until(1);
+    await ptk.close();
+  });
+
+  test('do not hold up subscribe where that of Cloud Tasks gives no answer', async () => {
+    const silent = createServer(() => {}).listen(0, '127.0.0.1');
+    const asked = once(silent, 'request');
+    await once(silent, 'listening');
+    const { firestore, projectId } = await connectedAnew();
+    const environment = { ...emulator().env, CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${(silent.address() as AddressInfo).port}` };
+    const ptk = await openToolkit({ projectId, firestore, log: silentLog }, environment);
+    await expect(ptk.subscribe('calls', recorder().handle)).resolves.toHaveProperty('close');
+    await asked;
+    silent.close();
+    silent.closeAllConnections();
     await ptk.close();
   });
 

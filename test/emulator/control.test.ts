@@ -164,6 +164,7 @@ describe('App Engine tasks', () => {
 
   test.each([
     [{ queues: 'ptk' }, 'queues must be a list of full queue names'],
+    [{ service: 1 }, 'service must be a string'],
     [{ standby: 'yes' }, 'standby must be true or false'],
   ])('are not routed by %j', async (scope, reason) => {
     const { ask } = await started();

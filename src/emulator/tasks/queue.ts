@@ -77,7 +77,8 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     }
   };
   const dispatch = (task: Task, calledAtMs?: number) => {
-    const appEngineUrl = appEngine.url(name);
+    const routing = 'appEngineHttpRequest' in task.target ? task.target.appEngineHttpRequest.appEngineRouting : null;
+    const appEngineUrl = appEngine.url(name, routing?.service ?? '');
     const request = requestOf(task, queueName, appEngineUrl);
     const attempt = { scheduledAtMs: task.dueAtMs, dispatchedAtMs: time.nowMs() };
     task.firstAttemptAtMs ??= attempt.dispatchedAtMs;
