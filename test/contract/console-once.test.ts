@@ -7,7 +7,6 @@ import { readConsumers } from '../../src/console/reads/streams.ts';
 import { malformed } from '../../src/shared/core/errors.ts';
 import { hash, type Message } from '../../src/shared/core/message.ts';
 import type { Log, Meter, System } from '../../src/shared/core/ports.ts';
-import { system as machine } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { fieldsOf } from '../../src/shared/firestore/records.ts';
 import { duplicatesInFirestore, storedDuplicates } from '../../src/shell/duplicates.ts';
@@ -20,6 +19,7 @@ import { consoleWorlds, minute } from '../support/emulator-console.ts';
 import { draft, upTo } from '../support/emulator-sequencing.ts';
 import { gate } from '../support/manual-system.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
+import { patientSystem as machine } from '../support/patient-system.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
 const { open, time } = await consoleWorlds();

@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import type { DelayParts } from '../../src/shared/delay/on-message.ts';
 import { cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
 import { envelopeOf } from '../../src/shared/transports/push.ts';
@@ -7,6 +6,7 @@ import { testMessage } from '../../src/testing/doubles.ts';
 import { oneMessage } from '../support/dispatches.ts';
 import { type DelayStack, day, delayStacks, hour, minute, second } from '../support/emulator-delay-layer.ts';
 import { unentered } from '../support/memory-delay-layer.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const stacks = await delayStacks();
 const { time, emulator, tasks, open } = stacks;

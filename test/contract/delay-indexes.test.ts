@@ -4,10 +4,10 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { manualTime } from '../../src/emulator/time.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { fired, neverScheduled, recurring } from '../../src/shared/delay/decide.ts';
 import { type DelayLedger, type DelayRecord, endedKeepMs, ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const file = new URL('../../terraform/firestore.indexes.json', import.meta.url);

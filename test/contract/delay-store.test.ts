@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/time.ts';
 import { keyHashOf, shardOf } from '../../src/shared/core/message.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { created, fired, recurring } from '../../src/shared/delay/decide.ts';
 import { type DelayLedger, type DelayRecord, endedKeepMs, ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
 import { delayLedgerContract } from '../../src/testing/contracts/delay-ledger.ts';
 import { memoryDelayLedger } from '../../src/testing/memory-delays.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 
 const databases = await firestoreDatabases();

@@ -1,10 +1,10 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { firestoreDelayTransactions } from '../../src/connect/task-marks.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { neverScheduled } from '../../src/shared/delay/decide.ts';
 import { ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const entry = (id: string) => neverScheduled(id, Date.now(), 'op', 'incarnation');

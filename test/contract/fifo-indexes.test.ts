@@ -3,11 +3,11 @@ import type { Firestore } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
 import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { type FifoStore, parkedFor } from '../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
 import { collected } from '../support/collected.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const file = new URL('../../terraform/firestore.indexes.json', import.meta.url);

@@ -1,6 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
 import { hash } from '../../src/shared/core/message.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { type Cursor, cursorKeyOf, freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { type FifoStore, type Place, parkedFor } from '../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
@@ -9,6 +8,7 @@ import { testMessage } from '../../src/testing/doubles.ts';
 import { memoryFifoStore } from '../../src/testing/memory.ts';
 import { collected } from '../support/collected.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 
 const databases = await firestoreDatabases();

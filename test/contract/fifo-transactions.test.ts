@@ -1,12 +1,12 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { describe, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import type { FifoTransactions, Step } from '../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreFifoTransactions } from '../../src/shared/firestore/transactions.ts';
 import { type FifoTransactionsUnderTest, fifoTransactionsContract } from '../../src/testing/contracts/fifo-transactions.ts';
 import { type Broken, findsBrokenStores } from '../support/broken-stores.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 type UnderTest = FifoTransactionsUnderTest<Transaction>;
 type Transact = FifoTransactions<Transaction>['transact'];

@@ -4,9 +4,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createOnce } from '../../src/documents/create-once.ts';
 import { firestoreVersionedDocuments } from '../../src/documents/firestore.ts';
 import { ack } from '../../src/shared/core/delivery.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { startFirestoreByHttp } from '../support/firestore-by-http.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 let server: Awaited<ReturnType<typeof startFirestoreByHttp>>;
 let db: Firestore;

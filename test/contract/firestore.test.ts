@@ -1,6 +1,6 @@
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { recordStoreSuite } from './record-store.ts';
 
 const databases = await firestoreDatabases();

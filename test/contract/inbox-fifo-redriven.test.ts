@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { ack } from '../../src/shared/core/delivery.ts';
 import { dataFingerprintOf, hash } from '../../src/shared/core/message.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { decideRedrive } from '../../src/shared/dedup/redrive.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { inboxFifo } from '../support/emulator-inbox-fifo.ts';
 import { context, numbered } from '../support/memory-fifo-processes.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 

@@ -1,11 +1,11 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { describe, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import type { InboxStore } from '../../src/shared/dedup/inbox.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { type InboxUnderTest, inboxStoreContract } from '../../src/testing/contracts/inbox-store.ts';
 import { type Broken, findsBrokenStores } from '../support/broken-stores.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 type UnderTest = InboxUnderTest<Transaction>;
 

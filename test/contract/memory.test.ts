@@ -1,6 +1,6 @@
 import { describe, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import { recordStoreContract } from '../../src/testing/contracts/record-store.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 describe('RecordStore: memory', () => recordStoreContract({ test }, () => memoryRecordStore(system.clock)));

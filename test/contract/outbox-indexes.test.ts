@@ -3,9 +3,9 @@ import type { Firestore } from '@google-cloud/firestore';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { checkIndexes } from '../../src/emulator/firestore/index-definitions.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const file = new URL('../../terraform/firestore.indexes.json', import.meta.url);

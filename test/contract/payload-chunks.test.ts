@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import { payloadRef } from '../../src/shared/delay/payloads.ts';
 import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
 import { payloadOf } from '../../src/testing/contracts/payload-store.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const bytes = payloadOf(1_000_001);

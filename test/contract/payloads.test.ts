@@ -4,12 +4,12 @@ import { manualTime } from '../../src/emulator/time.ts';
 import { errorCodeOf } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import type { PayloadStore } from '../../src/shared/core/ports.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { payloadRef } from '../../src/shared/delay/payloads.ts';
 import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
 import { payloadOf, payloadStoreContract } from '../../src/testing/contracts/payload-store.ts';
 import { memoryPayloadStore } from '../../src/testing/memory-delays.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { secondFirestore } from '../support/second-firestore.ts';
 
 const databases = await firestoreDatabases();

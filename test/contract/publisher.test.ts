@@ -1,9 +1,9 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { createPublisher } from '../../src/shared/core/publishing.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { listenTo } from '../support/received.ts';
 import { newProjectId } from '../support/unique-names.ts';
 

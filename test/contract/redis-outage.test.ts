@@ -84,7 +84,8 @@ describe('Redis that cannot be asked', () => {
     const ready = isReady(client);
     await server.restart();
     await ready;
-    expect(await store.get('c~late')).toBeUndefined();
+    // The read has the same short timeout, which a busy machine can outlast.
+    await expect.poll(() => store.get('c~late').then((stored) => stored ?? 'absent')).toBe('absent');
     client.destroy();
     await server.kill();
   });

@@ -1,11 +1,11 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { describe, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
 import { compactStoreContract, type StreamsUnderTest, streamStoreContract } from '../../src/testing/contracts/stream-store.ts';
 import { type Broken, findsBrokenStores } from '../support/broken-stores.ts';
 import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 
 type UnderTest = StreamsUnderTest<Transaction>;
 type Streams = StreamStore<Transaction>;

@@ -1,7 +1,6 @@
 import { createServer, type Server } from 'node:http';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { system } from '../../src/shared/core/time.ts';
 import { cursorKeyOf, freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
@@ -11,6 +10,7 @@ import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 import { gate } from '../support/manual-system.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 import { newProjectId } from '../support/unique-names.ts';
 

@@ -11,7 +11,6 @@ import { runDoctor } from '../../src/cli/doctor.ts';
 import { freePort, untilAnswers } from '../../src/cli/processes.ts';
 import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
 import { calendar } from '../../src/shared/calendar.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createDelays } from '../../src/shared/delay/client.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
 import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
@@ -19,6 +18,7 @@ import { cloudTasksClient, cloudTasksScheduler } from '../../src/shared/google/t
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { runCommand } from '../support/command.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { type Inbox, listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
 

@@ -15,7 +15,6 @@ import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
 import { runDoctor } from '../../src/cli/doctor.ts';
 import type { Emulator } from '../../src/emulator/server.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
@@ -23,6 +22,7 @@ import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { context } from '../support/memory-fifo-processes.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-doctor';

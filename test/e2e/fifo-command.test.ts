@@ -3,13 +3,13 @@ import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runFifo } from '../../src/cli/fifo.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { runCommand } from '../support/command.ts';
 import { context } from '../support/memory-fifo-processes.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { listenTo } from '../support/received.ts';
 import { firestoreClient } from '../support/targets.ts';
 

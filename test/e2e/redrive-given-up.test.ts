@@ -2,7 +2,6 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { runRedrive } from '../../src/cli/redrive.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
@@ -11,6 +10,7 @@ import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-given-up';

@@ -4,7 +4,6 @@ import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { runRedrive } from '../../src/cli/redrive.ts';
 import { manualTime } from '../../src/emulator/time.ts';
-import { system } from '../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
@@ -14,6 +13,7 @@ import { startPull } from '../../src/shared/transports/pull.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { runCommand } from '../support/command.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-redrive';

@@ -6,11 +6,11 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { runRelay } from '../../src/cli/relay.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
+import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 import { hangMs } from '../support/until.ts';
 

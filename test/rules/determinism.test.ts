@@ -121,3 +121,10 @@ describe.each(Object.keys(checks) as Rule[])('no file under test/ %s', (rule) =>
     expect([...found, ...allowed].filter(isFound)).toEqual(nonEmpty(found));
   });
 });
+
+test('no contract or end-to-end test takes the real system, whose timeouts a busy machine can outlast', () => {
+  const tests = nonEmpty(files.filter((path) => /^test\/(contract|e2e)\/.*\.test\.ts$/.test(path)));
+  const importsRealSystem = (text: string) => /import \{[^}]*\bsystem\b[^}]*\} from '[^']*core\/time\.ts'/.test(text);
+  expect(importsRealSystem(realSystem)).toBe(true);
+  expect(tests.filter((path) => importsRealSystem(textOf(path)))).toEqual([]);
+});

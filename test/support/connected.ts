@@ -6,8 +6,12 @@ import '../../src/connect/later.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/emulator/server.ts';
 import type { Time } from '../../src/emulator/time.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
+import { stretchSystemTimeouts } from './patient-system.ts';
 import { newProjectId } from './unique-names.ts';
 import { hangMs } from './until.ts';
+
+/** The store timeouts of `connect` are longer than this; its waits for an early message and for a publisher's own task are shorter. */
+const shortestTimeoutMs = 6_000;
 
 /** One emulator for the tests of a file, each of which has a project of its own; what a test connects is closed after it. */
 export function connections<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}) {
@@ -23,6 +27,7 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
   });
   afterAll(() => emulator.close());
   const connected = async (given: ConnectOptions = {}): Promise<Toolkit> => {
+    stretchSystemTimeouts(shortestTimeoutMs);
     const ptk = await connect({ projectId, emulator, log: shownOnFailure(), ...given });
     open.push(ptk);
     return ptk;

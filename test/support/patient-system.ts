@@ -7,7 +7,11 @@ import { hangMs } from './until.ts';
 const realAfter = system.clock.after;
 /** The product's pauses between retries are shorter than this, and its default timeouts are not. */
 const shortestTimeoutMs = 2_000;
-const after: Clock['after'] = (delayMs, run) => realAfter(delayMs < shortestTimeoutMs ? delayMs : Math.max(delayMs, hangMs), run);
+const stretchedFrom =
+  (fromMs: number): Clock['after'] =>
+  (delayMs, run) =>
+    realAfter(delayMs < fromMs ? delayMs : Math.max(delayMs, hangMs), run);
+const after = stretchedFrom(shortestTimeoutMs);
 
 /** Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts expire only in a hang. */
 export const patient = (base: System): System => ({
@@ -19,8 +23,8 @@ export const patient = (base: System): System => ({
 export const patientSystem: System = patient(system);
 
 /** For code that takes no clock as an argument: timeouts on the system clock expire only in a hang, until the test ends or calls the result. */
-export function stretchSystemTimeouts(): () => void {
-  const spy = vi.spyOn(system.clock, 'after').mockImplementation(after);
+export function stretchSystemTimeouts(fromMs = shortestTimeoutMs): () => void {
+  const spy = vi.spyOn(system.clock, 'after').mockImplementation(stretchedFrom(fromMs));
   const restore = () => spy.mockRestore();
   onTestFinished(restore);
   return restore;
