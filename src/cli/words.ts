@@ -222,7 +222,7 @@ const fifoVerb = (about: string, own: readonly string[], examples: Plan['example
     words,
     flags: fifoFlags,
     idle: Object.keys(fifoFlags).filter((name) => !shown.includes(name)),
-    notes: `${reached(...database)} Exit code 1: refused, and nothing was changed.${own.length > 0 ? ' What waits runs with the next sweep, due at once.' : ''}`,
+    notes: `${reached(...database)} Exit code 1: refused, and nothing was changed unless the reason says so.${own.length > 0 ? ' What waits runs with the next sweep, due at once.' : ''}`,
     examples,
     doing: 'asking Firestore',
   };

@@ -59,7 +59,7 @@ export type StreamStatus = {
 /** Numbers that went to a lane, and stay there unless they are sent back. */
 export type InLane = { readonly topic: string; readonly from: number; readonly to: number };
 
-/** What an operator's command did; `refused` has changed nothing. */
+/** What an operator's command did; `refused` has changed nothing, unless its reason says that the command may have taken effect. */
 export type CommandOutcome =
   | { readonly kind: 'done'; readonly status: StreamStatus; readonly inLane?: InLane }
   | { readonly kind: 'refused'; readonly reason: string };
@@ -193,6 +193,11 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       throw error;
     }
     const written = await settledPut({ ...storeParts, store: store.beside({ unpark }) }, key, write, expected, 'forever');
+    // If the response to this write was lost and others have written since, nothing tells whether it was applied.
+    if (written.kind === 'lost' && (written.current?.record.rev ?? 0) > rev)
+      return refused(
+        `stream ${stream} was changed by another process, and this command may have taken effect before; check its status first`,
+      );
     if (written.kind === 'lost') return changed;
     log.info({ consumer, stream, last: write.last, epoch: write.epoch, round: write.round }, 'stream changed by an operator');
     await wake(stream);

@@ -29,10 +29,29 @@ export function eventsOf({ begins, commands }: Seen): string {
 }
 
 /**
+ * A command whose outcome the toolkit reports as unknown either took effect or did not. The stream is sound if one of the two explains it. A
+ * revision that something else is known to have written was not that command's.
+ */
+export function judgeOperated(seen: Seen): Finding[] {
+  const { commands, begins } = seen;
+  const isOthers = (rev: number | undefined, own: Operated) =>
+    begins.some(({ fence }) => fence === rev) ||
+    commands.some((other) => other !== own && other.kind === 'done' && other.revs.includes(rev ?? 0));
+  const unknown = commands.find(
+    (each) => each.kind === 'refused' && each.reason.includes('may have taken effect') && !isOthers(each.revs.at(-1), each),
+  );
+  if (!unknown) return judgeKnown(seen);
+  const assuming = (kind: Operated['kind']) =>
+    judgeOperated({ ...seen, commands: commands.map((each) => (each === unknown ? { ...each, kind, reason: '' } : each)) });
+  const ifRefused = assuming('refused');
+  return ifRefused.length === 0 || assuming('done').length === 0 ? [] : ifRefused;
+}
+
+/**
  * Goes through the runs and the commands of a stream in the order in which they held it. By the commands' own answers that tells which number is next: a
  * number begins when the one before it has begun or was passed over, and comes again only after a command that says so, or where its run lost the stream.
  */
-export function judgeOperated({ last, begins, commands, letters, excuses }: Seen): Finding[] {
+function judgeKnown({ last, begins, commands, letters, excuses }: Seen): Finding[] {
   const findings: Finding[] = [];
   const lost = (text: string) => void findings.push({ kind: 'lost', text });
   const repeated = (text: string) => void findings.push({ kind: 'repeated', text });
@@ -100,7 +119,8 @@ export function judgeOperated({ last, begins, commands, letters, excuses }: Seen
   }
 
   // A command that lost the stream on its way may have stored its letter: one too many is better than one too few.
-  for (const { verb, kind, seq, revs } of commands) if (verb === 'skip' && kind !== 'done' && revs.length > 0) mayBeLetters.add(seq);
+  const isOwn = (rev: number) => !done.some(({ revs }) => revs.includes(rev));
+  for (const { verb, kind, seq, revs } of commands) if (verb === 'skip' && kind !== 'done' && revs.some(isOwn)) mayBeLetters.add(seq);
   const found = new Set(letters.map(({ seq }) => seq));
   for (const seq of passed) if (!found.has(seq)) lost(`number ${seq} was passed over, and is no dead letter`);
   for (const { seq, reason } of letters)

@@ -95,7 +95,9 @@ export async function operate(plan: OperatorPlan, parts: OperatorParts): Promise
       // At the end none goes back any more, so that what is passed over then stays so.
       const choice = chosen(last, state === 'blocked', count < plan.commands / 2, random);
       const { verb, seq } = choice;
-      if ((await give(task, choice)) === 'refused' || (verb !== 'replay' && verb !== 'reset')) continue;
+      await give(task, choice);
+      // Also after a refusal, which may have taken effect.
+      if (verb !== 'replay' && verb !== 'reset') continue;
       const seqs = Array.from({ length: operatedLast - seq + 1 }, (_, offset) => seq + offset).filter((each) => each > 0);
       const copies = seqs.map((each) => ({ data: Buffer.from(String(each)), attributes: attributesOf(task, operatedPart(each)) }));
       await publisher.publish(plan.topic, copies);
@@ -133,7 +135,9 @@ function noted(store: FifoStore, revs: number[]): FifoStore {
       const note = () => void (revs.at(-1) === record.rev || revs.push(record.rev));
       try {
         const result = await cursors.put(key, record, expected, keepMs);
-        if ('version' in result || (result.conflict && isWrite(record, result.conflict.record))) note();
+        // The client retries a write whose response is lost, and by then a later revision may hide that the first try was applied.
+        const stored = 'version' in result ? record : result.conflict?.record;
+        if (stored && (isWrite(record, stored) || stored.rev > record.rev)) note();
         return result;
       } catch (error) {
         note();

@@ -161,6 +161,22 @@ describe('skip', () => {
     expect(deadLetters.kept).toEqual([]);
   });
 
+  test('says that it may have taken effect where its response is lost and another process writes after it', async () => {
+    const { store, commands, cursor } = await blockedStream();
+    const beside: typeof store.beside = (change) => ({
+      get: store.get,
+      async put(...args) {
+        await store.beside(change).put(...args);
+        await commands().resume('s');
+        // The client's own retry of a write whose response was lost.
+        return store.beside(change).put(...args);
+      },
+    });
+    const outcome = await commands({ store: { ...store, beside } }).skip('s', 1);
+    expect(outcome).toEqual({ kind: 'refused', reason: expect.stringContaining('may have taken effect') });
+    expect(await cursor()).toMatchObject({ last: 1 });
+  });
+
   test('leaves everything as it is where the dead letter cannot be stored', async () => {
     const { commands, cursor, parked } = await blockedStream();
     const deadLetters = { publish: () => Promise.reject(new Error('topic down')) };
