@@ -124,6 +124,17 @@ describe('a delayed message', () => {
     },
   );
 
+  test('is rescheduled to the Date as it was at the call', async () => {
+    const ptk = await connectedAnew();
+    await ptk.publish('calls', { id: 'call', text: 'a', deliverAt: '2098-01-01T00:00:00Z' });
+    const when = new Date('2099-01-01T00:00:00Z');
+    const rescheduling = ptk.delays.reschedule('call', when);
+    when.setUTCFullYear(2100);
+    await rescheduling;
+    expect(await ptk.delays.get('call')).toMatchObject({ dueAt: new Date('2099-01-01T00:00:00Z') });
+    await ptk.delays.cancel('call');
+  });
+
   test('that recurs is copied at the call', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
@@ -218,6 +229,9 @@ describe('emulators that the variables of Google’s clients name', () => {
   test('do not hold up subscribe where that of Cloud Tasks gives no answer', async () => {
     const silent = createServer(() => {}).listen(0, '127.0.0.1');
     const asked = once(silent, 'request');
+    // Otherwise a subscribe that waited for the answer would go on at the timeout, and pass too.
+    const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(new AbortController().signal);
+    onTestFinished(() => timeout.mockRestore());
     await once(silent, 'listening');
     const { firestore, projectId } = await connectedAnew();
     const environment = { ...emulator().env, CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${(silent.address() as AddressInfo).port}` };

@@ -1,5 +1,7 @@
 import { FieldValue } from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { openToolkit } from '../../src/connect/open.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const { connected, connectedAnew, tasks } = connections();
@@ -101,6 +103,21 @@ describe('what is published in a transaction', () => {
     await expect
       .poll(tasks)
       .toMatchObject([{ name: expect.stringContaining('/queues/ptk/'), url: 'http://127.0.0.1:9/shop/tasks/release' }]);
+  });
+
+  test('is reported, with the fix, by a process that has no queue to create its task', async () => {
+    const dying = await connectedAnew({ relay: false });
+    const { projectId, pubsub, firestore } = dying;
+    await firestore.runTransaction((transaction) => dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+    const warn = vi.fn();
+    // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
+    const other = await openToolkit({ projectId, pubsub, firestore, log: { ...silentLog, warn } }, {});
+    try {
+      await expect.poll(() => warn.mock.calls).toContainEqual([{}, expect.stringContaining('give connect queues, or set TASK_QUEUES')]);
+    } finally {
+      await other.close();
+    }
+    expect(tasks()).toEqual([]);
   });
 
   test('gets its task from a mark of 0.2.0, which names no release', async () => {
