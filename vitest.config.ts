@@ -14,7 +14,7 @@ const pack = 'test/package/pack.ts';
 const redis = 'test/support/redis-server.ts';
 
 /** These files patch globals of their process for good, so each gets a process of its own. */
-const alone = ['test/unit/shell/function-http.test.ts'];
+const alone = ['test/unit/runtime/function-http.test.ts'];
 
 const project = (name: string, include: readonly string[], extra: Record<string, unknown> = {}) => ({
   resolve: { conditions: ['source'] },

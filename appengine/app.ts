@@ -1,6 +1,6 @@
 import express, { type Express, type Response } from 'express';
+import { createTaskCalls, type TaskCallsParts } from '../src/runtime/task-calls.ts';
 import { textOf } from '../src/shared/core/errors.ts';
-import { createTaskCalls, type TaskCallsParts } from '../src/shell/task-calls.ts';
 
 export type AppParts = TaskCallsParts & {
   /** Makes connections before the first task needs them. */

@@ -1,17 +1,17 @@
+import { connectBase, connectedToPublish } from '../src/runtime/clients.ts';
+import { openDedupStore } from '../src/runtime/dedup-store.ts';
+import { connectDelay } from '../src/runtime/delay-parts.ts';
+import { askFirestore, createReadiness } from '../src/runtime/readiness.ts';
+import { allocateYoung } from '../src/runtime/young-objects.ts';
 import { calendar } from '../src/shared/calendar.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 import { system } from '../src/shared/core/time.ts';
 import { createRelease } from '../src/shared/delay/release.ts';
 import { createLateness } from '../src/shared/delay/status.ts';
+import { oidcVerifier } from '../src/shared/google/oidc.ts';
 import { otelMeter } from '../src/shared/otel.ts';
-import { boundBodies } from '../src/shell/bodies.ts';
-import { connectBase, connectedToPublish } from '../src/shell/clients.ts';
-import { openDedupStore } from '../src/shell/dedup-store.ts';
-import { connectDelay } from '../src/shell/delay-parts.ts';
-import { oidcVerifier } from '../src/shell/oidc.ts';
-import { preferBundledClients } from '../src/shell/packages.ts';
-import { askFirestore, createReadiness } from '../src/shell/readiness.ts';
-import { allocateYoung } from '../src/shell/young-objects.ts';
+import { preferBundledClients } from '../src/shared/packages.ts';
+import { boundBodies } from '../src/shared/transports/bodies.ts';
 import { createApp } from './app.ts';
 
 try {

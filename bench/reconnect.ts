@@ -1,10 +1,10 @@
 import { startEmulator } from '../src/emulator/server.ts';
+import { connectFirestore, connectPublisher } from '../src/runtime/clients.ts';
+import { connectRedis } from '../src/runtime/dedup-store.ts';
+import { readSettings } from '../src/runtime/settings.ts';
 import { pause, system } from '../src/shared/core/time.ts';
 import { firestoreRecordStore } from '../src/shared/firestore/records.ts';
 import { redisRecordStore } from '../src/shared/redis/records.ts';
-import { connectFirestore, connectPublisher } from '../src/shell/clients.ts';
-import { connectRedis } from '../src/shell/dedup-store.ts';
-import { readSettings } from '../src/shell/settings.ts';
 import { silentLog } from '../src/testing/doubles.ts';
 import { type Network, openNetwork } from '../test/support/network.ts';
 import { startLoneNode } from '../test/support/redis-cluster.ts';

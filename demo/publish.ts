@@ -1,10 +1,10 @@
 import type { Firestore } from '@google-cloud/firestore';
+import { lineLog } from '../src/runtime/log.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
 import { createPublisher } from '../src/shared/core/publishing.ts';
 import { system } from '../src/shared/core/time.ts';
 import { firestoreStreamStore } from '../src/shared/firestore/streams.ts';
 import { createSequencer } from '../src/shared/outbox/sequencer.ts';
-import { lineLog } from '../src/shell/log.ts';
 import { type Delivery, dueAttribute } from './input.ts';
 
 export type Published = {

@@ -1,5 +1,5 @@
 import type { PubSub, Subscription } from '@google-cloud/pubsub';
-import { cloudTasksClient } from '../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../src/shared/google/tasks-client.ts';
 import { forward } from './forwarder.ts';
 import { projectId, queue, type Stack, type StackOptions, topics } from './stack.ts';
 

@@ -1,24 +1,26 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
+import { type Base, connectBase, connectFirestore, pushingSubscription } from '../src/runtime/clients.ts';
+import { openDedupStore } from '../src/runtime/dedup-store.ts';
+import { type Ask, askFirestore } from '../src/runtime/readiness.ts';
+import { doubtAbout, withoutSecret } from '../src/runtime/settings.ts';
 import { type Context, type Handler, type VerdictHandler, verdictOf, verdictOfError } from '../src/shared/core/delivery.ts';
-import { readOptions } from '../src/shared/core/options.ts';
+import { invalid } from '../src/shared/core/errors.ts';
+import { type Environment, readOptions } from '../src/shared/core/options.ts';
 import { system } from '../src/shared/core/time.ts';
 import { createDedup, type DedupParts } from '../src/shared/dedup/dedup.ts';
+import { storedDuplicates } from '../src/shared/dedup/duplicates.ts';
 import { createInbox, type InboxContext } from '../src/shared/dedup/inbox.ts';
 import { dedupOptions } from '../src/shared/dedup/options.ts';
+import { duplicatesInFirestore } from '../src/shared/firestore/duplicates.ts';
 import { firestoreStreamStore } from '../src/shared/firestore/streams.ts';
 import { firestoreInbox } from '../src/shared/firestore/transactions.ts';
 import { readingOfSettings } from '../src/shared/keys/keys.ts';
 import { otelMeter } from '../src/shared/otel.ts';
 import { createOutbox } from '../src/shared/outbox/outbox.ts';
+import { isLean } from '../src/shared/packages.ts';
 import { checkedSubscription } from '../src/shared/transports/subscription.ts';
-import { type Base, connectBase, connectFirestore, pushingSubscription } from '../src/shell/clients.ts';
-import { openDedupStore } from '../src/shell/dedup-store.ts';
-import { duplicatesInFirestore, storedDuplicates } from '../src/shell/duplicates.ts';
-import { isLean } from '../src/shell/packages.ts';
-import { type Ask, askFirestore } from '../src/shell/readiness.ts';
-import { doubtAbout, type Environment, invalid, withoutSecret } from '../src/shell/settings.ts';
-import { createSink, sinkReconcile } from '../src/shell/sink.ts';
 import { type HttpFunction, handlerFunction } from './http.ts';
+import { createSink, sinkReconcile } from './sink.ts';
 
 /** Runs the sink once per message. For a fifo consumer behind a topic, a number whose message ends here goes on as a tombstone. */
 export async function startDedup(environment: Environment, folder: string): Promise<HttpFunction> {

@@ -1,11 +1,11 @@
+import { type Base, connectBase, pushingSubscription } from '../src/runtime/clients.ts';
+import { connectDelay } from '../src/runtime/delay-parts.ts';
+import { askFirestore } from '../src/runtime/readiness.ts';
 import { textOf } from '../src/shared/core/errors.ts';
+import type { Environment } from '../src/shared/core/options.ts';
 import { system } from '../src/shared/core/time.ts';
 import { createDelay } from '../src/shared/delay/on-message.ts';
 import { firestoreRecordStore } from '../src/shared/firestore/records.ts';
-import { type Base, connectBase, pushingSubscription } from '../src/shell/clients.ts';
-import { connectDelay } from '../src/shell/delay-parts.ts';
-import { askFirestore } from '../src/shell/readiness.ts';
-import type { Environment } from '../src/shell/settings.ts';
 import { type HttpFunction, handlerFunction } from './http.ts';
 
 /** Turns messages with a due time into tasks. */

@@ -1,4 +1,7 @@
 import type { Firestore } from '@google-cloud/firestore';
+import { type Base, connectBase, connectFirestore, pushingSubscription } from '../src/runtime/clients.ts';
+import { askFirestore } from '../src/runtime/readiness.ts';
+import type { Environment } from '../src/shared/core/options.ts';
 import { readOptions } from '../src/shared/core/options.ts';
 import { system } from '../src/shared/core/time.ts';
 import { createFifo, type FifoHandler } from '../src/shared/fifo/fifo.ts';
@@ -13,9 +16,6 @@ import type { RelayLease } from '../src/shared/outbox/decide.ts';
 import { outboxOptions } from '../src/shared/outbox/options.ts';
 import { createRelay } from '../src/shared/outbox/relay.ts';
 import { checkedFifoSubscription } from '../src/shared/transports/subscription.ts';
-import { type Base, connectBase, connectFirestore, pushingSubscription } from '../src/shell/clients.ts';
-import { askFirestore } from '../src/shell/readiness.ts';
-import type { Environment } from '../src/shell/settings.ts';
 import { dedupedSink, inboxSink } from './dedup.ts';
 import { type HttpFunction, handlerFunction } from './http.ts';
 

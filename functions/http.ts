@@ -1,9 +1,9 @@
 import type { Request, Response } from '@google-cloud/functions-framework';
+import { type Base, pushingSubscription } from '../src/runtime/clients.ts';
+import { type Ask, createReadiness } from '../src/runtime/readiness.ts';
 import type { VerdictHandler } from '../src/shared/core/delivery.ts';
 import { system } from '../src/shared/core/time.ts';
 import { createPush, type PushAnswer, type PushRequest } from '../src/shared/transports/push.ts';
-import { type Base, pushingSubscription } from '../src/shell/clients.ts';
-import { type Ask, createReadiness } from '../src/shell/readiness.ts';
 import { bodyBytes, mostBodyBytes, packedBody, sentHeaders } from './body-bytes.ts';
 
 export type HttpFunction = (request: Request, response: Response) => Promise<void>;

@@ -1,9 +1,9 @@
 import { http } from '@google-cloud/functions-framework';
+import { allocateYoung } from '../src/runtime/young-objects.ts';
 import { textOf } from '../src/shared/core/errors.ts';
-import { boundBodies } from '../src/shell/bodies.ts';
-import { preferBundledClients } from '../src/shell/packages.ts';
-import type { Environment } from '../src/shell/settings.ts';
-import { allocateYoung } from '../src/shell/young-objects.ts';
+import type { Environment } from '../src/shared/core/options.ts';
+import { preferBundledClients } from '../src/shared/packages.ts';
+import { boundBodies } from '../src/shared/transports/bodies.ts';
 import { keepBodyBytes } from './body-bytes.ts';
 import { startDedup } from './dedup.ts';
 import { startDelay } from './delay.ts';

@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { type Plugin, rolldown } from 'rolldown';
-import type { ClientName } from '../src/shell/packages.ts';
+import type { ClientName } from '../src/shared/packages.ts';
 import { inLatin } from './build-package.ts';
 import { withServices } from './build-protos.ts';
 import { edits, leftOut, services } from './build-trims.ts';
 
-/** The `Clients` of `src/shell/packages.ts`, each from the narrowest module that has it. */
+/** The `Clients` of `src/shared/packages.ts`, each from the narrowest module that has it. */
 const entries: Readonly<Record<ClientName, string>> = {
   auth: `export const { GoogleAuth, OAuth2Client } = require('google-auth-library');`,
   firestore: `export const { Firestore } = require('@google-cloud/firestore');`,

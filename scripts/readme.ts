@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { faultKinds } from '../src/emulator/faults.ts';
+import { type Program, settings } from '../src/runtime/settings.ts';
 import { metrics } from '../src/shared/core/metrics.ts';
 import type { OptionTable } from '../src/shared/core/options.ts';
-import { type Program, settings } from '../src/shell/settings.ts';
 import { renderApi } from './api.ts';
 import { costTables } from './cost-tables.ts';
 import { optionTables, variablesReadBy } from './settings-read.ts';

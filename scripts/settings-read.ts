@@ -1,12 +1,12 @@
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
+import { type Program, settings } from '../src/runtime/settings.ts';
 import type { OptionTable } from '../src/shared/core/options.ts';
 import { dedupOptions, versionedOptions } from '../src/shared/dedup/options.ts';
 import { delayOptions } from '../src/shared/delay/options.ts';
 import { fifoOptions } from '../src/shared/fifo/options.ts';
 import { outboxOptions } from '../src/shared/outbox/options.ts';
 import { pullOptions } from '../src/shared/transports/pull.ts';
-import { type Program, settings } from '../src/shell/settings.ts';
 import { nameOf, nodesOf, type SyntaxNode } from '../test/rules/source.ts';
 
 export const optionTables: Readonly<Record<string, OptionTable>> = {

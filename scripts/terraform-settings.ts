@@ -1,9 +1,9 @@
+import { settings } from '../src/runtime/settings.ts';
 import type { OptionTable } from '../src/shared/core/options.ts';
 import { dedupOptions } from '../src/shared/dedup/options.ts';
 import { delayOptions } from '../src/shared/delay/options.ts';
 import { fifoOptions } from '../src/shared/fifo/options.ts';
 import { outboxOptions } from '../src/shared/outbox/options.ts';
-import { settings } from '../src/shell/settings.ts';
 
 /** What a variable may hold, as `terraform/rules.tf` reads it; any text where nothing is said. */
 type Allowed =

@@ -1,5 +1,5 @@
 import type { OutgoingMessage } from '../src/shared/core/message.ts';
-import type { Letter, LetterBox } from '../src/shell/redrive/letter-box.ts';
+import type { Letter, LetterBox } from '../src/shared/redrive/letter-box.ts';
 
 /** A pulled letter is kept from other pulls for so long. */
 const heldMs = 60_000;

@@ -1,10 +1,10 @@
+import { redriveStores } from '../src/runtime/redrive.ts';
+import { readSettings } from '../src/runtime/settings.ts';
 import { keyOrIdOf } from '../src/shared/core/message.ts';
 import { forwarded } from '../src/shared/core/onward.ts';
 import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../src/shared/fifo/commands.ts';
 import { firestoreFifoStore } from '../src/shared/firestore/fifo.ts';
-import { redrive } from '../src/shell/redrive/redriving.ts';
-import { redriveStores } from '../src/shell/redrive/stores.ts';
-import { readSettings } from '../src/shell/settings.ts';
+import { redrive } from '../src/shared/redrive/redriving.ts';
 import type { Machine } from './machine.ts';
 import { type Command, minute } from './plan.ts';
 import { clientsOf, consumer, gapTimeoutMs, projectId, subscriptions, topics } from './process.ts';

@@ -1,8 +1,7 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
-import { createDelaysWithin } from '../src/connect/delays-within.ts';
-import { createPublishing } from '../src/connect/publish.ts';
 import { createConsumer } from '../src/connect/subscribe.ts';
-import { firestoreDelayTransactions } from '../src/connect/task-marks.ts';
+import { createPublishing } from '../src/runtime/publisher.ts';
+import { createTaskCalls } from '../src/runtime/task-calls.ts';
 import { calendar } from '../src/shared/calendar.ts';
 import type { Context, VerdictHandler } from '../src/shared/core/delivery.ts';
 import { ToolkitError } from '../src/shared/core/errors.ts';
@@ -15,16 +14,17 @@ import { createDelays, type Delays } from '../src/shared/delay/client.ts';
 import { createDelay } from '../src/shared/delay/on-message.ts';
 import { delayOptions } from '../src/shared/delay/options.ts';
 import { createRelease } from '../src/shared/delay/release.ts';
+import { createDelaysWithin } from '../src/shared/delay/transactional.ts';
 import type { FifoHandler } from '../src/shared/fifo/fifo.ts';
 import { firestoreDelayLedger } from '../src/shared/firestore/delays.ts';
 import { firestorePayloadStore } from '../src/shared/firestore/payloads.ts';
 import { firestoreRecordStore } from '../src/shared/firestore/records.ts';
 import { firestoreStreamStore } from '../src/shared/firestore/streams.ts';
+import { firestoreDelayTransactions } from '../src/shared/firestore/task-marks.ts';
 import type { RelayLease } from '../src/shared/outbox/decide.ts';
 import { startRelay } from '../src/shared/outbox/relay.ts';
 import { createSequencer } from '../src/shared/outbox/sequencer.ts';
 import { deadLetterTopic } from '../src/shared/transports/dead-letters.ts';
-import { createTaskCalls } from '../src/shell/task-calls.ts';
 import type { Worker } from './broker.ts';
 import { type Documents, documentsClient } from './documents.ts';
 import type { Machine } from './machine.ts';
@@ -123,7 +123,8 @@ export function startProgram(parts: ProgramParts, old: Released | undefined): Pr
   });
   const within = createDelaysWithin({
     ...delaying(today),
-    transactions: firestoreDelayTransactions(db, clock, '', {}),
+    transactions: firestoreDelayTransactions(db, clock),
+    release: {},
     schedulerFor: () => scheduler,
     storeTimeoutMs: delayOptions.storeTimeoutMs.default,
   });

@@ -226,13 +226,13 @@ export const protections: readonly Protection[] = [
   },
   {
     name: 'a transaction leaves a mark for the task that is to be made',
-    file: 'connect/task-marks.ts',
+    file: 'shared/firestore/task-marks.ts',
     line: 'transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named });',
     without: '',
   },
   {
     name: 'the mark of a task goes once there is the task',
-    file: 'connect/delays-within.ts',
+    file: 'shared/delay/transactional.ts',
     line: "if (record.state === 'pending') await armEntry(scheduler, record);",
     without: "if (record.state === 'pending') void armEntry(scheduler, record).catch(() => {});",
   },
@@ -316,13 +316,13 @@ export const protections: readonly Protection[] = [
   },
   {
     name: 'a redrive gives a new number where the old one is over',
-    file: 'shell/redrive/reasons.ts',
+    file: 'shared/redrive/reasons.ts',
     line: 'attempts: true',
     without: 'attempts: false',
   },
   {
     name: 'a redrive finds the record of a replayed message',
-    file: 'shell/redrive/case.ts',
+    file: 'shared/redrive/case.ts',
     line: 'evidence.keyHash, evidence.round)',
     without: 'evidence.keyHash)',
   },

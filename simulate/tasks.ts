@@ -1,5 +1,5 @@
+import type { TaskAnswer, TaskCall } from '../src/runtime/task-calls.ts';
 import type { Scheduler, Task, TaskName } from '../src/shared/core/ports.ts';
-import type { TaskAnswer, TaskCall } from '../src/shell/task-calls.ts';
 import type { BrokerTrouble } from './broker.ts';
 import type { Dice } from './chance.ts';
 import type { Machine } from './machine.ts';

@@ -1,6 +1,7 @@
 import { system } from '../../src/shared/core/time.ts';
 import { createDelay } from '../../src/shared/delay/on-message.ts';
-import { cloudTasksClient, cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
+import { cloudTasksScheduler } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { rssAtRest } from '../emulator/memory.ts';
 import { startOurs } from '../emulator/servers.ts';

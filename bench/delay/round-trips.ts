@@ -1,4 +1,4 @@
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { envelopeOf } from '../../src/shared/transports/push.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
 import { type Deployed, post, startFunction } from '../../test/support/deployables.ts';

@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import { getHeapSpaceStatistics } from 'node:v8';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { allocateYoung } from '../../src/shell/young-objects.ts';
+import { allocateYoung } from '../../src/runtime/young-objects.ts';
 
 const { PubSub } = createRequire(import.meta.url)('../../dist/deploy/appengine/ptk-clients/pubsub.cjs');
 const collect = globalThis.gc as NodeJS.GCFunction;

@@ -1,5 +1,5 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { createQueues, environmentOf, projectId } from '../delay/stack.ts';
 import { type Ours, startOurs } from '../emulator/servers.ts';
 

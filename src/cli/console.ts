@@ -3,9 +3,9 @@ import { parseArgs } from 'node:util';
 import { consoleHandler } from '../console/console.ts';
 import type { Access } from '../console/guard.ts';
 import { identityProxy } from '../console/identity-proxy.ts';
+import { lineLog } from '../runtime/log.ts';
 import { textOf } from '../shared/core/errors.ts';
-import { lineLog } from '../shell/log.ts';
-import type { Environment } from '../shell/settings.ts';
+import type { Environment } from '../shared/core/options.ts';
 import { UsageError } from './failure.ts';
 import { consoleFlags as flags } from './words.ts';
 

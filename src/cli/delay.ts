@@ -1,12 +1,14 @@
+import { connectPublisher } from '../runtime/clients.ts';
+import { connectDelay } from '../runtime/delay-parts.ts';
+import { lineLog } from '../runtime/log.ts';
+import { readSettings, type Settings } from '../runtime/settings.ts';
 import { calendar } from '../shared/calendar.ts';
+import { invalid } from '../shared/core/errors.ts';
+import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
 import { createDelays } from '../shared/delay/client.ts';
 import { createRepair } from '../shared/delay/repair.ts';
 import { createDelayStatus, isOnTime } from '../shared/delay/status.ts';
-import { connectPublisher } from '../shell/clients.ts';
-import { connectDelay } from '../shell/delay-parts.ts';
-import { lineLog } from '../shell/log.ts';
-import { type Environment, invalid, readSettings, type Settings } from '../shell/settings.ts';
 import { type ConnectedCommand, delayCommandOf } from './delay/input.ts';
 import {
   lineOfCancelled,

@@ -1,7 +1,7 @@
 import { parseArgs, styleText } from 'node:util';
 import { ToolkitError } from '../shared/core/errors.ts';
+import type { Environment } from '../shared/core/options.ts';
 import { bare } from '../shared/core/options.ts';
-import type { Environment } from '../shell/settings.ts';
 import { type Diagnosis, diagnose } from './doctor/decide.ts';
 import { gatherFacts } from './doctor/gather.ts';
 import { soundSettings } from './doctor/sound-settings.ts';

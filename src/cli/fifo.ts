@@ -1,16 +1,17 @@
 import { parseArgs } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
-import { bare } from '../shared/core/options.ts';
+import { bringer } from '../runtime/bring.ts';
+import { connectFirestore, pubsubEmulatorIn } from '../runtime/clients.ts';
+import { lineLog } from '../runtime/log.ts';
+import { readSettings, topicName } from '../runtime/settings.ts';
+import { invalid } from '../shared/core/errors.ts';
+import { bare, type Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
 import { type CommandOutcome, createFifoCommands, type FifoCommands, type StreamStatus } from '../shared/fifo/commands.ts';
 import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
 import { keepalive } from '../shared/google/grpc.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
-import { bringer } from '../shell/bring.ts';
-import { connectFirestore, pubsubEmulatorIn } from '../shell/clients.ts';
-import { lineLog } from '../shell/log.ts';
-import { type Environment, invalid, readSettings, topicName } from '../shell/settings.ts';
 import { UsageError } from './failure.ts';
 import { fifoFlags as flags } from './words.ts';
 

@@ -2,7 +2,7 @@ import { executionAsyncResource } from 'node:async_hooks';
 import { performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { allocateYoung } from '../shell/young-objects.ts';
+import { allocateYoung } from '../runtime/young-objects.ts';
 
 const lookEveryMs = 5_000;
 const busyShare = 0.02;

@@ -1,17 +1,18 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
+import { connectFirestore, pubsubEmulatorIn } from '../runtime/clients.ts';
+import { openDedupStore } from '../runtime/dedup-store.ts';
+import { lineLog } from '../runtime/log.ts';
+import { redriveStores } from '../runtime/redrive.ts';
+import { readSettings, type Settings } from '../runtime/settings.ts';
+import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
 import { keepalive } from '../shared/google/grpc.ts';
+import { letterBox } from '../shared/google/letter-box.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
-import { connectFirestore, pubsubEmulatorIn } from '../shell/clients.ts';
-import { openDedupStore } from '../shell/dedup-store.ts';
-import { lineLog } from '../shell/log.ts';
-import type { Case } from '../shell/redrive/case.ts';
-import { letterBox } from '../shell/redrive/letter-box.ts';
-import { type Asked, eachLetter } from '../shell/redrive/pulled.ts';
-import { type Redriven, redrive } from '../shell/redrive/redriving.ts';
-import { redriveStores } from '../shell/redrive/stores.ts';
-import { type Environment, readSettings, type Settings } from '../shell/settings.ts';
+import type { Case } from '../shared/redrive/case.ts';
+import { type Asked, eachLetter } from '../shared/redrive/pulled.ts';
+import { type Redriven, redrive } from '../shared/redrive/redriving.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './redrive/input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './redrive/table.ts';
 

@@ -1,14 +1,14 @@
 import { parseArgs } from 'node:util';
-import { readOptions } from '../shared/core/options.ts';
+import { connectFirestore, connectPublisher } from '../runtime/clients.ts';
+import { lineLog } from '../runtime/log.ts';
+import { readSettings } from '../runtime/settings.ts';
+import { type Environment, readOptions } from '../shared/core/options.ts';
 import { pause, system } from '../shared/core/time.ts';
 import { firestoreRecordStore } from '../shared/firestore/records.ts';
 import { firestoreStreamStore } from '../shared/firestore/streams.ts';
 import type { RelayLease } from '../shared/outbox/decide.ts';
 import { outboxOptions } from '../shared/outbox/options.ts';
 import { createRelay, type RelayPass, startRelay } from '../shared/outbox/relay.ts';
-import { connectFirestore, connectPublisher } from '../shell/clients.ts';
-import { lineLog } from '../shell/log.ts';
-import { type Environment, readSettings } from '../shell/settings.ts';
 import { relayFlags as flags } from './words.ts';
 
 /** The client opens a listen a moment after it was asked to. Where it is closed before that, it throws an error that no caller can catch. */

@@ -1,8 +1,8 @@
 import { type RunningWork, startDueWork } from '../shared/core/due-work.ts';
 import { inTimeOf, timed } from '../shared/core/time.ts';
 import { delayOptions } from '../shared/delay/options.ts';
+import { firestoreDelayTransactions } from '../shared/firestore/task-marks.ts';
 import { queuesOf } from './queues.ts';
-import { firestoreDelayTransactions } from './task-marks.ts';
 import type { Base } from './toolkit.ts';
 
 /** A running publisher creates its own tasks within this time. */

@@ -1,10 +1,11 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
-import { textOf } from '../shared/core/errors.ts';
+import type { Settings } from '../runtime/settings.ts';
+import { invalid, textOf } from '../shared/core/errors.ts';
+import type { Environment } from '../shared/core/options.ts';
 import { firestoreClient } from '../shared/firestore/client.ts';
 import { keepalive } from '../shared/google/grpc.ts';
-import { type Environment, invalid, type Settings } from '../shell/settings.ts';
 import type { ConnectOptions } from './connect.ts';
 
 /** The emulators that stand in for the services, as `host:port`; a service without one is Google Cloud's. */

@@ -12,9 +12,9 @@ import type { InboxContext } from '../shared/dedup/inbox.ts';
 import type { dedupOptions } from '../shared/dedup/options.ts';
 import type { Delayed } from '../shared/delay/client.ts';
 import type { DelayState } from '../shared/delay/ledger.ts';
+import type { ReleaseTarget } from '../shared/delay/tasks.ts';
 import type { CommandOutcome, Forced, StreamStatus } from '../shared/fifo/commands.ts';
 import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
-import type { ReleaseTarget } from '../shared/google/tasks.ts';
 import type { RedisClient } from '../shared/redis/client.ts';
 import type { pullOptions } from '../shared/transports/pull.ts';
 

@@ -1,8 +1,8 @@
+import { draftOf } from '../runtime/message.ts';
 import { malformed } from '../shared/core/errors.ts';
 import { fullTopicName } from '../shared/core/message.ts';
 import type { Delayed, Delays } from '../shared/delay/client.ts';
 import type { Toolkit } from './connect.ts';
-import { draftOf } from './message.ts';
 import type { Base } from './toolkit.ts';
 
 type Instant = Date | string | number;

@@ -1,23 +1,24 @@
 import type { IncomingMessage } from 'node:http';
 import type { Transaction } from '@google-cloud/firestore';
+import { createTaskCalls, type TaskAnswer, type TaskCall } from '../runtime/task-calls.ts';
 import { calendar } from '../shared/calendar.ts';
 import type { RunningWork } from '../shared/core/due-work.ts';
-import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { createDelays, type Delays } from '../shared/delay/client.ts';
 import { delayOptions } from '../shared/delay/options.ts';
 import { createRelease } from '../shared/delay/release.ts';
+import type { ReleaseTarget } from '../shared/delay/tasks.ts';
+import { createDelaysWithin, type DelaysWithin } from '../shared/delay/transactional.ts';
 import { firestoreDelayLedger } from '../shared/firestore/delays.ts';
 import { firestorePayloadStore } from '../shared/firestore/payloads.ts';
+import { firestoreDelayTransactions } from '../shared/firestore/task-marks.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
-import { cloudTasksClient, cloudTasksScheduler, type ReleaseTarget } from '../shared/google/tasks.ts';
-import { invalid } from '../shell/settings.ts';
-import { createTaskCalls, type TaskAnswer, type TaskCall } from '../shell/task-calls.ts';
+import { cloudTasksScheduler } from '../shared/google/tasks.ts';
+import { cloudTasksClient } from '../shared/google/tasks-client.ts';
 import type { Toolkit } from './connect.ts';
 import { deadLettersOf } from './dead-letters.ts';
-import { createDelaysWithin, type DelaysWithin } from './delays-within.ts';
 import { serveReleases } from './emulator-release.ts';
 import { queuesOf, releasedQueuesOf, releaseTargetOf } from './queues.ts';
-import { firestoreDelayTransactions } from './task-marks.ts';
 import type { Base } from './toolkit.ts';
 
 /** Everything about delayed messages. */
@@ -62,7 +63,8 @@ export async function openLater(base: Base): Promise<Later> {
   };
   const within = createDelaysWithin({
     ...parts,
-    transactions: firestoreDelayTransactions(db, system.clock, prefix, release),
+    transactions: firestoreDelayTransactions(db, system.clock, prefix),
+    release,
     schedulerFor,
     storeTimeoutMs: delayOptions.storeTimeoutMs.default,
   });
@@ -124,7 +126,7 @@ async function verifierOf({ isEmulated, environment }: Base, release: ReleaseTar
     return async () => {
       throw new Error('release outside of App Engine needs to know who may call it: give connect release: { url, account }');
     };
-  const { oidcVerifier } = await import('../shell/oidc.ts');
+  const { oidcVerifier } = await import('../shared/google/oidc.ts');
   return oidcVerifier({ audience: release.url, account: release.account });
 }
 

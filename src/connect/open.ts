@@ -1,6 +1,8 @@
 import type { Emulator } from '../emulator/server.ts';
-import { type LogLevel, lineLog, terminalLog } from '../shell/log.ts';
-import { type Environment, invalid, readSettings, type SettingName, type Settings } from '../shell/settings.ts';
+import { type LogLevel, lineLog, terminalLog } from '../runtime/log.ts';
+import { readSettings, type SettingName, type Settings } from '../runtime/settings.ts';
+import { invalid } from '../shared/core/errors.ts';
+import type { Environment } from '../shared/core/options.ts';
 import { emulatorsOf, findProject } from './clients.ts';
 import type { ConnectOptions, Toolkit } from './connect.ts';
 import { createToolkit } from './toolkit.ts';

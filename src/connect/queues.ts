@@ -1,6 +1,6 @@
+import type { Settings } from '../runtime/settings.ts';
 import { hash } from '../shared/core/message.ts';
-import type { ReleaseTarget } from '../shared/google/tasks.ts';
-import type { Settings } from '../shell/settings.ts';
+import type { ReleaseTarget } from '../shared/delay/tasks.ts';
 import type { Base } from './toolkit.ts';
 
 /** The queues of the settings; where they name none, an emulator has one of its own. */

@@ -1,9 +1,9 @@
+import { shortName } from '../runtime/resources.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
 import { createFifoCommands, type FifoCommands } from '../shared/fifo/commands.ts';
 import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
 import type { Toolkit } from './connect.ts';
 import { deadLettersOf, NoDeadLetterTopic, noTopic } from './dead-letters.ts';
-import { shortName } from './resources.ts';
 import type { RunningSubscription } from './subscribe.ts';
 import type { Base } from './toolkit.ts';
 

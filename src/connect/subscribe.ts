@@ -1,5 +1,8 @@
 import type { Transaction } from '@google-cloud/firestore';
+import { delivered } from '../runtime/message.ts';
+import { type KnownSubscription, shortName } from '../runtime/resources.ts';
 import { type Handler, type LayerParts, nack, type VerdictHandler } from '../shared/core/delivery.ts';
+import { invalid } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
 import { system as machine } from '../shared/core/time.ts';
@@ -14,11 +17,8 @@ import { firestoreFifoTransactions, firestoreInbox } from '../shared/firestore/t
 import { createOutbox } from '../shared/outbox/outbox.ts';
 import { startPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
-import { invalid } from '../shell/settings.ts';
 import type { Delivered, SubscribeOptions } from './connect.ts';
 import { deadLettersOf, noDeadLetters, noTopic } from './dead-letters.ts';
-import { delivered } from './message.ts';
-import { type KnownSubscription, shortName } from './resources.ts';
 import type { Base } from './toolkit.ts';
 
 /** A subscription whose messages are handled here. */

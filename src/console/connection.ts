@@ -2,17 +2,19 @@ import type { PubSub } from '@google-cloud/pubsub';
 import { emulatorsOf, findProject, openClients } from '../connect/clients.ts';
 import { queuesIn, releaseOf } from '../connect/queues.ts';
 import type { Emulator } from '../emulator/server.ts';
+import { connectRedis } from '../runtime/dedup-store.ts';
+import { readSettings, type SettingName } from '../runtime/settings.ts';
 import { calendar } from '../shared/calendar.ts';
-import { textOf } from '../shared/core/errors.ts';
+import { invalid, textOf } from '../shared/core/errors.ts';
 import { fullTopicName } from '../shared/core/message.ts';
+import type { Environment } from '../shared/core/options.ts';
 import type { Log, Scheduler, System } from '../shared/core/ports.ts';
 import { system as machine } from '../shared/core/time.ts';
 import { createDelays } from '../shared/delay/client.ts';
 import { firestoreDelayLedger } from '../shared/firestore/delays.ts';
 import { firestorePayloadStore } from '../shared/firestore/payloads.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
-import { connectRedis } from '../shell/dedup-store.ts';
-import { type Environment, invalid, readSettings, type SettingName } from '../shell/settings.ts';
+import { cloudTasksScheduler } from '../shared/google/tasks.ts';
 import type { Connection } from './view.ts';
 
 export type ConnectionParts = {
@@ -98,7 +100,7 @@ async function checkCredentials({ auth }: PubSub): Promise<void> {
 function schedulerOf(settings: Connection['settings'], emulatorHost: string | undefined, system: System): Scheduler {
   let loading: Promise<Scheduler> | undefined;
   const loaded = () => {
-    loading ??= import('../shared/google/tasks.ts').then(({ cloudTasksClient, cloudTasksScheduler }) => {
+    loading ??= import('../shared/google/tasks-client.ts').then(({ cloudTasksClient }) => {
       const client = cloudTasksClient(settings.GOOGLE_CLOUD_PROJECT, emulatorHost);
       return cloudTasksScheduler({ client, release: releaseOf(settings), system });
     });

@@ -1,9 +1,9 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Emulator } from '../emulator/server.ts';
-import { failureOf, textOf } from '../shared/core/errors.ts';
+import { lineLog } from '../runtime/log.ts';
+import { failureOf, invalid, textOf } from '../shared/core/errors.ts';
+import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
-import { lineLog } from '../shell/log.ts';
-import { type Environment, invalid } from '../shell/settings.ts';
 import type { Caller } from './guard.ts';
 import type { Body } from './reads/body.ts';
 

@@ -1,5 +1,6 @@
-import { createResources } from '../connect/resources.ts';
-import { malformed } from '../shared/core/errors.ts';
+import { bringer } from '../runtime/bring.ts';
+import { createResources } from '../runtime/resources.ts';
+import { invalid, malformed } from '../shared/core/errors.ts';
 import type { DeadLetters, Stored } from '../shared/core/ports.ts';
 import { pause } from '../shared/core/time.ts';
 import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../shared/fifo/commands.ts';
@@ -8,8 +9,6 @@ import { heldMs } from '../shared/fifo/decide.ts';
 import type { FifoStore } from '../shared/fifo/store.ts';
 import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
 import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
-import { bringer } from '../shell/bring.ts';
-import { invalid } from '../shell/settings.ts';
 import type { Action, Outcome, View } from './view.ts';
 
 /** What the page of a stream showed when its button was made; each form sends it back. */

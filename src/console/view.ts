@@ -1,8 +1,9 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
+import type { Settings } from '../runtime/settings.ts';
+import type { Environment } from '../shared/core/options.ts';
 import type { Log, Publisher, System } from '../shared/core/ports.ts';
 import type { Delays } from '../shared/delay/client.ts';
-import type { Environment, Settings } from '../shell/settings.ts';
 import type { Html } from './html.ts';
 import type { Body } from './reads/body.ts';
 import type { Answer, Sources } from './reads/sources.ts';

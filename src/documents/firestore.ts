@@ -1,6 +1,6 @@
 import type { DocumentReference, Firestore } from '@google-cloud/firestore';
 import { malformed } from '../shared/core/errors.ts';
-import { mended } from '../shared/firestore/client.ts';
+import { withWorkarounds } from '../shared/firestore/internals.ts';
 import { committed, isConflict, refusal, storeError, unchangedSince, versionSeen } from '../shared/firestore/records.ts';
 import type { VersionedDocuments } from './versioned.ts';
 
@@ -14,7 +14,7 @@ import type { VersionedDocuments } from './versioned.ts';
  * const versioned = createVersioned({ documents: firestoreVersionedDocuments(db, 'accounts'), documentOf, consumer: 'billing', system, log });
  */
 export function firestoreVersionedDocuments<D extends object>(db: Firestore, collection: string): VersionedDocuments<D> {
-  mended(db);
+  withWorkarounds(db);
   const documentOf = (id: string): DocumentReference => {
     // A slash would reach into a collection below, and the others are reserved.
     if (id.includes('/') || /^(\.\.?|__.*__)$/s.test(id))

@@ -1,15 +1,15 @@
 export { type CreatableDocument, type CreateOnceOptions, createOnce } from '../documents/create-once.ts';
 export { firestoreVersionedDocuments } from '../documents/firestore.ts';
-export { firestoreClient, firestoreSettings } from '../shared/firestore/client.ts';
+export { firestoreClient, /** @deprecated An inner part, kept for programs that import it. */ instantOf } from '../shared/firestore/client.ts';
 export {
   /** @deprecated An inner part, kept for programs that import it. */ fieldsOf,
   firestoreRecordStore,
-  /** @deprecated An inner part, kept for programs that import it. */ instantOf,
   /** @deprecated An inner part, kept for programs that import it. */ isConflict,
   /** @deprecated An inner part, kept for programs that import it. */ storedOf,
   /** @deprecated An inner part, kept for programs that import it. */ storeError,
   /** @deprecated An inner part, kept for programs that import it. */ unchangedSince,
   /** @deprecated An inner part, kept for programs that import it. */ versionOf,
 } from '../shared/firestore/records.ts';
+export { firestoreSettings } from '../shared/firestore/settings.ts';
 export { firestoreInbox } from '../shared/firestore/transactions.ts';
 export { keepalive } from '../shared/google/grpc.ts';

@@ -1,1 +1,3 @@
-export { type CloudTasksParts, cloudTasksClient, cloudTasksScheduler, type ReleaseTarget } from '../shared/google/tasks.ts';
+export type { ReleaseTarget } from '../shared/delay/tasks.ts';
+export { type CloudTasksParts, cloudTasksScheduler } from '../shared/google/tasks.ts';
+export { cloudTasksClient } from '../shared/google/tasks-client.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { firestoreDelayTransactions } from '../../src/connect/task-marks.ts';
 import { neverScheduled } from '../../src/shared/delay/decide.ts';
 import { ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
+import { firestoreDelayTransactions } from '../../src/shared/firestore/task-marks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 

@@ -1,11 +1,11 @@
 import { AggregateField, type Firestore, type Transaction } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/emulator/faults.ts';
+import { connectFirestore } from '../../src/runtime/clients.ts';
+import { readSettings } from '../../src/runtime/settings.ts';
 import { createInbox } from '../../src/shared/dedup/inbox.ts';
-import { firestoreSettings } from '../../src/shared/firestore/client.ts';
+import { firestoreSettings } from '../../src/shared/firestore/settings.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
-import { connectFirestore } from '../../src/shell/clients.ts';
-import { readSettings } from '../../src/shell/settings.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { breakStreams } from '../support/broken-streams.ts';
 import { firestoreDatabases } from '../support/databases.ts';

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { ack, type Handler, nack } from '../../src/shared/core/delivery.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
 import { createInbox, type InboxContext, type InboxParts } from '../../src/shared/dedup/inbox.ts';
-import { firestoreSettings } from '../../src/shared/firestore/client.ts';
+import { firestoreSettings } from '../../src/shared/firestore/settings.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';

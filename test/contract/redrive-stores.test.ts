@@ -1,11 +1,11 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
+import { openDedupStore } from '../../src/runtime/dedup-store.ts';
+import { readSettings } from '../../src/runtime/settings.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { redisDoneCache, redisRecordStore } from '../../src/shared/redis/records.ts';
-import { openDedupStore } from '../../src/shell/dedup-store.ts';
-import { readSettings } from '../../src/shell/settings.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { keyed, withConflict } from '../support/memory-redriving.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import type { RedriveParts } from '../../src/shell/redrive/redriving.ts';
+import type { RedriveParts } from '../../src/shared/redrive/redriving.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { redrivenStream } from '../support/emulator-redriven-stream.ts';
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
 import type { ManualTime } from '../../src/emulator/time.ts';
-import type { Environment } from '../../src/shell/settings.ts';
+import type { Environment } from '../../src/shared/core/options.ts';
 import { takeOverSystemTimers } from '../support/patient-system.ts';
 import { startRedisCluster } from '../support/redis-cluster.ts';
 import { addressAuthority, startRedisServer, startSecureRedisServer, testAuthority } from '../support/redis-server.ts';

@@ -1,6 +1,7 @@
 import { expect } from 'vitest';
-import { openDedupStore } from '../../src/shell/dedup-store.ts';
-import { type Environment, readSettings } from '../../src/shell/settings.ts';
+import { openDedupStore } from '../../src/runtime/dedup-store.ts';
+import { readSettings } from '../../src/runtime/settings.ts';
+import type { Environment } from '../../src/shared/core/options.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
 

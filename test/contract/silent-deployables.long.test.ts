@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { connectFirestore, connectPublisher } from '../../src/runtime/clients.ts';
+import { connectRedis } from '../../src/runtime/dedup-store.ts';
+import { readSettings } from '../../src/runtime/settings.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { keepalive } from '../../src/shared/google/grpc.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
-import { connectFirestore, connectPublisher } from '../../src/shell/clients.ts';
-import { connectRedis } from '../../src/shell/dedup-store.ts';
-import { readSettings } from '../../src/shell/settings.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { patientSystem, stretchSystemTimeouts } from '../support/patient-system.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';

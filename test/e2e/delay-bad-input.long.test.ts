@@ -1,7 +1,7 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { longAckDeadline, untilAcked } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';

@@ -1,6 +1,6 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';

@@ -5,7 +5,7 @@ import { freePort } from '../../src/cli/processes.ts';
 import { createIdentity } from '../../src/emulator/oidc.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { realTime } from '../../src/emulator/time.ts';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { longAckDeadline, untilAcked } from '../support/backend.ts';
 import { type Deployed, post, startAppEngine, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort, untilAnswers } from '../../src/cli/processes.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { manualTime } from '../../src/emulator/time.ts';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { longAckDeadline, untilAcked } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 import { type Inbox, listenTo } from '../support/received.ts';

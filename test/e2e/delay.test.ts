@@ -3,7 +3,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePort } from '../../src/cli/processes.ts';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, post, startAppEngine, startFunction } from '../support/deployables.ts';
 import { isOfficial } from '../support/official.ts';

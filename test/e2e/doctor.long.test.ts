@@ -18,7 +18,7 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { context } from '../support/memory-fifo-processes.ts';
@@ -75,7 +75,7 @@ async function doctor(more: Record<string, string>, ...args: string[]): Promise<
 }
 
 /** Doctor finds these things, the command of each is run as it stands, and doctor finds nothing more. */
-async function mended(things: readonly string[], more: Record<string, string>, ...args: string[]): Promise<void> {
+async function withWorkarounds(things: readonly string[], more: Record<string, string>, ...args: string[]): Promise<void> {
   const before = await doctor(more, ...args);
   expect([before.code, before.findings.map(({ what }) => what)]).toEqual([1, things]);
   for (const { command } of before.findings) {
@@ -87,13 +87,13 @@ async function mended(things: readonly string[], more: Record<string, string>, .
 
 test('topics and subscriptions that are missing are made by the commands that it names', async () => {
   const more = { DEAD_LETTER_TOPIC: 'letters', SINK: 'topic:out', SUBSCRIPTION: 'orders' };
-  await mended(['topic letters', 'topic orders', 'topic out', 'subscription orders'], more);
+  await withWorkarounds(['topic letters', 'topic orders', 'topic out', 'subscription orders'], more);
 });
 
 test('a queue that is missing is made, and one that is paused goes on', async () => {
-  await mended([`queue ${queue}`], { TASK_QUEUES: queue });
+  await withWorkarounds([`queue ${queue}`], { TASK_QUEUES: queue });
   await tasks.pauseQueue({ name: queue });
-  await mended([`queue ${queue}`], { TASK_QUEUES: queue });
+  await withWorkarounds([`queue ${queue}`], { TASK_QUEUES: queue });
 });
 
 test('indexes that the emulator lacks, and a setting that no program takes, are mended in the same shell', async () => {
@@ -139,7 +139,7 @@ test('a subscription that fits no consumer in order is changed, and made anew wh
   await steps.createSubscription('ordered', { retryPolicy, enableMessageOrdering: true });
   const more = { FIFO_EARLY: 'nack', DEDUP_TTL_SECONDS: '8640000' };
   const both = ['--subscription', 'steps', '--subscription', 'ordered'];
-  await mended(['subscription steps', 'subscription ordered'], more, ...both);
+  await withWorkarounds(['subscription steps', 'subscription ordered'], more, ...both);
 });
 
 test('streams that wait for a relay, a sweep, an operator or a lost number go on by the commands that it names', async () => {
@@ -176,7 +176,7 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
 
   const swept = createHttpServer((_, response) => void fifo.sweep('forgotten').then(() => response.end()));
   const PORT = String(await listening(swept));
-  await mended(['relay', `stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap'], { PORT });
+  await withWorkarounds(['relay', `stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap'], { PORT });
   expect(handled).toEqual(['remade', 'forgotten']);
   swept.close();
 });

@@ -9,7 +9,7 @@ import { queue } from '../../examples/setting.ts';
 import { freePort } from '../../src/cli/processes.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { ack } from '../../src/shared/core/delivery.ts';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { root, textOf } from '../rules/source.ts';
 import { type Backend, startBackend } from '../support/backend.ts';

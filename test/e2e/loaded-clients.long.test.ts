@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { post, pushBody, startAppEngine, startFunction } from '../support/deployables.ts';
 import { startRedisServer } from '../support/redis-server.ts';
 
@@ -134,8 +134,8 @@ test('the bundled library gets one token of a metadata server for all calls, whi
   const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const program = written(
     'token.mjs',
-    `import { preferBundledClients } from '../src/shell/packages.ts';
-    import { defaultCredentials, restAt } from '../src/shell/rest/calls.ts';
+    `import { preferBundledClients } from '../src/shared/packages.ts';
+    import { defaultCredentials, restAt } from '../src/shared/google/rest.ts';
     preferBundledClients(import.meta.dirname + '/../dist/deploy/functions');
     const rest = restAt('http://${host}', defaultCredentials('scope'));
     for (const { sent } of await Promise.all([1, 2].map(() => rest({ path: 'call', again: [] })))) console.log(sent);`,

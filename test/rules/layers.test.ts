@@ -4,14 +4,14 @@ import { type Import, importsOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, t
 /** From the inside out; the layer of a file is its folder. */
 const layers = {
   core: /^src\/shared\/core\//,
-  feature: /^src\/shared\/(dedup|fifo|delay|outbox|keys)\//,
-  backend: /^src\/(shared\/((firestore|redis|google)\/|(calendar|otel)\.ts)|documents\/)/,
+  feature: /^src\/shared\/(dedup|fifo|delay|outbox|keys|redrive|store)\//,
+  backend: /^src\/(shared\/((firestore|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
   transport: /^src\/(shared\/transports|express)\//,
   entry: /^src\/entry\//,
   connect: /^src\/connect\//,
   emulator: /^src\/emulator\//,
   testing: /^src\/testing\//,
-  shell: /^(src\/shell|functions|appengine)\//,
+  shell: /^(src\/runtime|functions|appengine)\//,
   console: /^src\/console\//,
   command: /^src\/cli\//,
   demo: /^demo\//,

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { renderApi } from '../../scripts/api.ts';
 import { findReaders, options, pages, renderPage, tablesOf } from '../../scripts/readme.ts';
 import { variablesIn } from '../../scripts/settings-read.ts';
+import { settings } from '../../src/runtime/settings.ts';
 import { errorCodes } from '../../src/shared/core/errors.ts';
-import { settings } from '../../src/shell/settings.ts';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
 const files = ourFiles();
@@ -162,7 +162,7 @@ describe('a variable counts as read', () => {
 });
 
 test('no deployable replays results, so that none needs to know how large they may be', () => {
-  const code = ['functions', 'appengine', 'src/shell'].flatMap((folder) => ourFiles(folder)).map(textOf);
+  const code = ['functions', 'appengine', 'src/runtime'].flatMap((folder) => ourFiles(folder)).map(textOf);
   expect(code.filter((text) => /\breplay\b/.test(text))).toEqual([]);
   expect(code.length).toBeGreaterThan(10);
 });

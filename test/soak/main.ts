@@ -15,7 +15,7 @@ import { connect } from '../../src/connect/connect.ts';
 import { createPublisher } from '../../src/shared/core/publishing.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
-import { cloudTasksClient } from '../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { startRedisServer } from '../support/redis-server.ts';
 import { seed as defaultSeed, seedOf } from '../support/seed.ts';
 import { until } from '../support/until.ts';

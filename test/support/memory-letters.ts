@@ -1,5 +1,5 @@
 import type { Publisher } from '../../src/shared/core/ports.ts';
-import type { Letter, LetterBox } from '../../src/shell/redrive/letter-box.ts';
+import type { Letter, LetterBox } from '../../src/shared/redrive/letter-box.ts';
 
 /** Dead letters of this process: a topic to publish them, and the box that hands them out as long as they are not acked. */
 export type MemoryLetters = LetterBox & {

@@ -1,10 +1,10 @@
-import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
-import { bare, readOptions } from '../../shared/core/options.ts';
+import { readSettings, settings } from '../../runtime/settings.ts';
+import { errorCodeOf, invalid, textOf } from '../../shared/core/errors.ts';
+import { bare, type Environment, readOptions } from '../../shared/core/options.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { delayOptions } from '../../shared/delay/options.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
-import { type Environment, invalid, readSettings, settings } from '../../shell/settings.ts';
 import type { WrongSetting } from './facts.ts';
 
 /** Every setting, with its default where the variable is wrong, and what is wrong with each of these. */

@@ -1,8 +1,8 @@
 import { parseArgs } from 'node:util';
+import { topicName } from '../../runtime/settings.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
-import type { Case } from '../../shell/redrive/case.ts';
-import { isReason, type Reason, reasons } from '../../shell/redrive/reasons.ts';
-import { topicName } from '../../shell/settings.ts';
+import type { Case } from '../../shared/redrive/case.ts';
+import { isReason, type Reason, reasons } from '../../shared/redrive/reasons.ts';
 import { UsageError } from '../failure.ts';
 import { redriveFlags as flags } from '../words.ts';
 

@@ -1,4 +1,4 @@
-import type { Case } from '../../shell/redrive/case.ts';
+import type { Case } from '../../shared/redrive/case.ts';
 
 const unprintable = /[\p{C}\p{Z}]/gu;
 

@@ -73,7 +73,7 @@ async function published(view: View, form: URLSearchParams): Promise<Outcome> {
 async function makeQueue({ settings, place }: View, { tasks }: Emulator): Promise<void> {
   const name = settings.TASK_QUEUES.split(',')[0] || `projects/${place.project}/locations/local/queues/ptk`;
   if (tasks.queues().some((queue) => queue.name === name)) return;
-  const { cloudTasksClient } = await import('../../shared/google/tasks.ts');
+  const { cloudTasksClient } = await import('../../shared/google/tasks-client.ts');
   const client = cloudTasksClient(place.project, tasks.address);
   await client.createQueue({ parent: name.slice(0, name.indexOf('/queues/')), queue: { name } }).finally(() => client.close());
 }

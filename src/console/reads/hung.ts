@@ -1,7 +1,7 @@
 import type { QueryDocumentSnapshot } from '@google-cloud/firestore';
 import { isReadable } from '../../shared/core/records.ts';
+import type { LongRun } from '../../shared/dedup/long-runs.ts';
 import { storedOf } from '../../shared/firestore/records.ts';
-import type { LongRun } from '../../shell/long-runs.ts';
 import type { Reading } from './reading.ts';
 import type { Some } from './sources.ts';
 import { consumerIn } from './streams.ts';

@@ -4,7 +4,7 @@ import { isReadable } from '../../shared/core/records.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { storedOf } from '../../shared/firestore/records.ts';
 import type { RedisClient } from '../../shared/redis/client.ts';
-import { duplicatesInRedis } from '../../shell/duplicates.ts';
+import { duplicatesInRedis } from '../../shared/redis/duplicates.ts';
 import { type HungRow, readHung } from './hung.ts';
 import { createReading, type Reading } from './reading.ts';
 import type { Answer, Some, Sources } from './sources.ts';

@@ -1,6 +1,6 @@
 import type { DocumentReference, DocumentSnapshot, Query, QueryDocumentSnapshot, Timestamp } from '@google-cloud/firestore';
 import { malformed } from '../../shared/core/errors.ts';
-import { mended } from '../../shared/firestore/client.ts';
+import { withWorkarounds } from '../../shared/firestore/internals.ts';
 import { storeError, unchangedSince, versionOf } from '../../shared/firestore/records.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import type { Answer, Count, Some, Sources } from './sources.ts';
@@ -19,7 +19,7 @@ export type Reading = ReturnType<typeof createReading>;
 
 /** What is read for one answer: it counts the documents, and tells the store's clock. Whatever it calls @throws STORE_UNAVAILABLE */
 export function createReading({ db, prefix, clock }: Sources) {
-  mended(db);
+  withWorkarounds(db);
   let reads = 0;
   let storeMs: number | undefined;
   let lacksIndex = false;

@@ -45,6 +45,8 @@ export function errorCodeOf(error: unknown): ErrorCode | undefined {
   return typeof code === 'string' && Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : undefined;
 }
 
+export const invalid = (message: string): ToolkitError => new ToolkitError('INVALID_SETTINGS', message);
+
 export const malformed = (message: string): ToolkitError => new ToolkitError('MALFORMED_MESSAGE', message);
 
 /** What `JSON.parse` tells of the text that it was given: a payload, where a handler calls it. */

@@ -1,4 +1,4 @@
-import { ToolkitError } from './errors.ts';
+import { invalid } from './errors.ts';
 
 /** What each part must have, and who makes such a one. */
 const kinds = {
@@ -21,8 +21,6 @@ const kinds = {
 } as const;
 
 type Kind = keyof typeof kinds;
-
-const invalid = (message: string): ToolkitError => new ToolkitError('INVALID_SETTINGS', message);
 
 export const nameOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value);
 

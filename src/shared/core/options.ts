@@ -1,5 +1,8 @@
 import { ToolkitError } from './errors.ts';
 
+/** Environment variables, as `process.env` has them. */
+export type Environment = Readonly<Record<string, string | undefined>>;
+
 /** The only place where a default, a range, an environment name and a sentence of an option are written. */
 export type OptionTable = Readonly<Record<string, NumberOption>>;
 export type NumberOption = {
@@ -38,7 +41,7 @@ export function bare(text: string): string {
 export function readOptions<Table extends OptionTable>(
   table: Table,
   explicit: Partial<Options<Table>> = {},
-  environment: Readonly<Record<string, string | undefined>> = {},
+  environment: Environment = {},
 ): Options<Table> {
   const values: Record<string, number> = {};
   for (const [name, option] of Object.entries(table)) {

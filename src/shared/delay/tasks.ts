@@ -135,3 +135,6 @@ function decodeMessage(encoded: unknown): OutgoingMessage {
   if (bytes.toString('base64') !== data) throw malformed('the data of the task body is missing or no base64');
   return { data: bytes, ...checkedHead(head, 'the task body') };
 }
+
+/** What a task calls: `POST /tasks/release` of an App Engine service (the default service if absent), or of a URL, with an OIDC token for that URL. */
+export type ReleaseTarget = { readonly service?: string | undefined } | { readonly url: string; readonly account: string };

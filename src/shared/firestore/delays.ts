@@ -4,7 +4,7 @@ import type { Clock } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DelayLedger, DelayRecord, DelayState } from '../delay/ledger.ts';
 import type { Histogram, LatenessStore } from '../delay/status.ts';
-import { mended } from './client.ts';
+import { withWorkarounds } from './internals.ts';
 import { firestoreRecordStore, guarded, storedOf } from './records.ts';
 
 /** A document's id as a query names it, written out: a client takes no `FieldPath` of a second copy of its package. */
@@ -62,7 +62,7 @@ const latenessKeepMs = 8 * 86_400_000;
  * const lateness = createLateness({ store: firestoreLatenessStore(firestoreClient()), system, log });
  */
 export function firestoreLatenessStore(db: Firestore, prefix = ''): LatenessStore {
-  mended(db);
+  withWorkarounds(db);
   const collection = db.collection(`${prefix}ptk-lateness`);
   return {
     put: ({ counter, hourAtMs, counts }) =>

@@ -3,7 +3,7 @@ import { ToolkitError } from '../core/errors.ts';
 import type { Clock, PayloadRef, PayloadStore } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { chunkBytes, chunkId, chunksAtOnce, chunksOf, isPayload } from '../delay/payloads.ts';
-import { mended } from './client.ts';
+import { withWorkarounds } from './internals.ts';
 import { expiryOf, guarded, unlessConflict } from './records.ts';
 
 /** Workers that write a chunk at the same time write the same bytes, so a second try nearly always settles it. */
@@ -21,7 +21,7 @@ type Chunk = { readonly v: 1; readonly bytes: Buffer; readonly sha256: string; r
  * const payloads = firestorePayloadStore(firestoreClient(), system.clock);
  */
 export function firestorePayloadStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): PayloadStore {
-  mended(db);
+  withWorkarounds(db);
   const collection = db.collection(`${prefix}ptk-payloads`);
   const documentOf = (ref: PayloadRef, chunk: number) => collection.doc(chunkId(ref, chunk));
 

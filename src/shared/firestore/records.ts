@@ -1,9 +1,9 @@
-import { type DocumentSnapshot, type Firestore, Timestamp, type WriteBatch } from '@google-cloud/firestore';
+import type { DocumentSnapshot, Firestore, Timestamp, WriteBatch } from '@google-cloud/firestore';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import { mended } from './client.ts';
+import { withWorkarounds } from './internals.ts';
 
 /**
  * A collection of records. The client is the caller's: connected, and closed by the caller. A put also throws REFUSED, for a record that
@@ -21,7 +21,7 @@ export function firestoreRecordStore<R extends Revised>(
   beside?: (batch: WriteBatch) => void,
   clearsExpiry = false,
 ): RecordStore<R> {
-  mended(db);
+  withWorkarounds(db);
   const records = db.collection(collection);
   const documentOf = (key: string) => records.doc(key);
   const get = async (key: string) => recordOf<R>(await guarded(() => documentOf(key).get()));
@@ -140,13 +140,7 @@ export const attributesOf = (stored: Attributes): Attributes => renamed(stored, 
 
 export const versionOf = (updateTime: Timestamp): Version => `${updateTime.seconds}.${updateTime.nanoseconds}`;
 
-/** @param Instant of the client that takes it: it refuses the class of a second copy of the package as a precondition */
-export function instantOf(version: Version, Instant: typeof Timestamp = Timestamp): Timestamp {
-  return instantIn(version, Instant);
-}
-
-/** Without that default, which would have every deployable load the package. */
-function instantIn(version: Version, Instant: typeof Timestamp): Timestamp {
+export function instantIn(version: Version, Instant: typeof Timestamp): Timestamp {
   const [seconds = '0', nanoseconds = '0'] = version.split('.');
   return new Instant(Number(seconds), Number(nanoseconds));
 }

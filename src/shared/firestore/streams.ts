@@ -8,7 +8,7 @@ import { type Counter, type CounterState, carriedBy, counterFault, type Entry, t
 import { outboxOptions } from '../outbox/options.ts';
 import { delayedIdOf, entryIdOf, type PendingEntry, type StreamStore } from '../outbox/store.ts';
 import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.ts';
-import { mended } from './client.ts';
+import { withWorkarounds } from './internals.ts';
 import { attributesOf, committed, fieldsOf, guarded, storedAttributes, storedOf, unchangedSince, unlessConflict } from './records.ts';
 import { instantOfCommit, storeClock } from './store-clock.ts';
 
@@ -29,7 +29,7 @@ const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody
  * const outbox = createOutbox({ streams: firestoreStreamStore(db, system.clock), system });
  */
 export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): StreamStore<Transaction> {
-  mended(db);
+  withWorkarounds(db);
   const { nowMs: storeMs, asked } = storeClock(clock);
   const outbox = db.collection(`${prefix}ptk-outbox`);
   const pendingOnes = outbox.where('state', '==', 'pending');

@@ -4,8 +4,8 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
 import type { FifoTransactions, Step } from '../fifo/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import { mended } from './client.ts';
 import { parkedFields, parkedId } from './fifo.ts';
+import { withWorkarounds } from './internals.ts';
 import {
   fieldsOf,
   firestoreRecordStore,
@@ -68,7 +68,7 @@ type Write = { readonly name: PropertyKey; readonly args: readonly unknown[] };
  * const inboxFifo = createInboxFifo({ store, transactions, inbox, deadLetters, consumer: 'billing', system, log });
  */
 export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): FifoTransactions<Transaction> {
-  mended(db);
+  withWorkarounds(db);
   const park = db.collection(`${prefix}ptk-parked`);
   const lost = Symbol('another transaction won');
   return {

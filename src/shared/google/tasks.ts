@@ -1,8 +1,8 @@
-import { CloudTasksClient } from '@google-cloud/tasks';
-import * as grpc from '@grpc/grpc-js';
+import type * as grpc from '@grpc/grpc-js';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import type { QueueState, Scheduler, System, Task, TaskName } from '../core/ports.ts';
 import { jittered, pause } from '../core/time.ts';
+import type { ReleaseTarget } from '../delay/tasks.ts';
 import { codeOf, grpcCode, keepalive } from './grpc.ts';
 
 /** Codes after which a task is created again, under the same name: the client never does that by itself. */
@@ -12,23 +12,12 @@ const retryPauseMs = 200;
 /** The service refuses a deadline more than 30 s ahead (`docs/facts.md` C.1). */
 const callTimeoutMs = 10_000;
 
-/**
- * A client whose dead connections are replaced in time: `cloudTasksClient('my-project', process.env.CLOUD_TASKS_EMULATOR_HOST)`.
- * @param emulatorHost `host:port`; the client itself knows no such variable
- */
-export function cloudTasksClient(projectId: string, emulatorHost: string | undefined): CloudTasksClient {
-  return new CloudTasksClient(tasksSettings(projectId, emulatorHost, grpc));
-}
-
 /** @param own the copy of gRPC that the client is to speak by: it takes no credentials of another */
 export function tasksSettings(projectId: string, emulatorHost: string | undefined, own: Omit<typeof grpc, 'default'>) {
   if (!emulatorHost) return { projectId, ...keepalive };
   const [apiEndpoint = '', port] = emulatorHost.split(':');
   return { projectId, apiEndpoint, port: Number(port), grpc: own, sslCreds: own.credentials.createInsecure() };
 }
-
-/** Who is called: `POST /tasks/release` of an App Engine service, the default one when absent, or of a URL, with an OIDC token for it. */
-export type ReleaseTarget = { readonly service?: string | undefined } | { readonly url: string; readonly account: string };
 
 /** What is called of a `CloudTasksClient` of `@google-cloud/tasks`: by shape, so that one of another version fits, or of a second copy of the package. */
 export type TasksClient = {

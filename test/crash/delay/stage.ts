@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { PubSub } from '@google-cloud/pubsub';
 import { type FaultRule, type ManualTime, manualTime, startEmulator } from '../../../src/emulator/server.ts';
-import { cloudTasksClient } from '../../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../../src/shared/google/tasks-client.ts';
 import { until } from '../../support/until.ts';
 import { type Front, openFront } from './front.ts';
 import { cellOfKey, location, projectId, queues, startAtMs, topics, type WorkerPlan } from './plan.ts';

@@ -2,7 +2,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub, type v1 } from '@google-cloud/pubsub';
 import { type PublishingClient, pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
-import { cloudTasksClient } from '../../../src/shared/google/tasks.ts';
+import { cloudTasksClient } from '../../../src/shared/google/tasks-client.ts';
 import { hangMs } from '../../support/until.ts';
 import { createDelaying, type Delaying } from './delaying.ts';
 import { goOnPath, type Line, landPath, projectId, type Task, taskHeader, type WorkerPlan } from './plan.ts';

@@ -1,7 +1,7 @@
 import { redriveCommandOf } from '../../../src/cli/redrive/input.ts';
+import { lineLog } from '../../../src/runtime/log.ts';
+import { readSettings } from '../../../src/runtime/settings.ts';
 import { textOf as errorText } from '../../../src/shared/core/errors.ts';
-import { lineLog } from '../../../src/shell/log.ts';
-import { readSettings } from '../../../src/shell/settings.ts';
 import { alignersOf, type Comparison, comparisonsIn, metrics, monitored } from './metrics.ts';
 import { blockOf, type Fields, type Rule, textOf, type World } from './world.ts';
 

@@ -1,9 +1,9 @@
+import { readSettings, settings } from '../../../src/runtime/settings.ts';
 import { type OptionTable, readOptions } from '../../../src/shared/core/options.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { delayOptions } from '../../../src/shared/delay/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';
 import { outboxOptions } from '../../../src/shared/outbox/options.ts';
-import { readSettings, settings } from '../../../src/shell/settings.ts';
 import { type Deployable, deployedIn } from './deployables.ts';
 import type { Rule } from './world.ts';
 

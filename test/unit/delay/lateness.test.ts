@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
+import { lineLog } from '../../../src/runtime/log.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { latenessBoundsMs } from '../../../src/shared/core/metrics.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
 import type { Histogram, LatenessHour, LatenessStore } from '../../../src/shared/delay/status.ts';
 import { counted, countOf, createLateness, merged, quantileMs } from '../../../src/shared/delay/status.ts';
 import { readHistogram } from '../../../src/shared/firestore/delays.ts';
-import { lineLog } from '../../../src/shell/log.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryLatenessStore } from '../../../src/testing/memory-delays.ts';
 import { gate, manualSystem } from '../../support/manual-system.ts';

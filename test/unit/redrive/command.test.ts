@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { isChosen, redriveCommandOf } from '../../../src/cli/redrive/input.ts';
 import { jsonOf, listHeader, listRowOf } from '../../../src/cli/redrive/table.ts';
-import { caseOf } from '../../../src/shell/redrive/case.ts';
+import { caseOf } from '../../../src/shared/redrive/case.ts';
 import { givenUp } from '../../support/given-up.ts';
 
 const publishedMs = Date.UTC(2026, 0, 1);

@@ -3,7 +3,7 @@ import { header, rowOf } from '../../../src/cli/redrive/table.ts';
 import { type ErrorCode, ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { Redrive } from '../../../src/shared/dedup/redrive.ts';
-import type { Letter } from '../../../src/shell/redrive/letter-box.ts';
+import type { Letter } from '../../../src/shared/redrive/letter-box.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { keyed, recordId, redriving, withConflict } from '../../support/memory-redriving.ts';
 

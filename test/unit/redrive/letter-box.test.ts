@@ -1,6 +1,7 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import { expect, test } from 'vitest';
-import { type Held, letterBox } from '../../../src/shell/redrive/letter-box.ts';
+import { letterBox } from '../../../src/shared/google/letter-box.ts';
+import type { Held } from '../../../src/shared/redrive/letter-box.ts';
 import { keyed, redriving } from '../../support/memory-redriving.ts';
 
 test('letters are given back by as many requests as Pub/Sub takes their ids in', async () => {

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { createSink } from '../../../functions/sink.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
-import { createSink } from '../../../src/shell/sink.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/manual-system.ts';

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { RedriveParts } from '../../../src/shell/redrive/redriving.ts';
+import type { RedriveParts } from '../../../src/shared/redrive/redriving.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 import { keyed, recordId, redriving, withConflict } from '../../support/memory-redriving.ts';

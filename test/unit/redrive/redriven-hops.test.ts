@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
+import { createSink } from '../../../functions/sink.ts';
 import type { VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { KeyRules } from '../../../src/shared/dedup/dedup.ts';
 import { attributeKey } from '../../../src/shared/keys/keys.ts';
+import { redrive } from '../../../src/shared/redrive/redriving.ts';
 import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
-import { redrive } from '../../../src/shell/redrive/redriving.ts';
-import { createSink } from '../../../src/shell/sink.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { context, dedupWorkers } from '../../support/memory-dedup-workers.ts';
 import { memoryLetters } from '../../support/memory-letters.ts';

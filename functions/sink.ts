@@ -1,0 +1,117 @@
+import { existsSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { topicName, withoutSecret } from '../src/runtime/settings.ts';
+import { anySignal, type Context, type Handler } from '../src/shared/core/delivery.ts';
+import { invalid, ToolkitError, textOf } from '../src/shared/core/errors.ts';
+import { dedupKeyOf, hash } from '../src/shared/core/message.ts';
+import { forwarded } from '../src/shared/core/onward.ts';
+import type { Publisher } from '../src/shared/core/ports.ts';
+import type { Reconcile } from '../src/shared/dedup/run.ts';
+import { envelopeOf } from '../src/shared/transports/push.ts';
+
+const sinkTimeoutMs = 60_000;
+
+/**
+ * The handler that `SINK` names.
+ * @param folder the deployable's own; modules are relative to it
+ * @param keyForm the setting `SINK_IDEMPOTENCY_KEY`
+ * @throws INVALID_SETTINGS
+ */
+export async function createSink<C extends Context>(
+  sink: string,
+  publisher: Publisher,
+  folder: string,
+  keyForm = 'plain',
+): Promise<Handler<C>> {
+  const [, scheme = '', target = ''] = /^([a-z]+):(.+)$/s.exec(sink) ?? [];
+  if (scheme === 'topic' && topicName.test(target)) return topicSink(publisher, target);
+  if (scheme === 'https' || scheme === 'http') return httpSink(sink, keyForm === 'quoted');
+  if (scheme === 'module') return moduleSink(target, folder);
+  throw invalid(`SINK is "${withoutSecret(sink)}"; it must be topic:NAME, https://… or module:./path.js`);
+}
+
+function topicSink(publisher: Publisher, topic: string): Handler {
+  return async (message, context) => {
+    await publisher.publish(topic, [forwarded(message, context.idempotencyKey ?? dedupKeyOf(message))]);
+  };
+}
+
+const loopback = new Set(['localhost', '127.0.0.1', '[::1]']);
+
+/** What services take of an idempotency key at most; that of `pubsub-toolkit/express` is one of them. */
+const mostKeyChars = 255;
+
+/** Percent-encoding leaves nothing that a string of RFC 8941 must escape: in quotes it is one, and without them the same key. */
+function idempotencyHeader(key: string, isQuoted: boolean): string {
+  const encoded = encodeURIComponent(key);
+  const fitting = encoded.length > mostKeyChars ? `sha256:${hash(key)}` : encoded;
+  return isQuoted ? `"${fitting}"` : fitting;
+}
+
+/**
+ * Answers of 4xx that say nothing for good about the message: who asks, where, when, and 409 that the first try under its idempotency key is still
+ * under way, or that its place is taken for now.
+ */
+const mayPass: readonly number[] = [401, 403, 404, 408, 409, 421, 423, 425, 429];
+
+/**
+ * The push envelope as it came. 2xx: processed; a 4xx that is about the message, and does not say when to ask again, refuses it for good; any
+ * other answer may pass.
+ */
+function httpSink(sink: string, isQuoted: boolean): Handler {
+  const url = URL.canParse(sink) ? new URL(sink) : undefined;
+  if (!url || url.username || url.password)
+    throw invalid(`SINK is "${withoutSecret(sink)}", which is no URL without user name and password`);
+  if (url.protocol === 'http:' && !loopback.has(url.hostname))
+    throw invalid(`SINK is "${withoutSecret(sink)}"; http:// is allowed for loopback only`);
+  return async (message, context) => {
+    const signal = anySignal(context.signal, AbortSignal.timeout(sinkTimeoutMs));
+    const headers = {
+      'content-type': 'application/json',
+      'idempotency-key': idempotencyHeader(context.idempotencyKey ?? dedupKeyOf(message), isQuoted),
+    };
+    const response = await fetch(url, {
+      method: 'POST',
+      headers,
+      body: JSON.stringify(envelopeOf(message)),
+      signal,
+      redirect: 'manual',
+    }).catch((error: unknown) => {
+      throw new ToolkitError('SERVICE_UNAVAILABLE', `the sink ${url.origin} gave no answer: ${textOf(error)}`, error);
+    });
+    await response.body?.cancel();
+    if (response.ok) return;
+    const { status, headers: answered } = response;
+    const isRefused = status >= 400 && status < 500 && !mayPass.includes(status) && !answered.has('retry-after');
+    throw new ToolkitError(isRefused ? 'REFUSED' : 'SERVICE_UNAVAILABLE', `the sink ${url.origin} answered ${status}`);
+  };
+}
+
+async function moduleSink<C extends Context>(path: string, folder: string): Promise<Handler<C>> {
+  const { default: handler } = await loadModule(path, folder);
+  if (typeof handler !== 'function') throw invalid(`SINK names the module ${path}, whose default export is no handler function`);
+  return handler as Handler<C>;
+}
+
+/**
+ * The export `reconcile` of a module sink; undefined where there is none.
+ * @throws INVALID_SETTINGS
+ */
+export async function sinkReconcile(sink: string, folder: string): Promise<Reconcile | undefined> {
+  const path = /^module:(.+)$/s.exec(sink)?.[1];
+  if (path === undefined) return undefined;
+  const { reconcile } = await loadModule(path, folder);
+  if (reconcile !== undefined && typeof reconcile !== 'function')
+    throw invalid(`SINK names the module ${path}, whose export reconcile is no function`);
+  return reconcile as Reconcile | undefined;
+}
+
+async function loadModule(path: string, folder: string): Promise<{ readonly default?: unknown; readonly reconcile?: unknown }> {
+  const file = resolve(folder, path);
+  if (!existsSync(file) || !statSync(file).isFile())
+    throw invalid(`SINK names the module ${path}, which is not in the deployable's folder`);
+  const module = await import(pathToFileURL(file).href);
+  // TypeScript compiles the exports of a module to members of CommonJS's one export.
+  return Object(module.default).__esModule ? module.default : module;
+}

@@ -1,0 +1,42 @@
+import type { Firestore, Transaction } from '@google-cloud/firestore';
+import { errorCodeOf } from '../core/errors.ts';
+import type { Clock } from '../core/ports.ts';
+import { codeOf } from '../google/grpc.ts';
+import type { Store } from '../store/store.ts';
+import { firestoreDelayLedger, firestoreLatenessStore } from './delays.ts';
+import { duplicatesInFirestore } from './duplicates.ts';
+import { firestoreFifoStore } from './fifo.ts';
+import { firestorePayloadStore } from './payloads.ts';
+import { firestoreRecordStore, storeError } from './records.ts';
+import { firestoreStreamStore } from './streams.ts';
+import { firestoreDelayTransactions } from './task-marks.ts';
+import { firestoreFifoTransactions, firestoreInbox, hasWritten } from './transactions.ts';
+
+/**
+ * The store on Firestore. It has no `migrate` and no `expire`: Terraform creates the indexes, and TTL policies delete expired documents.
+ * @param prefix put in front of every collection's name
+ */
+export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): Store<Transaction> {
+  const keys = `${prefix}ptk-dedup`;
+  return {
+    records: firestoreRecordStore(db, clock, keys),
+    location: `${db.databaseId}/${prefix}`,
+    duplicates: duplicatesInFirestore(() => db, prefix),
+    inbox: firestoreInbox(db, clock, keys),
+    cursors: firestoreFifoStore(db, clock, prefix),
+    cursorTransactions: firestoreFifoTransactions(db, clock, prefix),
+    streams: firestoreStreamStore(db, clock, prefix),
+    relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
+    delays: firestoreDelayLedger(db, clock, prefix),
+    delayTransactions: firestoreDelayTransactions(db, clock, prefix),
+    payloads: firestorePayloadStore(db, clock, prefix),
+    lateness: firestoreLatenessStore(db, prefix),
+    transaction: (work) =>
+      db.runTransaction(work).catch((error: unknown) => {
+        throw errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
+      }),
+    canRead: (transaction) => !hasWritten(transaction),
+    // Every deployable may read this collection; the document need not exist.
+    ready: () => db.collection(keys).doc('ready').get(),
+  };
+}

@@ -1,0 +1,62 @@
+import type { Firestore, Timestamp, Transaction } from '@google-cloud/firestore';
+import type { Clock } from '../core/ports.ts';
+import { isReadable } from '../core/records.ts';
+import { type DelayRecord, keepMsOf, ledgerKeyOf } from '../delay/ledger.ts';
+import type { ReleaseTarget } from '../delay/tasks.ts';
+import type { DelayTransactions, TaskMark } from '../delay/transactional.ts';
+import { withKeyHash } from './delays.ts';
+import { withWorkarounds } from './internals.ts';
+import { fieldsOf, guarded, recordOf, unchangedSince, unlessConflict, versionSeen } from './records.ts';
+import { storeClock } from './store-clock.ts';
+
+/** The ledger in transactions, with marks in `ptk-untasked`; both names with the prefix given. */
+export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DelayTransactions<Transaction> {
+  withWorkarounds(db);
+  const entryOf = (key: string) => db.collection(`${prefix}ptk-delays`).doc(key);
+  const marks = db.collection(`${prefix}ptk-untasked`);
+  const versions = new WeakMap<TaskMark, string>();
+  const { nowMs: storeMs, asked } = storeClock(clock);
+  return {
+    nowMs: storeMs,
+    async lookWithin(transaction, keys) {
+      const snapshots = await transaction.getAll(...keys.map(entryOf));
+      return snapshots.map((snapshot) => ({ nowMs: snapshot.readTime.toMillis(), stored: recordOf<DelayRecord>(snapshot) }));
+    },
+    setWithin(transaction, record, markId, dueAtMs, release) {
+      const named = release && { release: releaseIn(release) };
+      const key = ledgerKeyOf(record.id);
+      transaction.set(entryOf(key), fieldsOf(withKeyHash(record), clock, keepMsOf(record)));
+      transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named });
+    },
+    async marks(nowMs, limit) {
+      const due = marks.where('dueAt', '<=', new Date(nowMs)).orderBy('dueAt').limit(limit);
+      const { docs } = await asked(() => due.get());
+      return docs.flatMap((document) => {
+        const { v, entry, attempts, release: target } = document.data();
+        if (!isReadable({ v })) return [];
+        const mark = {
+          id: document.id,
+          entryKey: String(entry),
+          attempts: Number(attempts),
+          ...(target && { release: releaseIn(target) }),
+        };
+        versions.set(mark, versionSeen(db, document.updateTime));
+        return [mark];
+      });
+    },
+    async claim(mark, dueAtMs) {
+      const unchanged = unchangedSince(db, versions.get(mark) ?? '');
+      const change = { dueAt: new Date(dueAtMs), attempts: mark.attempts + 1 };
+      return (await unlessConflict(() => marks.doc(mark.id).update(change, unchanged))) !== undefined;
+    },
+    unmark: (id) => guarded(async () => void (await marks.doc(id).delete())),
+    watch(fromMs, onNext, onError) {
+      const next = marks.where('dueAt', '>=', new Date(fromMs)).orderBy('dueAt').limit(1);
+      return next.onSnapshot(({ docs: [first] }) => onNext((first?.get('dueAt') as Timestamp | undefined)?.toMillis()), onError);
+    },
+  };
+}
+
+/** A release target with exactly the fields that are stored: Firestore refuses `undefined`. */
+const releaseIn = (target: ReleaseTarget): ReleaseTarget =>
+  'url' in target ? { url: target.url ?? '', account: target.account ?? '' } : { service: target.service ?? '' };

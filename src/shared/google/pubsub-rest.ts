@@ -1,0 +1,45 @@
+import type { OutgoingMessage } from '../core/message.ts';
+import { sizeOf } from '../core/message-limits.ts';
+import type { Publisher } from '../core/ports.ts';
+import type { ReadSubscription, SubscriptionMetadata } from '../transports/pubsub-client.ts';
+import { pubsubPublisher } from './pubsub.ts';
+import type { Rest } from './rest.ts';
+
+/** JSON takes up to six times the bytes of a message, and Pub/Sub's limit for a request may count those. */
+const mostBytes = 1_000_000;
+
+const again = ['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURCE_EXHAUSTED', 'UNAVAILABLE', 'UNKNOWN'];
+
+/**
+ * Publishes without Google's client, with the checks and errors of `pubsubPublisher`.
+ * @param byClient takes requests of more than a megabyte, and topics whose names a URL would change
+ */
+export function restPublisher(rest: Rest, projectId: string, byClient: Publisher): Publisher {
+  const client = {
+    publish: async ({ topic, messages }: { readonly topic: string; readonly messages: readonly OutgoingMessage[] }) => [
+      await rest({ path: `${topic}:publish`, body: { messages: messages.map(inJson) }, again }),
+    ],
+  };
+  const byRest = pubsubPublisher({ isOpen: true, projectId, getClientAsync_: async () => client });
+  return { publish: (topic, messages) => (fits(topic, messages) ? byRest : byClient).publish(topic, messages) };
+}
+
+const fits = (topic: string, messages: readonly OutgoingMessage[]): boolean =>
+  !/[%+]/.test(topic) && messages.reduce((sum, message) => sum + sizeOf(message), 0) <= mostBytes;
+
+const inJson = (message: OutgoingMessage) => ({ ...message, data: Buffer.from(message.data).toString('base64') });
+
+/** A subscription as Google's client reads it. */
+export const restSubscription = (rest: Rest, name: string): ReadSubscription => ({
+  name,
+  async getMetadata() {
+    const read = await rest<SubscriptionMetadata>({ path: name, again: ['ABORTED', 'UNAVAILABLE', 'UNKNOWN'] });
+    return [{ ...withDurations(read), retryPolicy: read.retryPolicy && withDurations(read.retryPolicy) }];
+  },
+});
+
+/** JSON spells a duration as `1.5s`. */
+const withDurations = (fields: object): object =>
+  Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [name, /(Duration|Backoff)$/.test(name) ? { seconds: Number.parseFloat(value) } : value]),
+  );

@@ -1,0 +1,50 @@
+import type { PayloadStore, RecordStore } from '../core/ports.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import type { KeepDuplicates } from '../dedup/duplicates.ts';
+import type { InboxStore } from '../dedup/inbox.ts';
+import type { DelayLedger } from '../delay/ledger.ts';
+import type { LatenessStore } from '../delay/status.ts';
+import type { DelayTransactions } from '../delay/transactional.ts';
+import type { FifoStore, FifoTransactions } from '../fifo/store.ts';
+import type { RelayLease } from '../outbox/decide.ts';
+import type { StreamStore } from '../outbox/store.ts';
+
+/** What deduplication needs of a database. Redis and Firestore's REST API offer only this. */
+export interface KeyStore {
+  readonly records: RecordStore<DedupRecord>;
+  readonly duplicates: KeepDuplicates;
+}
+
+/**
+ * Everything that the toolkit keeps in one database. Creating a store sends no request.
+ * @typeParam Transaction the database client's own transaction, which handlers receive and `publish` accepts
+ */
+export interface Store<Transaction> extends KeyStore {
+  /** Equal for two stores exactly if they hold the same data within a project. */
+  readonly location: string;
+  readonly inbox: InboxStore<Transaction>;
+  readonly cursors: FifoStore;
+  readonly cursorTransactions: FifoTransactions<Transaction>;
+  readonly streams: StreamStore<Transaction>;
+  readonly relayLeases: RecordStore<RelayLease>;
+  readonly delays: DelayLedger;
+  readonly delayTransactions: DelayTransactions<Transaction>;
+  readonly payloads: PayloadStore;
+  readonly lateness: LatenessStore;
+  /**
+   * Commits what `work` writes, or nothing if it throws. After a conflict `work` may run again.
+   * @throws the error of `work`; STORE_UNAVAILABLE, and then the commit may have been applied
+   */
+  transaction<T>(work: (transaction: Transaction) => Promise<T>): Promise<T>;
+  /** False once a transaction accepts no more reads. Absent where reads and writes may come in any order. */
+  canRead?(transaction: Transaction): boolean;
+  /** One read that proves that the database answers. @throws the error of the database client */
+  ready(): Promise<unknown>;
+  /** Creates or upgrades the schema; any number of processes may call it at once. Absent where the database has no schema. */
+  migrate?(): Promise<void>;
+  /**
+   * Deletes one batch of expired rows. Absent where the database deletes them itself.
+   * @returns whether more may be left
+   */
+  expire?(): Promise<boolean>;
+}
