@@ -13,7 +13,7 @@ export const pictureOf = (page: Pictured): string => at(`docs/images/console-${p
 export const pictureSources: string = at('docs/images/console.json');
 
 /** What every page is made of. */
-const common = ['look.css', 'layout.ts', 'parts.ts'];
+const common = ['look.css', 'layout.ts', 'view/parts.ts'];
 
 /** The digest of a page's source: a picture that was made of another one is out of date. */
 export function sourceOf(page: Pictured): string {

@@ -1,4 +1,4 @@
-import type { Outgoing } from '../src/connect/connect.ts';
+import type { Outgoing } from '../src/runtime/message.ts';
 import { createPublisher } from '../src/shared/core/publishing.ts';
 import { type Act, minute, type Sent, startMs } from './plan.ts';
 import { type Program, topics } from './process.ts';

@@ -2,11 +2,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
+import type { Delivered, Outgoing, Published } from '../runtime/message.ts';
 import type { Context } from '../shared/core/delivery.ts';
-import type { Message } from '../shared/core/message.ts';
 import type { Options } from '../shared/core/options.ts';
 import type { Log, Meter, RecordStore, Recurrence } from '../shared/core/ports.ts';
-import type { Json } from '../shared/core/publishing.ts';
 import type { DedupRecord } from '../shared/dedup/decide.ts';
 import type { InboxContext } from '../shared/dedup/inbox.ts';
 import type { dedupOptions } from '../shared/dedup/options.ts';
@@ -45,46 +44,6 @@ export type ConnectOptions = {
   readonly relay?: boolean | undefined;
   /** `compact`: messages of streams take half the writes, where you use a key in one stream only (`docs/in-order.md`). */
   readonly numbering?: 'outbox' | 'compact' | undefined;
-};
-
-/** A message to publish. Its body is one of `json`, `text` and `data`. */
-export type Outgoing = {
-  /** Names the message: published again under the same key, it is handled once. Needed in a transaction; made where there is none. */
-  readonly key?: string | undefined;
-  /** What must come in order has one stream: an account, an order. */
-  readonly stream?: string | undefined;
-  readonly json?: Json | undefined;
-  readonly text?: string | undefined;
-  readonly data?: string | ArrayBufferView | ArrayBufferLike | undefined;
-  readonly attributes?: Readonly<Record<string, string>> | undefined;
-  readonly orderingKey?: string | undefined;
-  /** Later: a time from now, or an instant (a `Date`, RFC 3339, or ms since 1970). */
-  readonly delayMs?: number | undefined;
-  readonly deliverAt?: Date | string | number | undefined;
-  /** Of a delayed message: by it the message is cancelled, moved, and replaced by the next one with the same id. */
-  readonly id?: string | undefined;
-};
-
-/** What became of a message that was published. */
-export type Published = {
-  readonly key: string;
-  /** Absent where the relay publishes the message. */
-  readonly messageId?: string;
-  /** The message's number in its stream. */
-  readonly sequence?: number;
-  /** When a delayed message is due. */
-  readonly dueAt?: Date;
-};
-
-/** What `JSON.parse` gives. */
-type Parsed = ReturnType<JSON['parse']>;
-
-/** A message as a handler gets it. */
-export type Delivered = Message & {
-  /** The body as a value. @throws MALFORMED_MESSAGE, which makes the message a dead letter */
-  json<T = Parsed>(): T;
-  /** The body as text. @throws MALFORMED_MESSAGE where it is no UTF-8 */
-  text(): string;
 };
 
 /** How a subscription is handled; every option has a default. */

@@ -1,4 +1,5 @@
 import type { Transaction } from '@google-cloud/firestore';
+import type { Delivered } from '../runtime/message.ts';
 import { delivered } from '../runtime/message.ts';
 import { type KnownSubscription, shortName } from '../runtime/resources.ts';
 import { type Handler, type LayerParts, nack, type VerdictHandler } from '../shared/core/delivery.ts';
@@ -17,7 +18,7 @@ import { firestoreFifoTransactions, firestoreInbox } from '../shared/firestore/t
 import { createOutbox } from '../shared/outbox/outbox.ts';
 import { startPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
-import type { Delivered, SubscribeOptions } from './connect.ts';
+import type { SubscribeOptions } from './connect.ts';
 import { deadLettersOf, noDeadLetters, noTopic } from './dead-letters.ts';
 import type { Base } from './toolkit.ts';
 

@@ -1,5 +1,6 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { Emulator } from '../emulator/server.ts';
+import type { Outgoing } from '../runtime/message.ts';
 import { createPublishing, type Outboxes } from '../runtime/publisher.ts';
 import { checkTopicName, createResources, type Resources } from '../runtime/resources.ts';
 import type { Settings } from '../runtime/settings.ts';
@@ -23,7 +24,7 @@ import { duplicatesInRedis } from '../shared/redis/duplicates.ts';
 import { redisDoneCache, redisRecordStore } from '../shared/redis/records.ts';
 import { watchAbandonedDelays } from './abandoned-delays.ts';
 import { type Clients, type Emulators, openClients } from './clients.ts';
-import type { ConnectOptions, Outgoing, SubscribeOptions, Toolkit } from './connect.ts';
+import type { ConnectOptions, SubscribeOptions, Toolkit } from './connect.ts';
 import { delaysOf } from './delays.ts';
 import { type ReleaseServer, serveReleases } from './emulator-release.ts';
 import type { Later } from './later.ts';

@@ -2,7 +2,7 @@ import { errorCodeOf, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { type Caller, mayAct } from './guard.ts';
 import { sections } from './sections.ts';
-import type { Action, Outcome, View } from './view.ts';
+import type { Action, Outcome, View } from './view/view.ts';
 
 const actions = new Map<string, Action>(sections.flatMap((section) => Object.entries(section.actions ?? {})));
 const looks = new Map<string, Action>(sections.flatMap((section) => Object.entries(section.looks ?? {})));

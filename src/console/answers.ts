@@ -1,6 +1,6 @@
 import type { Clock } from '../shared/core/ports.ts';
 import type { Answer, Sources } from './reads/sources.ts';
-import type { View } from './view.ts';
+import type { View } from './view/view.ts';
 
 /** Viewers of a page refresh it at the same time, and share what was read for one of them. */
 const sharedMs = 5_000;

@@ -15,7 +15,7 @@ import { firestoreDelayLedger } from '../shared/firestore/delays.ts';
 import { firestorePayloadStore } from '../shared/firestore/payloads.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { cloudTasksScheduler } from '../shared/google/tasks.ts';
-import type { Connection } from './view.ts';
+import type { Connection } from './view/view.ts';
 
 export type ConnectionParts = {
   readonly environment: Environment;

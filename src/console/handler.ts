@@ -7,7 +7,7 @@ import { assets } from './assets.ts';
 import { type Caller, mayAct, refusalOf } from './guard.ts';
 import { pageReply, type Reply } from './page.ts';
 import { type Body, readBody } from './reads/body.ts';
-import type { Connection, Cost, View } from './view.ts';
+import type { Connection, Cost, View } from './view/view.ts';
 
 export type HandlerParts = {
   /** Called with the first page: Google's clients take a while to load. */

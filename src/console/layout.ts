@@ -1,6 +1,6 @@
-import { type Html, html, link } from './html.ts';
-import { plural } from './parts.ts';
-import type { Cost, Outcome, Place, Section, View } from './view.ts';
+import { type Html, html, link } from './view/html.ts';
+import { plural } from './view/parts.ts';
+import type { Cost, Outcome, Place, Section, View } from './view/view.ts';
 
 export type Frame = {
   readonly view: View;

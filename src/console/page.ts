@@ -1,8 +1,8 @@
 import { errorCodeOf, failureOf, textOf } from '../shared/core/errors.ts';
-import { type Html, html } from './html.ts';
 import { framed } from './layout.ts';
 import { sections } from './sections.ts';
-import type { Cost, Outcome, Section, View } from './view.ts';
+import { type Html, html } from './view/html.ts';
+import type { Cost, Outcome, Section, View } from './view/view.ts';
 
 /** What a request is answered with. */
 export type Reply = {

@@ -11,7 +11,7 @@ import { outbox } from './pages/outbox.ts';
 import { stream } from './pages/stream.ts';
 import { streams } from './pages/streams.ts';
 import { takeOver } from './pages/take-over.ts';
-import type { Section } from './view.ts';
+import type { Section } from './view/view.ts';
 
 /** Every page, in the order of the menu. */
 export const sections: readonly Section[] = [

@@ -10,7 +10,7 @@ export function consoleOf(emulator: () => Emulator | undefined, hosts: readonly 
   const load = async (): Promise<RequestListener> => {
     const running = emulator();
     if (!running) throw new Error('the emulator is starting');
-    const { emulatorConsole } = await import('../console/pages/emulator-mount.ts');
+    const { emulatorConsole } = await import('../console/emulator-mount.ts');
     return emulatorConsole(running, hosts);
   };
   return (request, response) => {

@@ -1,6 +1,9 @@
 export { type CreatableDocument, type CreateOnceOptions, createOnce } from '../documents/create-once.ts';
 export { firestoreVersionedDocuments } from '../documents/firestore.ts';
-export { firestoreClient, /** @deprecated An inner part, kept for programs that import it. */ instantOf } from '../shared/firestore/client.ts';
+export {
+  firestoreClient,
+  /** @deprecated An inner part, kept for programs that import it. */ instantOf,
+} from '../shared/firestore/client.ts';
 export {
   /** @deprecated An inner part, kept for programs that import it. */ fieldsOf,
   firestoreRecordStore,

@@ -1,9 +1,6 @@
 export {
   type ConnectOptions,
   connect,
-  type Delivered,
-  type Outgoing,
-  type Published,
   type Subscribed,
   type SubscribeOptions,
   type Toolkit,
@@ -11,6 +8,7 @@ export {
 } from '../connect/connect.ts';
 export type { ProcessedEvents } from '../documents/versioned.ts';
 export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
+export type { Delivered, Outgoing, Published } from '../runtime/message.ts';
 export { ack, type Context, deadLetter, type Handler, nack, type Verdict, type VerdictHandler } from '../shared/core/delivery.ts';
 export { dueOf, type When } from '../shared/core/due.ts';
 export { type ErrorCode, errorCodeOf, errorCodes, ToolkitError } from '../shared/core/errors.ts';

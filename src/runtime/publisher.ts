@@ -1,5 +1,4 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
-import type { Outgoing, Published } from '../connect/connect.ts';
 import { instantOf } from '../shared/core/due.ts';
 import { errorCodeOf, malformed, ToolkitError } from '../shared/core/errors.ts';
 import { fittingKey, fullTopicName } from '../shared/core/message.ts';
@@ -14,6 +13,7 @@ import { numbered, type Unnumbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn, keyed, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
 import type { Sequencer } from '../shared/outbox/sequencer.ts';
 import type { StreamStore } from '../shared/outbox/store.ts';
+import type { Outgoing, Published } from './message.ts';
 import { draftOf } from './message.ts';
 
 /** What a message with a stream, a delay or a transaction needs. */

@@ -6,7 +6,7 @@ import { consumerScope } from '../shared/dedup/run.ts';
 import { firestorePayloadStore } from '../shared/firestore/payloads.ts';
 import { firestoreStreamStore } from '../shared/firestore/streams.ts';
 import { readingOfSettings } from '../shared/keys/keys.ts';
-import { type Case, keyOf } from '../shared/redrive/case.ts';
+import { type Case, keyOfLetter } from '../shared/redrive/case.ts';
 import { createNextNumbers, type SendNext } from '../shared/redrive/next-number.ts';
 import type { RedriveParts } from '../shared/redrive/redriving.ts';
 import type { Settings } from './settings.ts';
@@ -48,7 +48,7 @@ function recordsOf(settings: Settings): ((found: Case) => string | undefined) | 
   const scope = consumerScope(settings.CONSUMER);
   const { keyOf: own } = readingOfSettings(settings);
   return ({ letter, source, originId, key: known }) => {
-    const key = own ? keyOf(letter, source, originId, own) : known;
+    const key = own ? keyOfLetter(letter, source, originId, own) : known;
     return key === '' ? undefined : documentId(scope, hash(key));
   };
 }

@@ -1,7 +1,8 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { expect } from 'vitest';
-import type { Outgoing, Toolkit } from '../../src/connect/connect.ts';
+import type { Toolkit } from '../../src/connect/connect.ts';
 import { sections } from '../../src/console/sections.ts';
+import type { Outgoing } from '../../src/runtime/message.ts';
 
 /** What comes early is parked at once, and a sweep looks each second. */
 export const atOnce = { fifo: { holdMs: 0 }, pull: { sweepEveryMs: 1_000 } };

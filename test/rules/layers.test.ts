@@ -24,7 +24,7 @@ const library = ['core', 'feature', 'backend', 'transport'] as const;
 const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${Layer}`)[]>> = {
   core: ['core'],
   feature: ['core', 'feature'],
-  backend: ['core', 'feature', 'backend'],
+  backend: ['core', 'feature', 'backend', 'type transport'],
   transport: ['core', 'feature', 'transport'],
   entry: [...library, 'connect', 'console'],
   connect: [...library, 'shell', 'emulator', 'connect'],

@@ -10,10 +10,10 @@ import type { Case } from '../../shared/redrive/case.ts';
 import type { LetterBox } from '../../shared/redrive/letter-box.ts';
 import { eachLetter } from '../../shared/redrive/pulled.ts';
 import { redrive } from '../../shared/redrive/redriving.ts';
-import { oncePerForm } from '../form-once.ts';
-import { type Html, html } from '../html.ts';
-import { button, distance, keyLink, named, plural, table } from '../parts.ts';
-import type { Action, Page, Section, View } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import { button, distance, keyLink, named, plural, table } from '../view/parts.ts';
+import type { Action, Page, Section, View } from '../view/view.ts';
+import { oncePerForm } from './form-once.ts';
 
 const lettersAtOnce = 50;
 /** In which the letters of a form are looked for: so many times 50. */

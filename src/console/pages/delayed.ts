@@ -2,8 +2,8 @@ import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Recurrence } from '../../shared/core/ports.ts';
 import type { Delayed, Delays } from '../../shared/delay/client.ts';
 import { isTaskId } from '../../shared/delay/tasks.ts';
-import { oncePerForm } from '../form-once.ts';
-import { type Html, html } from '../html.ts';
+import { type Bar, type DelayedRow, readDelayed, readDueTimes } from '../reads/delayed.ts';
+import { type Html, html } from '../view/html.ts';
 import {
   askedButton,
   button,
@@ -19,10 +19,10 @@ import {
   pager,
   plural,
   table,
-} from '../parts.ts';
-import { type Bar, type DelayedRow, readDelayed, readDueTimes } from '../reads/delayed.ts';
-import type { Action, Outcome, Page, Section, View } from '../view.ts';
+} from '../view/parts.ts';
+import type { Action, Outcome, Page, Section, View } from '../view/view.ts';
 import { timeOf } from './emulator-time.ts';
+import { oncePerForm } from './form-once.ts';
 
 const page: Page = async (view, query) => {
   const id = query.get('id');

@@ -1,7 +1,7 @@
 import { textOf } from '../../shared/core/errors.ts';
-import { type Html, html } from '../html.ts';
-import { linkTo, named, pager } from '../parts.ts';
-import type { Action, Page, Section, View } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import { linkTo, named, pager } from '../view/parts.ts';
+import type { Action, Page, Section, View } from '../view/view.ts';
 import { emulatorOf } from './emulator-time.ts';
 
 const perPage = 50;

@@ -1,8 +1,8 @@
 import type { FaultKind, FaultRule } from '../../emulator/server.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import { type Html, html } from '../html.ts';
-import { button, facts, grouped, table } from '../parts.ts';
-import type { Action, View } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import { button, facts, grouped, table } from '../view/parts.ts';
+import type { Action, View } from '../view/view.ts';
 import { emulatorOf } from './emulator-time.ts';
 
 /** Which faults may happen, how often each did, and a form for one more. */

@@ -1,7 +1,7 @@
 import type { Emulator } from '../../emulator/server.ts';
-import { type Html, html } from '../html.ts';
-import { distance, instant, linkTo, named, pager, plural, table } from '../parts.ts';
-import type { Action, Page, Section, View } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import { distance, instant, linkTo, named, pager, plural, table } from '../view/parts.ts';
+import type { Action, Page, Section, View } from '../view/view.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
 import { readable } from './message.ts';

@@ -1,13 +1,13 @@
 import type { Emulator } from '../../emulator/server.ts';
 import { errorCodeOf, malformed, textOf } from '../../shared/core/errors.ts';
 import { stamped } from '../../shared/core/publishing.ts';
-import { oncePerForm } from '../form-once.ts';
-import { type Html, html } from '../html.ts';
-import { facts, instant, linkTo } from '../parts.ts';
-import type { Outcome, View } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import { facts, instant, linkTo } from '../view/parts.ts';
+import type { Outcome, View } from '../view/view.ts';
 import { atOf } from './delayed.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
+import { oncePerForm } from './form-once.ts';
 
 /** @param topics full names */
 export function publishForm(view: View, topics: readonly string[]): Html | undefined {

@@ -1,6 +1,6 @@
-import { html } from '../html.ts';
-import { distance, grouped, named, pager, plural, table } from '../parts.ts';
-import type { Page, Section } from '../view.ts';
+import { html } from '../view/html.ts';
+import { distance, grouped, named, pager, plural, table } from '../view/parts.ts';
+import type { Page, Section } from '../view/view.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
 

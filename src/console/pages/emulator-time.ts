@@ -1,8 +1,8 @@
 import type { Emulator, ManualTime } from '../../emulator/server.ts';
 import { readTask } from '../../shared/delay/tasks.ts';
-import { type Html, html } from '../html.ts';
-import { button, distance, instant, lengthOf } from '../parts.ts';
-import type { Action, View } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import { button, distance, instant, lengthOf } from '../view/parts.ts';
+import type { Action, View } from '../view/view.ts';
 
 /** @throws Error where the console runs in another process */
 export function emulatorOf({ emulator }: View): Emulator {

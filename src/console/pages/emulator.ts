@@ -1,9 +1,8 @@
-import { html } from '../html.ts';
-import { askedButton, button, grouped, linkTo, plural, table } from '../parts.ts';
-import type { Action, Page, Section, View } from '../view.ts';
+import { html } from '../view/html.ts';
+import { askedButton, button, grouped, linkTo, plural, table } from '../view/parts.ts';
+import type { Action, Page, Section, View } from '../view/view.ts';
 import { addFault, faultsOf, removeFaults } from './emulator-faults.ts';
-import { projectsOf } from './emulator-mount.ts';
-import { shortName } from './emulator-names.ts';
+import { projectsOf, shortName } from './emulator-names.ts';
 import { publish, publishForm } from './emulator-publish.ts';
 import { emulatorOf, moveTime, timeOf } from './emulator-time.ts';
 

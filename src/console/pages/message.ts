@@ -1,9 +1,21 @@
-import { type Html, html } from '../html.ts';
-import { button, distance, failureText, instant, lengthOf, linkTo, lookButton, named, plural, streamLink, topicName } from '../parts.ts';
 import type { Step, Whereabouts } from '../reads/life.ts';
 import { type Life, readMessage } from '../reads/message.ts';
 import { readStream, type StreamAnswer } from '../reads/stream.ts';
-import type { Action, Page, Section, View } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import {
+  button,
+  distance,
+  failureText,
+  instant,
+  lengthOf,
+  linkTo,
+  lookButton,
+  named,
+  plural,
+  streamLink,
+  topicName,
+} from '../view/parts.ts';
+import type { Action, Page, Section, View } from '../view/view.ts';
 import { told } from './standstill.ts';
 import { remediesFor } from './stream.ts';
 

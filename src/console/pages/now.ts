@@ -1,9 +1,9 @@
-import { type Html, html, link, type Shown } from '../html.ts';
-import { distance, failureText, keyLink, lengthOf, linkTo, named, plural, streamLink, table, topicName } from '../parts.ts';
 import type { HungRow } from '../reads/hung.ts';
 import { type NowAnswer, readNow, type StoppedRow } from '../reads/now.ts';
 import type { Some } from '../reads/sources.ts';
-import type { Page, Section } from '../view.ts';
+import { type Html, html, link, type Shown } from '../view/html.ts';
+import { distance, failureText, keyLink, lengthOf, linkTo, named, plural, streamLink, table, topicName } from '../view/parts.ts';
+import type { Page, Section } from '../view/view.ts';
 
 const page: Page = async (view) => {
   const answer = await view.read(readNow);

@@ -1,8 +1,8 @@
-import { type Html, html } from '../html.ts';
-import { distance, failureText, grouped, instant, keyLink, linkTo, plural, streamLink, table } from '../parts.ts';
 import { endsMessage } from '../reads/life.ts';
 import { type DuplicatesHour, type FailedRow, readOnce } from '../reads/once.ts';
-import type { Page, Section } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import { distance, failureText, grouped, instant, keyLink, linkTo, plural, streamLink, table } from '../view/parts.ts';
+import type { Page, Section } from '../view/view.ts';
 import { hungCells } from './now.ts';
 
 const page: Page = async (view) => {

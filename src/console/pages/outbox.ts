@@ -1,7 +1,7 @@
-import { html } from '../html.ts';
-import { button, distance, keyLink, linkTo, lookButton, pager, table, topicName } from '../parts.ts';
 import { type OutboxRow, readOutbox } from '../reads/outbox.ts';
-import type { Page, Section, View } from '../view.ts';
+import { html } from '../view/html.ts';
+import { button, distance, keyLink, linkTo, lookButton, pager, table, topicName } from '../view/parts.ts';
+import type { Page, Section, View } from '../view/view.ts';
 
 const page: Page = async (view, query) => {
   const isDead = query.get('list') === 'dead';

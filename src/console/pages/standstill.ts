@@ -1,6 +1,6 @@
-import { type Html, html } from '../html.ts';
-import { distance, failureText, instant, linkTo, named, plural } from '../parts.ts';
 import type { Standstill } from '../reads/decide.ts';
+import { type Html, html } from '../view/html.ts';
+import { distance, failureText, instant, linkTo, named, plural } from '../view/parts.ts';
 
 /** Why a stream does not go on: one sentence, and what happens next. */
 export type Told = {

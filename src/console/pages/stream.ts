@@ -1,12 +1,25 @@
-import { type Html, html } from '../html.ts';
-import { askedButton, button, count, type Deed, distance, facts, linkTo, lookButton, named, plural, table, topicName } from '../parts.ts';
 import type { Remedy } from '../reads/decide.ts';
 import { readStream, type Square, type StreamAnswer } from '../reads/stream.ts';
 import { readConsumers } from '../reads/streams.ts';
-import { relayActions } from '../relay-action.ts';
-import { streamActions } from '../stream-actions.ts';
-import type { Page, Section, View } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import {
+  askedButton,
+  button,
+  count,
+  type Deed,
+  distance,
+  facts,
+  linkTo,
+  lookButton,
+  named,
+  plural,
+  table,
+  topicName,
+} from '../view/parts.ts';
+import type { Page, Section, View } from '../view/view.ts';
+import { relayActions } from './relay-action.ts';
 import { told } from './standstill.ts';
+import { streamActions } from './stream-actions.ts';
 
 const page: Page = async (view, query) => {
   const stream = query.get('stream') ?? '';

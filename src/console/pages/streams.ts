@@ -1,7 +1,7 @@
-import { type Html, html } from '../html.ts';
-import { distance, grouped, linkTo, pager, streamLink, table, topicName } from '../parts.ts';
 import { type Progress, readConsumers, readStreams, readWaiting, type StreamRow } from '../reads/streams.ts';
-import type { Page, Section } from '../view.ts';
+import { type Html, html } from '../view/html.ts';
+import { distance, grouped, linkTo, pager, streamLink, table, topicName } from '../view/parts.ts';
+import type { Page, Section } from '../view/view.ts';
 
 const page: Page = async (view, query) => {
   const [prefix, after, waiting] = [query.get('prefix') ?? '', query.get('after') ?? undefined, query.get('waiting')];

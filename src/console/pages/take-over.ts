@@ -1,7 +1,7 @@
-import { html } from '../html.ts';
-import { button, distance, facts, linkTo, named, streamLink } from '../parts.ts';
 import { readStream } from '../reads/stream.ts';
-import type { Page, Section } from '../view.ts';
+import { html } from '../view/html.ts';
+import { button, distance, facts, linkTo, named, streamLink } from '../view/parts.ts';
+import type { Page, Section } from '../view/view.ts';
 import { shownFields } from './stream.ts';
 
 /** What `--force` does with the command: it takes a stream from a process that is at work. It has a page of its own, so that nobody does it in passing. */

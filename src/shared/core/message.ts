@@ -211,3 +211,6 @@ export function documentId(...parts: readonly string[]): string {
 export const shards = 16;
 /** Queries of many processes can be spread over these (**wire**). */
 export const shardOf = (name: string): number => Number.parseInt(hash(name).slice(0, 2), 16) % shards;
+
+/** How often the message was delivered, where Pub/Sub counts it: with a dead-letter policy (**wire**). */
+export const deadAttempts = 'ptk-dead-attempts';

@@ -1,7 +1,6 @@
-import { attribute, dedupKeyOf, type KeyOf, type Message, type SequenceRef, sequenceRefOf } from '../core/message.ts';
+import { attribute, deadAttempts, dedupKeyOf, type KeyOf, type Message, type SequenceRef, sequenceRefOf } from '../core/message.ts';
 import type { Evidence } from '../dedup/outcomes.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
-import { deadAttempts } from '../transports/dead-letters.ts';
 import type { Letter } from './letter-box.ts';
 import { endsNumber, isReason, type Reason } from './reasons.ts';
 
@@ -54,7 +53,7 @@ export function caseOf(letter: Letter): Case {
     reason,
     detail,
     source,
-    key: knownId === noId ? `${source}/${originId}` : keyOf(letter, source, originId),
+    key: knownId === noId ? `${source}/${originId}` : keyOfLetter(letter, source, originId),
     originId,
     firstPublishedMs: instantOf(attributes[attribute.originTime]) ?? instantOf(attributes[policy.publishTime]) ?? letter.publishTimeMs,
     place: placeOf(letter),
@@ -83,7 +82,7 @@ function placeOf({ message }: Letter): SequenceRef | undefined {
 }
 
 /** @param own how the consumer makes its keys */
-export function keyOf(letter: Letter, source: string, originId: string, own?: KeyOf): string {
+export function keyOfLetter(letter: Letter, source: string, originId: string, own?: KeyOf): string {
   try {
     return dedupKeyOf(asDelivered(letter, source, originId), own);
   } catch {

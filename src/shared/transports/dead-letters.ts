@@ -1,13 +1,10 @@
 import type { DeadLetter } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import { attribute, keyOrIdOf, type Message } from '../core/message.ts';
+import { attribute, deadAttempts, keyOrIdOf, type Message } from '../core/message.ts';
 import { most, mostMessageBytes, sizeOf } from '../core/message-limits.ts';
 import { forwarded } from '../core/onward.ts';
 import type { DeadLetters, Log, Publisher } from '../core/ports.ts';
-
-/** How often the message was delivered, where Pub/Sub counts it: with a dead-letter policy (**wire**). */
-export const deadAttempts = 'ptk-dead-attempts';
 
 /**
  * Publishes dead letters to a topic, `deadLetterTopic(publisher, 'orders-dead')`: the message as it came, with why and from where. A message that was

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { html, link } from '../../../src/console/html.ts';
+import { html, link } from '../../../src/console/view/html.ts';
 
 const nasty = `"><img src=x onerror=alert(1)>'&`;
 

@@ -1,4 +1,4 @@
-import type { Action, Outcome } from './view.ts';
+import type { Action, Outcome } from '../view/view.ts';
 
 const mostKept = 1_000;
 

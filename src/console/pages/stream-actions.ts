@@ -1,15 +1,15 @@
-import { bringer } from '../runtime/bring.ts';
-import { createResources } from '../runtime/resources.ts';
-import { invalid, malformed } from '../shared/core/errors.ts';
-import type { DeadLetters, Stored } from '../shared/core/ports.ts';
-import { pause } from '../shared/core/time.ts';
-import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../shared/fifo/commands.ts';
-import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../shared/fifo/cursor.ts';
-import { heldMs } from '../shared/fifo/decide.ts';
-import type { FifoStore } from '../shared/fifo/store.ts';
-import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
-import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
-import type { Action, Outcome, View } from './view.ts';
+import { bringer } from '../../runtime/bring.ts';
+import { createResources } from '../../runtime/resources.ts';
+import { invalid, malformed } from '../../shared/core/errors.ts';
+import type { DeadLetters, Stored } from '../../shared/core/ports.ts';
+import { pause } from '../../shared/core/time.ts';
+import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../../shared/fifo/commands.ts';
+import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
+import { heldMs } from '../../shared/fifo/decide.ts';
+import type { FifoStore } from '../../shared/fifo/store.ts';
+import { firestoreFifoStore } from '../../shared/firestore/fifo.ts';
+import { deadLetterTopic } from '../../shared/transports/dead-letters.ts';
+import type { Action, Outcome, View } from '../view/view.ts';
 
 /** What the page of a stream showed when its button was made; each form sends it back. */
 export type Shown = {

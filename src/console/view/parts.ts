@@ -1,4 +1,4 @@
-import type { Failure } from '../shared/core/errors.ts';
+import type { Failure } from '../../shared/core/errors.ts';
 import { type Html, html, link, type Shown } from './html.ts';
 import type { View } from './view.ts';
 

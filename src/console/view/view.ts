@@ -1,12 +1,12 @@
 import type { PubSub } from '@google-cloud/pubsub';
-import type { Emulator } from '../emulator/server.ts';
-import type { Settings } from '../runtime/settings.ts';
-import type { Environment } from '../shared/core/options.ts';
-import type { Log, Publisher, System } from '../shared/core/ports.ts';
-import type { Delays } from '../shared/delay/client.ts';
+import type { Emulator } from '../../emulator/server.ts';
+import type { Settings } from '../../runtime/settings.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import type { Log, Publisher, System } from '../../shared/core/ports.ts';
+import type { Delays } from '../../shared/delay/client.ts';
+import type { Body } from '../reads/body.ts';
+import type { Answer, Sources } from '../reads/sources.ts';
 import type { Html } from './html.ts';
-import type { Body } from './reads/body.ts';
-import type { Answer, Sources } from './reads/sources.ts';
 
 /** What the bar above each page says, so that nobody takes production for a test. */
 export type Place = {

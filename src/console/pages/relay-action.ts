@@ -1,11 +1,11 @@
-import { readOptions } from '../shared/core/options.ts';
-import { firestoreRecordStore } from '../shared/firestore/records.ts';
-import { firestoreStreamStore } from '../shared/firestore/streams.ts';
-import type { RelayLease } from '../shared/outbox/decide.ts';
-import { outboxOptions } from '../shared/outbox/options.ts';
-import { createRelay } from '../shared/outbox/relay.ts';
-import { plural } from './parts.ts';
-import type { Action } from './view.ts';
+import { readOptions } from '../../shared/core/options.ts';
+import { firestoreRecordStore } from '../../shared/firestore/records.ts';
+import { firestoreStreamStore } from '../../shared/firestore/streams.ts';
+import type { RelayLease } from '../../shared/outbox/decide.ts';
+import { outboxOptions } from '../../shared/outbox/options.ts';
+import { createRelay } from '../../shared/outbox/relay.ts';
+import { plural } from '../view/parts.ts';
+import type { Action } from '../view/view.ts';
 
 /** One pass of a relay, for half a minute at most. Relays that run beside it share the work, so that a second click does no harm. */
 const relayOnce: Action = async ({ sources: { db, prefix }, system, publisher, log, environment }) => {

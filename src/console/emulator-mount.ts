@@ -1,6 +1,7 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
-import type { Emulator } from '../../emulator/server.ts';
-import { consoleHandler } from '../console.ts';
+import type { Emulator } from '../emulator/server.ts';
+import { consoleHandler } from './console.ts';
+import { projectsOf } from './pages/emulator-names.ts';
 
 /** The project of programs that name none. */
 const defaultProject = 'local';
@@ -36,8 +37,3 @@ function nameIn(segment = ''): string | undefined {
 
 const consoleFor = (emulator: Emulator, project: string, hosts: readonly string[]): RequestListener =>
   consoleHandler({ emulator, hosts, environment: { ...process.env, GOOGLE_CLOUD_PROJECT: project } });
-
-/** Those that have a topic. */
-export const projectsOf = ({ pubsub }: Emulator): readonly string[] => [
-  ...new Set(pubsub.topics().map(({ name }) => name.split('/')[1] ?? '')),
-];
