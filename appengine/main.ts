@@ -2,7 +2,6 @@ import { connectBase, connectedToPublish } from '../src/runtime/clients.ts';
 import { openDedupStore } from '../src/runtime/dedup-store.ts';
 import { connectDelay } from '../src/runtime/delay-parts.ts';
 import { askFirestore, createReadiness } from '../src/runtime/readiness.ts';
-import { allocateYoung } from '../src/runtime/young-objects.ts';
 import { calendar } from '../src/shared/calendar.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 import { system } from '../src/shared/core/time.ts';
@@ -32,7 +31,6 @@ try {
   const queues = [...parts.queues, ...DRAINING_QUEUES.split(',')].filter((queue) => queue !== '');
   const isReady = createReadiness([askFirestore(parts.db, base.settings), () => store.get('ready')], system.clock, base.log);
   const app = createApp({ ...base, release, queues, verify, warmUp, isReady, meter });
-  allocateYoung();
   const port = process.env.PORT ?? '8080';
   const server = app.listen(Number(port), (error) => (error ? refuse(error) : base.log.info({ port }, 'listening')));
   process.once('SIGTERM', () => {

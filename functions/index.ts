@@ -1,5 +1,4 @@
 import { http } from '@google-cloud/functions-framework';
-import { allocateYoung } from '../src/runtime/young-objects.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import { preferBundledClients } from '../src/shared/packages.ts';
@@ -9,7 +8,6 @@ import { startDedup } from './dedup.ts';
 import { startDelay } from './delay.ts';
 import { startFifo } from './fifo.ts';
 import type { HttpFunction } from './http.ts';
-import { catchWithoutHooks } from './uncaught.ts';
 
 const targets: Readonly<Record<string, (environment: Environment, folder: string) => Promise<HttpFunction>>> = {
   dedup: startDedup,
@@ -23,11 +21,9 @@ try {
   const start = targets[target];
   if (!start) throw new Error(`FUNCTION_TARGET is "${target}"; it must be one of ${Object.keys(targets).join(', ')}`);
   preferBundledClients(import.meta.dirname);
-  catchWithoutHooks();
   keepBodyBytes();
   boundBodies();
   http(target, await start(process.env, import.meta.dirname));
-  if (target === 'delay') allocateYoung();
 } catch (error) {
   console.error(`${target || 'the function'} does not start: ${textOf(error)}`);
   process.exit(1);

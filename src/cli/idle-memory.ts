@@ -2,7 +2,6 @@ import { executionAsyncResource } from 'node:async_hooks';
 import { performance } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { allocateYoung } from '../runtime/young-objects.ts';
 
 const lookEveryMs = 5_000;
 const busyShare = 0.02;
@@ -14,7 +13,8 @@ const busyShare = 0.02;
 export function returnMemoryWhenIdle(): void {
   limitGarbage();
   setFlagsFromString('--expose-gc');
-  allocateYoung();
+  // After a burst, V8 would allocate later calls in the old generation, where each retains its message until a major collection.
+  setFlagsFromString('--no-allocation-site-pretenuring');
   keepTicksFast();
   const collect: (options: object) => void = runInNewContext('gc');
   let before = performance.eventLoopUtilization();
