@@ -2,7 +2,7 @@ import type { OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Publisher } from '../core/ports.ts';
 import type { ReadSubscription, SubscriptionMetadata } from '../transports/pubsub-client.ts';
-import { pubsubPublisher } from './pubsub.ts';
+import { publisherOver } from './pubsub.ts';
 import type { Rest } from './rest.ts';
 
 /** JSON takes up to six times the bytes of a message, and Pub/Sub's limit for a request may count those. */
@@ -16,11 +16,13 @@ const again = ['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURC
  */
 export function restPublisher(rest: Rest, projectId: string, byClient: Publisher): Publisher {
   const client = {
-    publish: async ({ topic, messages }: { readonly topic: string; readonly messages: readonly OutgoingMessage[] }) => [
-      await rest({ path: `${topic}:publish`, body: { messages: messages.map(inJson) }, again }),
-    ],
+    publish: async ({ topic, messages }: { readonly topic: string; readonly messages: readonly OutgoingMessage[] }) =>
+      [await rest<{ messageIds?: string[] }>({ path: `${topic}:publish`, body: { messages: messages.map(inJson) }, again })] as const,
   };
-  const byRest = pubsubPublisher({ isOpen: true, projectId, getClientAsync_: async () => client });
+  const byRest = publisherOver(
+    () => projectId,
+    async () => client,
+  );
   return { publish: (topic, messages) => (fits(topic, messages) ? byRest : byClient).publish(topic, messages) };
 }
 

@@ -1,10 +1,10 @@
-import type { v1 } from '@google-cloud/pubsub';
 import { malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { fullTopicName, type OutgoingMessage } from '../core/message.ts';
 import { checkedMessage, checkedText, typeNameOf } from '../core/message-limits.ts';
 import type { Publisher } from '../core/ports.ts';
 import { codeOf, grpcCode } from './grpc.ts';
+import { type PublishingClient, publisherClientOf } from './pubsub-internals.ts';
 
 /** The client's text, under several codes, for a request that it cannot write: it was not sent, and never will be. */
 const unwritable = /Request message serialization failure/;
@@ -12,11 +12,12 @@ const unwritable = /Request message serialization failure/;
 /** Longest that the client tries one request, its own retries included; its default is 600 s. */
 const publishTimeoutMs = 15_000;
 
-/** What is used of a `PubSub` of `@google-cloud/pubsub`: by shape, so that one of another version fits, or of a second copy of the package. */
-export type PublishingClient = {
-  readonly isOpen: boolean;
-  readonly projectId: string;
-  getClientAsync_(config: { readonly client: string }): Promise<object>;
+/** The part of Google's `v1.PublisherClient` that sends one request. */
+type RequestClient = {
+  publish(
+    request: { topic: string; messages: OutgoingMessage[] },
+    options: { timeout: number },
+  ): Promise<readonly [{ readonly messageIds?: string[] | null }, ...unknown[]]>;
 };
 
 /**
@@ -26,17 +27,28 @@ export type PublishingClient = {
  */
 export function pubsubPublisher(pubsub: PublishingClient): Publisher {
   checkParts('pubsubPublisher', { pubsub }, { pubsub: 'pubsub' });
+  return publisherOver(
+    () => pubsub.projectId,
+    async () => {
+      if (!pubsub.isOpen) throw new Error('the Pub/Sub client is closed');
+      return await publisherClientOf(pubsub);
+    },
+  );
+}
+
+/**
+ * Validates each request, sends it through `client`, and maps errors to the toolkit's codes.
+ * @param projectId called after `client` has resolved, because Google's client discovers its project while it connects
+ */
+export function publisherOver(projectId: () => string, client: () => Promise<RequestClient>): Publisher {
   return {
     async publish(topic, messages) {
-      // Before the first wait, since the caller may use its buffers again.
+      // Copied before the first await: the caller may reuse its buffers.
       const given = checkedRequest(topic, messages);
       try {
-        if (!pubsub.isOpen) throw new Error('the Pub/Sub client is closed');
-        const client = (await pubsub.getClientAsync_({ client: 'PublisherClient' })) as v1.PublisherClient;
-        const [answer] = await client.publish(
-          { topic: fullTopicName(topic, pubsub.projectId), messages: given },
-          { timeout: publishTimeoutMs },
-        );
+        const connected = await client();
+        const request = { topic: fullTopicName(topic, projectId()), messages: given };
+        const [answer] = await connected.publish(request, { timeout: publishTimeoutMs });
         return answer.messageIds ?? [];
       } catch (error) {
         throw publishError(error, topic);

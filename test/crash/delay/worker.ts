@@ -1,7 +1,8 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub, type v1 } from '@google-cloud/pubsub';
-import { type PublishingClient, pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
+import { pubsubPublisher } from '../../../src/shared/google/pubsub.ts';
+import type { PublishingClient } from '../../../src/shared/google/pubsub-internals.ts';
 import { cloudTasksClient } from '../../../src/shared/google/tasks-client.ts';
 import { hangMs } from '../../support/until.ts';
 import { createDelaying, type Delaying } from './delaying.ts';
