@@ -67,11 +67,11 @@ export type StreamTurn = {
   readonly busyMs: number;
 };
 
-/**
- * The handlers of `createDedup`, for a fifo layer that is given one. Code of the user's between the two might fail after dedup is done, and then the
- * cursor would not tell what a record does.
- */
-export const underStream = new WeakMap<Handler, { readonly consumer: string; inTurn(turn: StreamTurn): VerdictHandler }>();
+/** How a fifo layer calls dedup so that its cursor can replace the dedup record. No user code may run between the two: it could fail after dedup. */
+export type StreamDedup = { readonly consumer: string; inTurn(turn: StreamTurn): VerdictHandler };
+
+/** Lets `createFifo` recognise a handler of `createDedup` where users write `fifo(dedup(handle))`. The runtime uses `createDedupFifo` instead. */
+export const streamDedups = new WeakMap<Handler, StreamDedup>();
 
 /** Whether its publisher gives the key no other number, and the message comes straight from there. */
 export const isNumberedOnce = ({ attributes }: Message, key: string): boolean =>
@@ -90,6 +90,16 @@ export const isNumberedOnce = ({ attributes }: Message, key: string): boolean =>
  * @throws INVALID_SETTINGS here, and never while messages are handled
  */
 export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHandler {
+  const layerOf = createDedupLayer(parts);
+  return (handle) => {
+    const { handler, inStream } = layerOf(handle);
+    if (inStream) streamDedups.set(handler, inStream);
+    return handler;
+  };
+}
+
+/** `createDedup`, which also returns `inStream` where a cursor may replace the records. */
+export function createDedupLayer(parts: DedupParts): (handle: Handler) => { handler: VerdictHandler; inStream?: StreamDedup } {
   checkParts('createDedup', parts, { store: 'records', system: 'system', log: 'log' });
   const { system, log, consumer, replay, tombstones, shadow = false } = parts;
   const { maxResultBytes, maxRunMs, storeTimeoutMs: givenTimeoutMs, ...options } = readOptions(dedupOptions, parts.options);
@@ -181,9 +191,8 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
     };
     const judged = neverThrowing(log, judge);
     const inTurn = (turn: StreamTurn) => neverThrowing(log, (message, context) => judge(message, context, turn));
-    if (!needsRecords) underStream.set(judged, { consumer, inTurn });
-    if (!tombstones) return judged;
-    return neverThrowing(log, async (message, context) => numberPassedOn(tombstones, message, await judged(message, context)));
+    if (!tombstones) return { handler: judged, ...(!needsRecords && { inStream: { consumer, inTurn } }) };
+    return { handler: neverThrowing(log, async (message, context) => numberPassedOn(tombstones, message, await judged(message, context))) };
   };
 }
 

@@ -6,6 +6,7 @@ import { type Message, sequenceRefOf } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
+import { streamDedups } from '../dedup/dedup.ts';
 import { cursorKeyOf } from './cursor.ts';
 import { arrivalOf, earlyRetryMs, heldMs, isReused } from './decide.ts';
 import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
@@ -39,7 +40,7 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
   const withRun = fifoWith(parts);
   return (handle) => {
     checkHandler('fifo', handle);
-    return withRun((layer) => createRun(layer, handle), handle);
+    return withRun((layer) => createRun(layer, handle, streamDedups.get(handle)), handle);
   };
 }
 

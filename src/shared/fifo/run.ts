@@ -4,7 +4,7 @@ import { errorCodeOf, failureOf, ToolkitError, textOf } from '../core/errors.ts'
 import type { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
 import { writtenLater } from '../core/records.ts';
-import { type StreamTurn, underStream } from '../dedup/dedup.ts';
+import type { StreamDedup, StreamTurn } from '../dedup/dedup.ts';
 import { type Blocked, type Cursor, failed, keptFor, moved, released } from './cursor.ts';
 import { arrivalOf, isUsedUp, recentOf } from './decide.ts';
 import { createFailures } from './failures.ts';
@@ -151,9 +151,8 @@ export const notParked = (end: GroupEnd): GroupEnd =>
   end.stops?.parks ? { ...end, stops: { ...end.stops, verdict: nack('blocked') } } : end;
 
 /** Handlers first, and then the cursor in a write of its own: a process that dies in between repeats the group. */
-function createCursorCommit(layer: FifoLayer, handle: Handler): Commit {
+function createCursorCommit(layer: FifoLayer, handle: Handler, dedup: StreamDedup | undefined): Commit {
   const perform = createPerform(layer);
-  const dedup = underStream.get(handle);
   const handlerFor = (turn: StreamTurn | undefined) => (turn && dedup?.consumer === layer.consumer ? dedup.inTurn(turn) : handle);
   return async (group) => {
     const performed = await performGroup(group, (item, head) => perform(handlerFor(group.turnOf(item)), item, head, group.begin(item)));
@@ -199,7 +198,8 @@ function createStandIns({ commitEvery }: FifoLayer, { lease, touched, readAtMs }
   };
 }
 
-export const createRun = (layer: FifoLayer, handle: Handler): Run => createRunBy(layer, createCursorCommit(layer, handle));
+export const createRun = (layer: FifoLayer, handle: Handler, dedup: StreamDedup | undefined): Run =>
+  createRunBy(layer, createCursorCommit(layer, handle, dedup));
 
 /**
  * Runs the numbers of a stream in their order, under one lease, for as long as the next one is known: its delivery waits in this process, or its
