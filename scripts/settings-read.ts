@@ -23,10 +23,10 @@ const entries: Readonly<Record<Program, string>> = {
   fifo: 'functions/fifo.ts',
   delay: 'functions/delay.ts',
   appengine: 'appengine/main.ts',
-  redrive: 'src/cli/redrive.ts',
+  redrive: 'src/cli/redrive/command.ts',
   relay: 'src/cli/relay.ts',
   fifoCommand: 'src/cli/fifo.ts',
-  delayCommand: 'src/cli/delay.ts',
+  delayCommand: 'src/cli/delay/command.ts',
   connect: 'src/connect/open.ts',
 };
 

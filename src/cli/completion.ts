@@ -1,5 +1,5 @@
 import { script } from '@bomb.sh/tab';
-import { UsageError } from './failure.ts';
+import { UsageError } from './common/failure.ts';
 
 const shells = ['bash', 'zsh', 'fish', 'powershell'];
 

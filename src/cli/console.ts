@@ -6,8 +6,8 @@ import { identityProxy } from '../console/identity-proxy.ts';
 import { lineLog } from '../runtime/log.ts';
 import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
-import { UsageError } from './failure.ts';
-import { consoleFlags as flags } from './words.ts';
+import { consoleFlags as flags } from './common/definitions.ts';
+import { UsageError } from './common/failure.ts';
 
 type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values'];
 

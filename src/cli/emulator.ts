@@ -7,10 +7,10 @@ import { savedJson } from '../emulator/saved-json.ts';
 import { type EmulatorOptions, startEmulator } from '../emulator/server.ts';
 import { manualTime } from '../emulator/time.ts';
 import { bare } from '../shared/core/options.ts';
-import { UsageError } from './failure.ts';
+import { emulatorEnvFlags, emulatorFlags } from './common/definitions.ts';
+import { UsageError } from './common/failure.ts';
+import { quoted } from './common/quoted.ts';
 import { returnMemoryWhenIdle } from './idle-memory.ts';
-import { quoted } from './quoted.ts';
-import { emulatorEnvFlags, emulatorFlags } from './words.ts';
 
 /** Beside the data: how to reach the emulator that uses it. */
 const addressFile = 'env.json';

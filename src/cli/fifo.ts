@@ -12,8 +12,8 @@ import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
 import { keepalive } from '../shared/google/grpc.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
-import { UsageError } from './failure.ts';
-import { fifoFlags as flags } from './words.ts';
+import { fifoFlags as flags } from './common/definitions.ts';
+import { UsageError } from './common/failure.ts';
 
 type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values'];
 

@@ -1,10 +1,10 @@
 import { parseArgs } from 'node:util';
 import { Command, Option } from 'commander';
 import { system } from '../shared/core/time.ts';
-import { failureOf, UsageError } from './failure.ts';
-import { ownPackage } from './package-folder.ts';
+import { type CommandDefinition, type CommandName, commands, type Flag } from './common/definitions.ts';
+import { failureOf, UsageError } from './common/failure.ts';
+import { ownPackage } from './common/package-folder.ts';
 import { createProgress, type Progress } from './progress.ts';
-import { type CommandName, type Flag, type Plan, plans } from './words.ts';
 
 /** Resolves to the exit code, if to a number. @param args of the command alone, its verb first */
 type Run = (args: string[], progress: Progress) => Promise<unknown>;
@@ -18,14 +18,14 @@ const loadDemo = () =>
 
 // Loaded by need: the emulator must not wait for what the other commands import.
 const runs: Readonly<Record<CommandName, Run>> = {
-  doctor: async (args, { print, say }) => (await import('./doctor.ts')).runDoctor(args, process.env, print, say),
+  doctor: async (args, { print, say }) => (await import('./doctor/command.ts')).runDoctor(args, process.env, print, say),
   emulator: async (args) => (await import('./emulator.ts')).runEmulator(args),
   console: async (args) => (await import('./console.ts')).runConsole(args),
   demo: async (args) => (await loadDemo()).runDemo(args),
-  redrive: async (args, { print }) => (await import('./redrive.ts')).runRedrive(args, process.env, print),
+  redrive: async (args, { print }) => (await import('./redrive/command.ts')).runRedrive(args, process.env, print),
   fifo: async (args, { print }) => (await import('./fifo.ts')).runFifo(args, process.env, print),
-  delay: async (args, { print }) => (await import('./delay.ts')).runDelay(args, process.env, print),
-  plan: async (args, { print }) => (await import('./plan.ts')).runPlan(args, print),
+  delay: async (args, { print }) => (await import('./delay/command.ts')).runDelay(args, process.env, print),
+  plan: async (args, { print }) => (await import('./plan/command.ts')).runPlan(args, print),
   relay: async (args, { print, begin }) => {
     if (args.includes('--once')) begin('relay: publishing what the outbox holds');
     return (await import('./relay.ts')).runRelay(args, process.env, print);
@@ -64,7 +64,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     code = endsWithOne.includes(name) ? 1 : 2;
     const { code: about, message } = failureOf(told(error, name));
     if (asksForJson(words)) console.log(JSON.stringify({ error: { code: about, message } }));
-    else console.error(`pubsub-toolkit${planOf(name) ? ` ${name}` : ''}: ${message}`);
+    else console.error(`pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${message}`);
   }
   progress.end();
   // A client that cannot reach its service may try for minutes after the command has given up.
@@ -76,7 +76,8 @@ function unlessReaderLeft(error: NodeJS.ErrnoException): void {
   if (error.code !== 'EPIPE') throw error;
 }
 
-const planOf = (name: string): Plan | undefined => (Object.hasOwn(plans, name) ? plans[name as CommandName] : undefined);
+const definitionOf = (name: string): CommandDefinition | undefined =>
+  Object.hasOwn(commands, name) ? commands[name as CommandName] : undefined;
 
 const asksForJson = (words: readonly string[]): boolean => words.slice(0, words.indexOf('--') >>> 0).includes('--json');
 
@@ -84,14 +85,14 @@ const asksForJson = (words: readonly string[]): boolean => words.slice(0, words.
 export function verbFirst([name = '', ...args]: readonly string[]): string[] {
   if (name === '') return args;
   if (name === 'help' && args.length > 0) return verbFirst([...args, '--help']);
-  const plan = planOf(name);
+  const plan = definitionOf(name);
   if (!plan?.verbs) return [name, ...args];
   const { tokens } = parseArgs({ args, options: plan.flags, strict: false, allowPositionals: true, tokens: true });
   const verb = tokens.find(({ kind }) => kind === 'positional');
   return verb ? [name, args[verb.index] ?? '', ...args.toSpliced(verb.index, 1)] : [name, ...args];
 }
 
-/** Every command of the plans as Commander takes it: it checks the words, and each command then reads them by the same flags. */
+/** Every command of the commands as Commander takes it: it checks the words, and each command then reads them by the same flags. */
 export function programOf(run: (command: CommandName, doing: string | undefined) => Promise<void>): Command {
   const program = new Command('pubsub-toolkit')
     .description('Google Cloud Pub/Sub delivered once, later and in order')
@@ -105,9 +106,9 @@ export function programOf(run: (command: CommandName, doing: string | undefined)
     ['pubsub-toolkit emulator', 'everything on this machine; then, in another shell:'],
     ['eval "$(pubsub-toolkit emulator env)" && pubsub-toolkit doctor', 'says what is missing, and what mends it'],
   ]);
-  for (const [name, plan] of Object.entries<Plan>(plans)) {
+  for (const [name, plan] of Object.entries<CommandDefinition>(commands)) {
     const command = filled(program.command(name), plan);
-    const act = ({ doing }: Plan) => run(name as CommandName, doing);
+    const act = ({ doing }: CommandDefinition) => run(name as CommandName, doing);
     for (const [verb, its] of Object.entries(plan.verbs ?? {}))
       filled(command.command(verb), its)
         // `fifo blocked` takes a word too many, and others say themselves what they take.
@@ -121,7 +122,7 @@ export function programOf(run: (command: CommandName, doing: string | undefined)
 
 const helpColumns = 80;
 
-function filled(command: Command, { about, words, flags, idle = [], notes, examples, needsVerb }: Plan): Command {
+function filled(command: Command, { about, words, flags, idle = [], notes, examples, needsVerb }: CommandDefinition): Command {
   command.description(about);
   if (words) command.arguments(words);
   for (const [name, flag] of Object.entries(flags)) command.addOption(optionOf(name, flag).hideHelp(needsVerb || idle.includes(name)));
@@ -129,7 +130,7 @@ function filled(command: Command, { about, words, flags, idle = [], notes, examp
   return withExamples(command, examples);
 }
 
-function withExamples(command: Command, examples: Plan['examples']): Command {
+function withExamples(command: Command, examples: CommandDefinition['examples']): Command {
   const lines = examples.map(([line, does]) => `  ${line}\n      ${does}`);
   return command.addHelpText('after', `\nExamples:\n${lines.join('\n')}`);
 }
@@ -146,7 +147,7 @@ function optionOf(name: string, { type, value, bare, about, choices, default: ow
 function told(error: unknown, name: string): unknown {
   const { code, message } = Object(error) as { readonly code?: unknown; readonly message?: unknown };
   if (!String(code).startsWith('commander.')) return error;
-  const verbs = Object.keys(planOf(name)?.verbs ?? {}).join(', ');
+  const verbs = Object.keys(definitionOf(name)?.verbs ?? {}).join(', ');
   if (code === 'commander.help') return new UsageError(`it needs one of ${verbs}; --help tells what each does`);
   if (code === 'commander.excessArguments' && verbs !== '') return new UsageError(`the only word that it takes is ${verbs}`);
   const [what = '', meant] = String(message)

@@ -9,7 +9,7 @@ import { firestoreStreamStore } from '../shared/firestore/streams.ts';
 import type { RelayLease } from '../shared/outbox/decide.ts';
 import { outboxOptions } from '../shared/outbox/options.ts';
 import { createRelay, type RelayPass, startRelay } from '../shared/outbox/relay.ts';
-import { relayFlags as flags } from './words.ts';
+import { relayFlags as flags } from './common/definitions.ts';
 
 /** The client opens a listen a moment after it was asked to. Where it is closed before that, it throws an error that no caller can catch. */
 const listenOpensMs = 50;

@@ -1,8 +1,8 @@
 import { parseArgs } from 'node:util';
 import { instantOf } from '../../shared/core/due.ts';
 import { type DelayState, ledgerKeyOf } from '../../shared/delay/ledger.ts';
-import { UsageError } from '../failure.ts';
-import { delayFlags as flags } from '../words.ts';
+import { delayFlags as flags } from '../common/definitions.ts';
+import { UsageError } from '../common/failure.ts';
 
 type Flag = keyof typeof flags;
 type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values'];

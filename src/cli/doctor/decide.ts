@@ -1,6 +1,6 @@
 import type { Blocked } from '../../shared/fifo/cursor.ts';
 import { checkFifoSubscription, checkSubscription } from '../../shared/transports/subscription.ts';
-import { quoted } from '../quoted.ts';
+import { quoted } from '../common/quoted.ts';
 import type {
   Client,
   Facts,
@@ -15,11 +15,11 @@ import type {
   Told,
   Unchecked,
 } from './facts.ts';
-import { mendsFor } from './mend.ts';
+import { fixesFor } from './fixes.ts';
 
 export type Diagnosis = { readonly findings: readonly Finding[]; readonly notChecked: readonly Unchecked[] };
 
-/** What is wrong, what mends it, and what nobody could see. Of one cause there is one finding. */
+/** What is wrong, what fixes it, and what nobody could see. Of one cause there is one finding. */
 export function diagnose(facts: Facts): Diagnosis {
   const parts = [
     settingsOf(facts),
@@ -83,24 +83,24 @@ const fits = ({ installed, range }: Client): boolean =>
 const serviceNames: Readonly<Record<ServiceName, string>> = { pubsub: 'Pub/Sub', firestore: 'Firestore', tasks: 'Cloud Tasks' };
 
 function servicesOf({ services, place }: Facts): Part {
-  const mends = mendsFor(place);
+  const fixes = fixesFor(place);
   const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
   const found = (name: ServiceName, reach: Reach): Omit<Finding, 'level' | 'what'> | undefined => {
     switch (reach) {
       case 'answers':
         return undefined;
       case 'silent':
-        return { why: `nothing answers at ${place.emulators[name]}`, command: mends.startEmulator() };
+        return { why: `nothing answers at ${place.emulators[name]}`, command: fixes.startEmulator() };
       case 'disabled':
-        return { why: `project ${place.projectId} does not use it`, command: mends.enable(name) };
+        return { why: `project ${place.projectId} does not use it`, command: fixes.enable(name) };
       case 'stranger':
-        return { why: 'it does not know who asks', command: mends.login() };
+        return { why: 'it does not know who asks', command: fixes.login() };
       case 'elsewhere':
-        return { why: 'programs in this shell use the one in the cloud, though others are emulators', command: mends.useEmulator(name) };
+        return { why: 'programs in this shell use the one in the cloud, though others are emulators', command: fixes.useEmulator(name) };
       case 'missing':
         return {
           why: `project ${place.projectId} has no database ${place.database}; its location cannot be changed later`,
-          command: mends.createDatabase(),
+          command: fixes.createDatabase(),
         };
     }
   };
@@ -116,14 +116,14 @@ function servicesOf({ services, place }: Facts): Part {
 }
 
 function topicsOf({ topics, place }: Facts): Part {
-  const mends = mendsFor(place);
+  const fixes = fixesFor(place);
   const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
   for (const { name, need, isForLetters, subscriptions } of topics) {
     const what = `topic ${name}`;
-    const subscribe = mends.createSubscription(shortOf(name), name);
+    const subscribe = fixes.createSubscription(shortOf(name), name);
     if ('unchecked' in subscriptions) notChecked.push({ what, why: subscriptions.unchecked });
     else if (subscriptions.value === undefined) {
-      const create = mends.createTopic(name);
+      const create = fixes.createTopic(name);
       findings.push({
         level: 'error',
         what,
@@ -143,7 +143,7 @@ const deletedTopic = '_deleted-topic_';
 
 function subscriptionsOf(facts: Facts): Part {
   const { subscriptions, place } = facts;
-  const mends = mendsFor(place);
+  const fixes = fixesFor(place);
   const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
   for (const { name, found } of subscriptions) {
     const what = `subscription ${name}`;
@@ -153,14 +153,14 @@ function subscriptionsOf(facts: Facts): Part {
         level: 'error',
         what,
         why: 'there is none; its topic may have another name than it has here',
-        command: mends.createSubscription(name, shortOf(name)),
+        command: fixes.createSubscription(name, shortOf(name)),
       });
     else if (found.value.topic === deletedTopic)
       findings.push({
         level: 'error',
         what,
         why: 'its topic was deleted, so nothing new comes; what it still holds goes with it',
-        command: mends.deleteSubscription(name),
+        command: fixes.deleteSubscription(name),
       });
     else findings.push(...unfitting(facts, name, found.value));
   }
@@ -175,28 +175,28 @@ function unfitting({ consuming, place }: Facts, name: string, found: FoundSubscr
     level: level === 'refuse' ? 'error' : 'warning',
     what: `subscription ${name}`,
     why: text,
-    command: changeFor(text, name, found, mendsFor(place)),
+    command: changeFor(text, name, found, fixesFor(place)),
   }));
 }
 
 /** As many attempts as Pub/Sub takes: with those waits they last for hours. */
 const mostAttempts = 100;
 
-/** What mends a sentence of `checkSubscription` or `checkFifoSubscription`. */
+/** What fixes a sentence of `checkSubscription` or `checkFifoSubscription`. */
 export function changeFor(
   text: string,
   name: string,
   { topic, deadLetterTopic }: FoundSubscription,
-  mends: ReturnType<typeof mendsFor>,
+  fixes: ReturnType<typeof fixesFor>,
 ): string {
   const least = /at least (\d+)|(\d+) s\b/.exec(text);
   if (text.startsWith('ttlSeconds')) return `export DEDUP_TTL_SECONDS=${least?.[1] ?? least?.[2]}`;
   if (text.startsWith('leaseMs') && least?.[1]) return `export DEDUP_LEASE_MS=${least[1]}`;
-  if (text.startsWith('leaseMs')) return mends.changeSubscription(name, { topic: deadLetterTopic, attempts: mostAttempts });
-  if (text.startsWith('retryPolicy')) return mends.changeSubscription(name);
-  if (text.startsWith('a dead-letter policy')) return mends.keepDeadLetters(name);
+  if (text.startsWith('leaseMs')) return fixes.changeSubscription(name, { topic: deadLetterTopic, attempts: mostAttempts });
+  if (text.startsWith('retryPolicy')) return fixes.changeSubscription(name);
+  if (text.startsWith('a dead-letter policy')) return fixes.keepDeadLetters(name);
   // Ordering is for good.
-  return `${mends.deleteSubscription(name)} && ${mends.createSubscription(name, shortOf(topic))}`;
+  return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, shortOf(topic))}`;
 }
 
 /** Pub/Sub tells how many letters lie somewhere to nobody but those who pull them. */
@@ -214,7 +214,7 @@ function lettersOf({ topics }: Facts): Part {
 }
 
 function indexesOf({ indexes, place }: Facts): Part {
-  const mends = mendsFor(place);
+  const fixes = fixesFor(place);
   const whatOf = ({ collection, fields }: Index) => `index of ${collection} by ${fields.join(', ')}`;
   const notChecked = indexes.flatMap((index) =>
     'unchecked' in index.isThere ? [{ what: whatOf(index), why: index.isThere.unchecked }] : [],
@@ -223,10 +223,10 @@ function indexesOf({ indexes, place }: Facts): Part {
   if (missing.length > 0 && place.emulators.firestore !== undefined) {
     const why = 'its file lacks them, and queries fail. This starts it anew, and without --data-dir it forgets what it held';
     const what = `${missing.length} indexes of the emulator`;
-    return { findings: [{ level: 'error', what, why, command: mends.restartWithIndexes() }], notChecked };
+    return { findings: [{ level: 'error', what, why, command: fixes.restartWithIndexes() }], notChecked };
   }
   const findings = missing.map((index): Finding => {
-    const command = mends.createIndex(index.collection, index.fields);
+    const command = fixes.createIndex(index.collection, index.fields);
     return { level: 'error', what: whatOf(index), why: 'it is missing, and queries fail without it', command };
   });
   return { findings, notChecked };
@@ -299,7 +299,7 @@ function sweepOf(parked: readonly ParkedStream[], facts: Facts): Finding[] {
       level: 'error',
       what: 'sweep',
       why: `none runs: nobody looks at the parked messages of ${where}. ${who}`,
-      command: mendsFor(facts.place).sweep(),
+      command: fixesFor(facts.place).sweep(),
     },
   ];
 }
@@ -333,14 +333,14 @@ function consumerCommand(words: string, { consumer }: Place, stream: string): st
 
 function delayOf({ delay, place, hasRelease }: Facts): Part {
   if ('unchecked' in delay) return { notChecked: [{ what: 'delayed messages', why: delay.unchecked }] };
-  const mends = mendsFor(place);
+  const fixes = fixesFor(place);
   const { queues, ledger, tasks } = delay.value;
   const still = queues.filter(({ state }) => state !== 'running');
   const findings = still.map(({ queue, state }): Finding => {
     const isMissing = state === 'missing';
     const deleted = isMissing ? '. Cloud Tasks refuses the name of a deleted queue for days: then TASK_QUEUES must name a new one' : '';
     const why = `it is ${state}, and no delayed message leaves it${deleted}`;
-    return { level: 'error', what: `queue ${queue}`, why, command: isMissing ? mends.createQueue(queue) : mends.resumeQueue(queue) };
+    return { level: 'error', what: `queue ${queue}`, why, command: isMissing ? fixes.createQueue(queue) : fixes.resumeQueue(queue) };
   });
   // A queue that is missing takes no new tasks either.
   if (still.some(({ state }) => state === 'missing')) return { findings };

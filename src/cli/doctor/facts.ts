@@ -97,7 +97,7 @@ export type Finding = {
   readonly level: 'error' | 'warning';
   readonly what: string;
   readonly why: string;
-  /** Mends it. */
+  /** The shell command that fixes the problem. */
   readonly command: string;
 };
 

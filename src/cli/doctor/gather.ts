@@ -17,7 +17,7 @@ import { codeOf, grpcCode, keepalive } from '../../shared/google/grpc.ts';
 import { carriedBy } from '../../shared/outbox/decide.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { subscriptionOf } from '../../shared/transports/subscription.ts';
-import { manifestIn, type ownPackage } from '../package-folder.ts';
+import { manifestIn, type ownPackage } from '../common/package-folder.ts';
 import type { Facts, FoundSubscription, OutboxStream, Place, Reach, ServiceName, Subscription, Told, Topic } from './facts.ts';
 import type { soundSettings } from './sound-settings.ts';
 

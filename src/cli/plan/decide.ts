@@ -1,8 +1,9 @@
+import { delays } from '../common/definitions.ts';
 import { billOf, type Item, sum } from './bill.ts';
 import { type Limit, limitsOf } from './limits.ts';
 import type { Prices } from './prices.ts';
 import { type Load, usageOf } from './usage.ts';
-import { type CountedWay, delays, nameOf, type Way } from './ways.ts';
+import { type CountedWay, nameOf, type Way } from './ways.ts';
 
 export type Offer = {
   readonly name: string;

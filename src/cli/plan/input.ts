@@ -1,11 +1,11 @@
 import { parseArgs } from 'node:util';
 import { mostMessageBytes } from '../../shared/core/message-limits.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
-import { UsageError } from '../failure.ts';
-import { type Flags, planFlags } from '../words.ts';
+import { delays, type Flags, orders, planFlags, stores } from '../common/definitions.ts';
+import { UsageError } from '../common/failure.ts';
 import { bytesOf, countOf, dayMs, isAmbiguous, millisecondsOf, perSecondOf, shareOf } from './quantities.ts';
 import type { Load } from './usage.ts';
-import { type CountedWay, countedIn, delays, orders, stores, type Way } from './ways.ts';
+import { type CountedWay, countedIn, type Way } from './ways.ts';
 
 /** Both retentions of Terraform's subscriptions, and a day. */
 const deployedKeepMs = 39 * dayMs;

@@ -1,4 +1,4 @@
-import { UsageError } from '../failure.ts';
+import { UsageError } from '../common/failure.ts';
 import { decimalOf } from './quantities.ts';
 
 const amounts = {

@@ -1,6 +1,4 @@
-export const stores = ['firestore', 'redis', 'two-tier', 'inbox'] as const;
-export const orders = ['outbox', 'compact', 'direct'] as const;
-export const delays = ['ledger', 'no-ledger', 'handler-less'] as const;
+import type { delays, orders, stores } from '../common/definitions.ts';
 
 /** A way of use. `library`: layers that are put together by hand. `functions`: the deployables. */
 export type Way = {

@@ -3,8 +3,8 @@ import { topicName } from '../../runtime/settings.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { Case } from '../../shared/redrive/case.ts';
 import { isReason, type Reason, reasons } from '../../shared/redrive/reasons.ts';
-import { UsageError } from '../failure.ts';
-import { redriveFlags as flags } from '../words.ts';
+import { redriveFlags as flags } from '../common/definitions.ts';
+import { UsageError } from '../common/failure.ts';
 
 export type RedriveCommand = {
   readonly subscription: string;

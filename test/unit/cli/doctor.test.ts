@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { changeFor, diagnose } from '../../../src/cli/doctor/decide.ts';
 import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
-import { mendsFor } from '../../../src/cli/doctor/mend.ts';
+import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
 import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
 import type { StreamStatus } from '../../../src/shared/fifo/commands.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../../../src/shared/transports/subscription.ts';
@@ -213,7 +213,7 @@ describe('doctor', () => {
 describe('whatever consumers refuse or warn of in a subscription', () => {
   const rules = { leaseMs: 60_000, ttlSeconds: 691_200 };
   const fifo = { early: 'park', leaseMs: 60_000 } as const;
-  const mends = mendsFor(cloud);
+  const fixes = fixesFor(cloud);
   const unfit: readonly (readonly [Partial<SubscriptionFacts>, string])[] = [
     [{ ackDeadlineSeconds: 600 }, 'export DEDUP_LEASE_MS=600000'],
     [{ retentionSeconds: 2_678_400 }, 'export DEDUP_TTL_SECONDS=2678400'],
@@ -232,10 +232,10 @@ describe('whatever consumers refuse or warn of in a subscription', () => {
     ],
   ];
 
-  test.each(unfit)('%j is mended by %s', (facts, command) => {
+  test.each(unfit)('%j is fixed by %s', (facts, command) => {
     const its = found(facts);
     const texts = [...checkSubscription(its.facts, rules), ...checkFifoSubscription(its.facts, fifo)].map(({ text }) => text);
-    expect(texts.map((text) => changeFor(text, 's', its, mends))).toContain(command);
+    expect(texts.map((text) => changeFor(text, 's', its, fixes))).toContain(command);
   });
 });
 

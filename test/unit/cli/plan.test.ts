@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { deployed } from '../../../src/cli/plan/bill.ts';
+import { runPlan } from '../../../src/cli/plan/command.ts';
 import { type MonthPlan, planMonth } from '../../../src/cli/plan/decide.ts';
 import { flagsOf, needOf } from '../../../src/cli/plan/input.ts';
 import { listPrices } from '../../../src/cli/plan/prices.ts';
 import { recorded } from '../../../src/cli/plan/recorded.ts';
 import { usageOf } from '../../../src/cli/plan/usage.ts';
 import { type CountedWay, type Counts, countedIn, measures, total } from '../../../src/cli/plan/ways.ts';
-import { runPlan } from '../../../src/cli/plan.ts';
 
 const need = (...args: string[]) => needOf(flagsOf(['--rate', '1', ...args]), recorded);
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { runDelay } from '../../../src/cli/delay/command.ts';
 import { delayCommandOf } from '../../../src/cli/delay/input.ts';
 import { lineOfCancelled, lineOfDelayed, lineOfTooLate, linesOfRepair, linesOfStatus, refusals } from '../../../src/cli/delay/lines.ts';
-import { runDelay } from '../../../src/cli/delay.ts';
 import type { Delayed } from '../../../src/shared/delay/client.ts';
 import type { DelayStatus } from '../../../src/shared/delay/status.ts';
 

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
-import { savedJson } from '../emulator/saved-json.ts';
-import { textOf } from '../shared/core/errors.ts';
-import { UsageError } from './failure.ts';
-import { planMonth } from './plan/decide.ts';
-import { flagsOf, needOf } from './plan/input.ts';
-import { linesOf } from './plan/lines.ts';
-import { listPrices, type Prices, pricesOf } from './plan/prices.ts';
-import { recorded } from './plan/recorded.ts';
+import { savedJson } from '../../emulator/saved-json.ts';
+import { textOf } from '../../shared/core/errors.ts';
+import { UsageError } from '../common/failure.ts';
+import { planMonth } from './decide.ts';
+import { flagsOf, needOf } from './input.ts';
+import { linesOf } from './lines.ts';
+import { listPrices, type Prices, pricesOf } from './prices.ts';
+import { recorded } from './recorded.ts';
 
 /**
  * Tells what a month costs, which limits are near, and which way of use is cheapest.

@@ -1,8 +1,8 @@
-import { quoted } from '../quoted.ts';
-import { emulatorFlags } from '../words.ts';
+import { emulatorFlags } from '../common/definitions.ts';
+import { quoted } from '../common/quoted.ts';
 import type { Place, ServiceName } from './facts.ts';
 
-/** Of each service: the flag of its port, the variable of its address, and its name in the cloud. */
+/** Each service's port flag, emulator variable and Google Cloud API name. */
 const names = {
   pubsub: { flag: 'pubsub-port', variable: 'PUBSUB_EMULATOR_HOST', api: 'pubsub.googleapis.com' },
   firestore: { flag: 'firestore-port', variable: 'FIRESTORE_EMULATOR_HOST', api: 'firestore.googleapis.com' },
@@ -10,29 +10,29 @@ const names = {
 } as const satisfies Readonly<Record<ServiceName, object>>;
 
 type Retries = { readonly minimumSeconds: number; readonly maximumSeconds: number };
-/** Waits that leave a lease its time: five attempts take two and a half minutes. */
+/** A back-off long enough for a lease to expire: five attempts take two and a half minutes. */
 const retries: Retries = { minimumSeconds: 10, maximumSeconds: 600 };
 const retryFields = ({ minimumSeconds, maximumSeconds }: Retries): string =>
   `retryPolicy: { minimumBackoff: { seconds: ${minimumSeconds} }, maximumBackoff: { seconds: ${maximumSeconds} } }`;
 const retryFlags = ({ minimumSeconds, maximumSeconds }: Retries): string =>
   `--min-retry-delay=${minimumSeconds}s --max-retry-delay=${maximumSeconds}s`;
 
-/** A text as JavaScript writes it. */
+/** A JavaScript string literal. */
 const js = (text: string): string => JSON.stringify(text);
 
 /**
- * The commands that mend things, for the place: `gcloud` in the cloud. The emulator has no REST calls that `gcloud` could make, so Google's own clients
- * are called there, which the variables of this shell lead to it.
+ * The shell commands that fix doctor's findings: `gcloud` in the cloud. The emulator has no REST API for `gcloud`, so its fixes call
+ * Google's clients, which find the emulator through the shell's environment variables.
  */
-export function mendsFor(place: Place) {
+export function fixesFor(place: Place) {
   const { projectId, emulators } = place;
-  const gcloud = (...words: readonly string[]) => ['gcloud', ...words, `--project=${quoted(projectId)}`].join(' ');
-  const pubsub = (call: string, ...words: readonly string[]) =>
+  const gcloud = (...args: readonly string[]) => ['gcloud', ...args, `--project=${quoted(projectId)}`].join(' ');
+  const pubsub = (call: string, ...args: readonly string[]) =>
     emulators.pubsub === undefined
-      ? gcloud('pubsub', ...words)
+      ? gcloud('pubsub', ...args)
       : `node -e ${quoted(`const { PubSub } = require("@google-cloud/pubsub"); new PubSub().${call}`)}`;
-  const tasks = (call: string, ...words: readonly string[]) => {
-    if (emulators.tasks === undefined) return gcloud('tasks', ...words);
+  const tasks = (call: string, ...args: readonly string[]) => {
+    if (emulators.tasks === undefined) return gcloud('tasks', ...args);
     const client = `cloudTasksClient(${js(projectId)}, ${js(emulators.tasks)})`;
     return `node --input-type=module -e ${quoted(`import { cloudTasksClient } from "pubsub-toolkit/tasks"; await ${client}.${call}`)}`;
   };
@@ -40,7 +40,7 @@ export function mendsFor(place: Place) {
   return {
     createTopic: (name: string) => pubsub(`createTopic(${js(name)})`, 'topics create', quoted(name)),
 
-    /** With waits between its attempts, as every consumer needs them. */
+    /** With the retry policy that every consumer needs. */
     createSubscription: (name: string, topic: string) =>
       pubsub(
         `topic(${js(topic)}).createSubscription(${js(name)}, { ${retryFields(retries)} })`,
@@ -49,7 +49,7 @@ export function mendsFor(place: Place) {
 
     deleteSubscription: (name: string) => pubsub(`subscription(${js(name)}).delete()`, 'subscriptions delete', quoted(name)),
 
-    /** Sets those waits, and with `deadLetters` the dead-letter policy, too. */
+    /** Sets the retry policy, and the dead-letter policy if `deadLetters` is given. */
     changeSubscription(name: string, deadLetters?: { readonly topic: string; readonly attempts: number }) {
       const [fields, flags] = [[retryFields(retries)], [retryFlags(retries)]];
       if (deadLetters) {
@@ -81,7 +81,7 @@ export function mendsFor(place: Place) {
       ),
 
     restartWithIndexes() {
-      // The file knows no prefix; without a file no index is asked for.
+      // The index file has no collection prefix; without the file the emulator requires no index.
       const file = place.prefix === '' ? ` --firestore-indexes ${quoted(`${place.folder}/terraform/firestore.indexes.json`)}` : '';
       return `curl -sS -X POST ${quoted(`http://${emulators.firestore}/shutdown`)} && ${startEmulator(place)}${file}`;
     },
@@ -92,7 +92,7 @@ export function mendsFor(place: Place) {
 
     enable: (service: ServiceName) => gcloud(`services enable ${names[service].api}`),
 
-    /** On the port that it has where nobody gave it another. */
+    /** Assumes the service's default port. */
     useEmulator: (service: ServiceName) => `export ${names[service].variable}=127.0.0.1:${emulatorFlags[names[service].flag].default}`,
 
     login: () => 'gcloud auth application-default login',
@@ -102,7 +102,7 @@ export function mendsFor(place: Place) {
   };
 }
 
-/** On the ports where it is looked for. */
+/** Uses the ports that the environment variables name. */
 function startEmulator({ emulators }: Place): string {
   const flags = Object.entries(emulators).map(
     ([service, address]) => `--${names[service as ServiceName].flag} ${address.slice(address.lastIndexOf(':') + 1)}`,

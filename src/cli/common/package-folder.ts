@@ -9,7 +9,7 @@ export type Manifest = {
   readonly peerDependencies?: Readonly<Record<string, string>>;
 };
 
-/** This package where it is installed, wherever in it the code lies: its folder, and what its package.json says. */
+/** The folder and the package.json of this package, found from source files and bundled files alike. */
 export function ownPackage(): { readonly folder: string; readonly manifest: Manifest } {
   for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
     const manifest = manifestIn(folder);

@@ -1,15 +1,15 @@
-import { connectPublisher } from '../runtime/clients.ts';
-import { connectDelay } from '../runtime/delay-parts.ts';
-import { lineLog } from '../runtime/log.ts';
-import { readSettings, type Settings } from '../runtime/settings.ts';
-import { calendar } from '../shared/calendar.ts';
-import { invalid } from '../shared/core/errors.ts';
-import type { Environment } from '../shared/core/options.ts';
-import { system } from '../shared/core/time.ts';
-import { createDelays } from '../shared/delay/client.ts';
-import { createRepair } from '../shared/delay/repair.ts';
-import { createDelayStatus, isOnTime } from '../shared/delay/status.ts';
-import { type ConnectedCommand, delayCommandOf } from './delay/input.ts';
+import { connectPublisher } from '../../runtime/clients.ts';
+import { connectDelay } from '../../runtime/delay-parts.ts';
+import { lineLog } from '../../runtime/log.ts';
+import { readSettings, type Settings } from '../../runtime/settings.ts';
+import { calendar } from '../../shared/calendar.ts';
+import { invalid } from '../../shared/core/errors.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import { system } from '../../shared/core/time.ts';
+import { createDelays } from '../../shared/delay/client.ts';
+import { createRepair } from '../../shared/delay/repair.ts';
+import { createDelayStatus, isOnTime } from '../../shared/delay/status.ts';
+import { type ConnectedCommand, delayCommandOf } from './input.ts';
 import {
   lineOfCancelled,
   lineOfDelayed,
@@ -19,8 +19,8 @@ import {
   linesOfRepair,
   linesOfStatus,
   refusals,
-} from './delay/lines.ts';
-import { planQueues } from './delay/plan.ts';
+} from './lines.ts';
+import { planQueues } from './plan.ts';
 
 /** What is told: an object for programs, and the same in lines for people. */
 type Tell = (answer: object, lines: readonly string[]) => void;

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { failureOf, UsageError } from '../../../src/cli/failure.ts';
+import { type CommandDefinition, commands } from '../../../src/cli/common/definitions.ts';
+import { failureOf, UsageError } from '../../../src/cli/common/failure.ts';
 import { programOf, verbFirst } from '../../../src/cli/program.ts';
-import { type Plan, plans } from '../../../src/cli/words.ts';
 import { malformed, ToolkitError } from '../../../src/shared/core/errors.ts';
 
 /** Every command and verb, by its words. */
-const all = Object.entries<Plan>(plans).flatMap(([name, plan]) => [
+const all = Object.entries<CommandDefinition>(commands).flatMap(([name, plan]) => [
   [name, plan] as const,
   ...Object.entries(plan.verbs ?? {}).map(([verb, its]) => [`${name} ${verb}`, its] as const),
 ]);

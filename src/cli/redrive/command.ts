@@ -1,20 +1,20 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
-import { connectFirestore, pubsubEmulatorIn } from '../runtime/clients.ts';
-import { openDedupStore } from '../runtime/dedup-store.ts';
-import { lineLog } from '../runtime/log.ts';
-import { redriveStores } from '../runtime/redrive.ts';
-import { readSettings, type Settings } from '../runtime/settings.ts';
-import type { Environment } from '../shared/core/options.ts';
-import { system } from '../shared/core/time.ts';
-import { keepalive } from '../shared/google/grpc.ts';
-import { letterBox } from '../shared/google/letter-box.ts';
-import { pubsubPublisher } from '../shared/google/pubsub.ts';
-import type { Case } from '../shared/redrive/case.ts';
-import { type Asked, eachLetter } from '../shared/redrive/pulled.ts';
-import { type Redriven, redrive } from '../shared/redrive/redriving.ts';
-import { isChosen, type RedriveCommand, redriveCommandOf } from './redrive/input.ts';
-import { header, jsonOf, listHeader, listRowOf, rowOf } from './redrive/table.ts';
+import { connectFirestore, pubsubEmulatorIn } from '../../runtime/clients.ts';
+import { openDedupStore } from '../../runtime/dedup-store.ts';
+import { lineLog } from '../../runtime/log.ts';
+import { redriveStores } from '../../runtime/redrive.ts';
+import { readSettings, type Settings } from '../../runtime/settings.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import { system } from '../../shared/core/time.ts';
+import { keepalive } from '../../shared/google/grpc.ts';
+import { letterBox } from '../../shared/google/letter-box.ts';
+import { pubsubPublisher } from '../../shared/google/pubsub.ts';
+import type { Case } from '../../shared/redrive/case.ts';
+import { type Asked, eachLetter } from '../../shared/redrive/pulled.ts';
+import { type Redriven, redrive } from '../../shared/redrive/redriving.ts';
+import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
+import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
 
 type Print = (line: string) => void;
 

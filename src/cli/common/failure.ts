@@ -1,11 +1,11 @@
-import { errorCodeOf, textOf } from '../shared/core/errors.ts';
+import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 
-/** What was typed cannot be done as it stands. */
+/** The command line is invalid. */
 export class UsageError extends Error {
   readonly code = 'USAGE';
 }
 
-/** Names of the codes of gRPC, by which Google's clients say what went wrong. */
+/** Names of the gRPC status codes, which Google's clients report as numbers. */
 const grpcNames = [
   ...['OK', 'CANCELLED', 'UNKNOWN', 'INVALID_ARGUMENT', 'DEADLINE_EXCEEDED', 'NOT_FOUND', 'ALREADY_EXISTS', 'PERMISSION_DENIED'],
   ...['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION', 'ABORTED', 'OUT_OF_RANGE', 'UNIMPLEMENTED', 'INTERNAL', 'UNAVAILABLE', 'DATA_LOSS'],
@@ -18,7 +18,7 @@ export type Failure = {
   readonly message: string;
 };
 
-/** Why a command could not run, for programs and people. */
+/** The error code and message that a failed command prints. */
 export function failureOf(error: unknown): Failure {
   return { code: codeOf(error), message: textOf(error) };
 }

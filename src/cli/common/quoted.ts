@@ -1,4 +1,4 @@
-/** A word as a shell takes it, and a terminal shows it: in quotes where it needs them. */
+/** Quotes a shell argument where necessary, and escapes control characters so that it is safe to print. */
 export function quoted(word: string): string {
   if (/^[\w@%+=:,./-]+$/.test(word)) return word;
   if (!/[\p{C}\p{Zl}\p{Zp}]/u.test(word)) return `'${word.replaceAll("'", `'\\''`)}'`;

@@ -1,12 +1,12 @@
 import { parseArgs, styleText } from 'node:util';
-import { ToolkitError } from '../shared/core/errors.ts';
-import type { Environment } from '../shared/core/options.ts';
-import { bare } from '../shared/core/options.ts';
-import { type Diagnosis, diagnose } from './doctor/decide.ts';
-import { gatherFacts } from './doctor/gather.ts';
-import { soundSettings } from './doctor/sound-settings.ts';
-import { ownPackage } from './package-folder.ts';
-import { doctorFlags } from './words.ts';
+import { ToolkitError } from '../../shared/core/errors.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import { bare } from '../../shared/core/options.ts';
+import { doctorFlags } from '../common/definitions.ts';
+import { ownPackage } from '../common/package-folder.ts';
+import { type Diagnosis, diagnose } from './decide.ts';
+import { gatherFacts } from './gather.ts';
+import { soundSettings } from './sound-settings.ts';
 
 /**
  * Looks at what the toolkit runs on, and tells for each thing that is wrong the command that mends it.

@@ -1,5 +1,3 @@
-import { delays, orders, stores } from './plan/ways.ts';
-
 /** A flag as `parseArgs` takes it, and what help and completion say of it. */
 export type Flag = {
   readonly type: 'string' | 'boolean';
@@ -16,7 +14,7 @@ export type Flag = {
 export type Flags = Readonly<Record<string, Flag>>;
 
 /** The words of a command. */
-export type Plan = {
+export type CommandDefinition = {
   readonly about: string;
   /** Words that are no flags, as help shows them: `<stream>`. */
   readonly words?: string;
@@ -26,7 +24,7 @@ export type Plan = {
   readonly notes?: string;
   /** Each with what it does. */
   readonly examples: readonly (readonly [line: string, does: string])[];
-  readonly verbs?: Readonly<Record<string, Plan>>;
+  readonly verbs?: Readonly<Record<string, CommandDefinition>>;
   /** It does nothing without one of them; its flags are those that may stand in front of them. */
   readonly needsVerb?: true;
   /** What is told of a command that takes its time; one without it runs until it is stopped, or is done at once. */
@@ -136,6 +134,10 @@ export const delayFlags = {
   json: { type: 'boolean', about: json.about },
 } as const satisfies Flags;
 
+export const stores = ['firestore', 'redis', 'two-tier', 'inbox'] as const;
+export const orders = ['outbox', 'compact', 'direct'] as const;
+export const delays = ['ledger', 'no-ledger', 'handler-less'] as const;
+
 export const planFlags = {
   rate: { type: 'string', value: 'R', about: 'messages a second, or such as 600/min or 2M/day; needed' },
   size: { type: 'string', default: '1kB', value: 'B', about: 'of a message, in bytes or such as 4kB' },
@@ -215,7 +217,12 @@ const some = (flags: Flags, ...names: readonly string[]): Flags =>
 const reached = (...names: readonly string[]): string => `Reached by ${names.join(', ')}.`;
 const database = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX'] as const;
 
-const fifoVerb = (about: string, own: readonly string[], examples: Plan['examples'], words = '<stream>'): Plan => {
+const fifoVerb = (
+  about: string,
+  own: readonly string[],
+  examples: CommandDefinition['examples'],
+  words = '<stream>',
+): CommandDefinition => {
   const shown = ['consumer', ...own, 'json'];
   return {
     about,
@@ -228,7 +235,13 @@ const fifoVerb = (about: string, own: readonly string[], examples: Plan['example
   };
 };
 
-const delayVerb = (about: string, own: readonly string[], examples: Plan['examples'], notes: string, words = ''): Plan => ({
+const delayVerb = (
+  about: string,
+  own: readonly string[],
+  examples: CommandDefinition['examples'],
+  notes: string,
+  words = '',
+): CommandDefinition => ({
   about,
   words,
   flags: some(delayFlags, ...own, 'json'),
@@ -240,7 +253,7 @@ const delayReached = `${reached(...database, 'TASK_QUEUES')}`;
 const delayMakes = `${delayReached} It makes tasks, and so needs RELEASE_SERVICE (default: the default service) or RELEASE_URL.`;
 
 /** Every command, as it is told to people and shells. */
-export const plans = {
+export const commands = {
   doctor: {
     about: 'looks at what the toolkit runs on, and says what mends each thing that is wrong',
     flags: doctorFlags,
@@ -436,6 +449,6 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run.`,
       ['pubsub-toolkit completion fish > ~/.config/fish/completions/pubsub-toolkit.fish', 'for each fish'],
     ],
   },
-} as const satisfies Readonly<Record<string, Plan>>;
+} as const satisfies Readonly<Record<string, CommandDefinition>>;
 
-export type CommandName = keyof typeof plans;
+export type CommandName = keyof typeof commands;
