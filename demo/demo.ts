@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
-import { type FaultRule, seededRandom } from '../src/emulator/faults.ts';
+import { type FaultRule, seededRandom } from '../src/emulator/core/faults.ts';
 import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { pubsubPublisher } from '../src/shared/google/pubsub.ts';
 import { checkEffects, type Effect } from './check.ts';

@@ -6,7 +6,10 @@ import { type RenderedChunk, rolldown } from 'rolldown';
 /** Whether an import is of a package, or of Node, and no file of ours. */
 export const isPackage = (id: string): boolean => !id.startsWith('.') && !id.startsWith('/');
 
-type Manifest = { readonly engines: { readonly node: string }; readonly exports: Readonly<Record<string, { readonly source: string }>> };
+type Manifest = {
+  readonly engines: { readonly node: string };
+  readonly exports: Readonly<Record<string, { readonly source: string; readonly default: string }>>;
+};
 
 /**
  * Writes what users import and run into `dist/src/`, and the demo into `dist/demo/`.
@@ -18,10 +21,11 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
   const tsc = join(root, 'node_modules/typescript/bin/tsc');
   execFileSync(process.execPath, [tsc, '-p', join(root, 'tsconfig.build.json'), '--outDir', dist], { stdio: 'inherit' });
   const { engines, exports }: Manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const library = Object.values(exports).map(({ source }) => source.replace(/^\.\/(.*)\.ts$/, '$1'));
+  const sources = new Map(Object.values(exports).map((entry) => [entry.default.replace(/^\.\/dist\/(.*)\.js$/, '$1'), entry.source]));
+  const library = [...sources.keys()];
   const programs = ['src/cli/main', 'demo/demo', 'demo/sink'];
   const built = await rolldown({
-    input: Object.fromEntries([...library, ...programs].map((name) => [name, join(root, `${name}.ts`)])),
+    input: Object.fromEntries([...library, ...programs].map((name) => [name, join(root, sources.get(name) ?? `${name}.ts`)])),
     platform: 'node',
     external: isPackage,
     plugins: [{ name: 'texts', transform: (code, id) => ({ code: withTexts(code, dirname(id)), map: null }) }],

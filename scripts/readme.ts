@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { faultKinds } from '../src/emulator/faults.ts';
+import { faultKinds } from '../src/emulator/core/faults.ts';
 import { type Program, settings } from '../src/runtime/settings.ts';
 import { metrics } from '../src/shared/core/metrics.ts';
 import type { OptionTable } from '../src/shared/core/options.ts';

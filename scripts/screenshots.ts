@@ -11,7 +11,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { chromium } from 'playwright-core';
 import { readDeliveries } from '../demo/input.ts';
 import { projectId, topics } from '../demo/stack.ts';
-import { seededRandom } from '../src/emulator/faults.ts';
+import { seededRandom } from '../src/emulator/core/faults.ts';
 import { system } from '../src/shared/core/time.ts';
 import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { firestoreStreamStore } from '../src/shared/firestore/streams.ts';

@@ -1,4 +1,4 @@
-import { hashOf, seededRandom } from '../src/emulator/faults.ts';
+import { hashOf, seededRandom } from '../src/emulator/core/faults.ts';
 
 /** Chance in one part of a run. What another part draws changes nothing here, so that a run can be shortened. */
 export type Dice = {

@@ -1,4 +1,4 @@
-import { timerHeap } from '../src/emulator/timer-heap.ts';
+import { timerHeap } from '../src/emulator/core/timer-heap.ts';
 
 /** The one true time of a run. Everything that happens is an event at an instant; between two events all that follows from the first has happened. */
 export type VirtualTime = {

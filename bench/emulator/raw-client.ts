@@ -1,6 +1,6 @@
 import grpc from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
-import { readProtos } from '../../src/emulator/grpc.ts';
+import { readProtos } from '../../src/emulator/core/grpc.ts';
 
 /** A client that sends bytes as they are and hands out bytes: what is measured is the emulator, not an encoder. */
 export type RawClient = {

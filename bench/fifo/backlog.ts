@@ -1,5 +1,5 @@
 import type { PubSub, Subscription, Topic } from '@google-cloud/pubsub';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { payload } from './clients.ts';
 
 export type Numbered = { readonly stream: string; readonly sequence: number };

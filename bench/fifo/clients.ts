@@ -1,6 +1,6 @@
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
-import type { FaultRule } from '../../src/emulator/faults.ts';
+import type { FaultRule } from '../../src/emulator/core/faults.ts';
 
 export type Addresses = { readonly pubsub: string; readonly firestore: string };
 

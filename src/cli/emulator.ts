@@ -1,11 +1,12 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { checkRules, type FaultRule } from '../emulator/faults.ts';
+import { startEmulator } from '../console/emulator.ts';
+import { checkRules, type FaultRule } from '../emulator/core/faults.ts';
+import { manualTime } from '../emulator/core/time.ts';
 import { checkIndexes } from '../emulator/firestore/index-definitions.ts';
 import { savedJson } from '../emulator/saved-json.ts';
-import { type EmulatorOptions, startEmulator } from '../emulator/server.ts';
-import { manualTime } from '../emulator/time.ts';
+import type { EmulatorOptions } from '../emulator/server.ts';
 import { bare } from '../shared/core/options.ts';
 import { emulatorEnvFlags, emulatorFlags } from './common/definitions.ts';
 import { UsageError } from './common/failure.ts';

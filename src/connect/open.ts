@@ -64,7 +64,7 @@ export function connected({ options, projectId, environment, ...emulated }: Conn
 }
 
 async function startOwn(): Promise<Emulator> {
-  const { startEmulator } = await import('../emulator/server.ts');
+  const { startEmulator } = await import('../console/emulator.ts');
   return startEmulator();
 }
 

@@ -1,8 +1,8 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
-import { jsonOf } from './json-body.ts';
+import { jsonOf } from './core/json-body.ts';
+import type { ManualTime, Time } from './core/time.ts';
+import type { Emulator } from './emulator.ts';
 import { savedJson } from './saved-json.ts';
-import type { Emulator } from './server.ts';
-import type { ManualTime, Time } from './time.ts';
 
 type Answer = { readonly status: number; readonly body: unknown; readonly after?: () => Promise<unknown> };
 type Asked = { readonly emulator: Emulator; readonly body: () => Promise<unknown> };

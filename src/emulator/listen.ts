@@ -1,7 +1,7 @@
 import http, { type RequestListener } from 'node:http';
 import net, { type Socket } from 'node:net';
 import { refusalOf } from './callers.ts';
-import type { Registry } from './grpc.ts';
+import type { Registry } from './core/grpc.ts';
 import { serveGrpc } from './wire/serve.ts';
 
 export type ListeningServer = { readonly address: string; close(): Promise<void> };

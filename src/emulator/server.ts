@@ -1,29 +1,20 @@
-import type { RequestListener } from 'node:http';
+import type { IncomingMessage, RequestListener } from 'node:http';
 import { checkAddress, checkHost } from './callers.ts';
-import { consoleOf, isConsole } from './console.ts';
 import { controlOf } from './control.ts';
-import { createFaults, type FaultPlan, type Faults } from './faults.ts';
-import { createFirestoreEmulator, type FirestoreEmulator, type FirestoreOptions } from './firestore/service.ts';
-import type { CallParts } from './grpc.ts';
-import { type Journal, noJournal, sqliteJournal } from './journal.ts';
+import { createFaults, type FaultPlan } from './core/faults.ts';
+import type { CallParts } from './core/grpc.ts';
+import { type Journal, noJournal, sqliteJournal } from './core/journal.ts';
+import { createIdentity } from './core/oidc.ts';
+import { realTime, type Time } from './core/time.ts';
+import type { Emulator, Served } from './emulator.ts';
+import { createFirestoreEmulator, type FirestoreOptions } from './firestore/service.ts';
 import { type ListeningServer, listen } from './listen.ts';
-import { createIdentity, type Identity } from './oidc.ts';
-import { createPubsubEmulator, type PubsubEmulator, type PubsubOptions } from './pubsub/service.ts';
+import { createPubsubEmulator, type PubsubOptions } from './pubsub/service.ts';
 import { createRest, isRest } from './rest/rest.ts';
 import { createAppEngineFront } from './tasks/app-engine-front.ts';
 import { createTasksEmulator, type TasksEmulator, type TasksOptions } from './tasks/service.ts';
-import { realTime, type Time } from './time.ts';
 
-export {
-  createFaults,
-  type FaultKind,
-  type FaultPlan,
-  type FaultRule,
-  type Faults,
-  faultKinds,
-  seededRandom,
-} from './faults.ts';
-export { type ManualTime, manualTime, realTime, type Time } from './time.ts';
+export type { Emulator };
 
 export type EmulatorOptions = {
   /** Drives all three services; the machine's own clock when absent. */
@@ -44,36 +35,14 @@ export type EmulatorOptions = {
   readonly tasks?: Omit<TasksOptions, keyof CallParts | 'identity' | 'appEngineUrl'>;
 };
 
-type Served<Service> = Service & { readonly address: string };
+/** Extra HTTP routes on all three ports. Returns the listener for a request, or `undefined` to leave the request to the emulator. */
+export type Routes = (request: IncomingMessage, emulator: Emulator, allowedHosts: readonly string[]) => RequestListener | undefined;
 
-export type Emulator<T extends Time = Time> = {
-  /** What a client's process needs in its environment, before it builds its first client. */
-  readonly env: Readonly<Record<string, string>>;
-  readonly pubsub: Served<PubsubEmulator>;
-  readonly firestore: Served<FirestoreEmulator>;
-  readonly tasks: Served<TasksEmulator>;
-  /** The public side of the App Engine app, which strips what outsiders may not set; there is one where `appEngineUrl` is given. */
-  readonly appEngine: { readonly url: string } | undefined;
-  readonly time: T;
-  readonly faults: Faults;
-  /** Makes the tokens of pushes and tasks. */
-  readonly identity: Identity;
-  /**
-   * Everything as it was at the start: no topic, document, queue or tombstone, and the faults of the beginning; with its name, one
-   * Firestore database alone. Resolves once a data folder holds that too.
-   */
-  reset(database?: string): Promise<void>;
-  /** Resolves once it has closed, by `close()` or by `POST /shutdown`; rejects where its last changes could not be written. */
-  readonly closed: Promise<void>;
-  close(): Promise<void>;
-};
-
-/**
- * Starts Pub/Sub, Firestore and Cloud Tasks in this process, on loopback unless `host` says otherwise.
- *
- * @throws Error that names a port in use, a data folder that cannot be used, or a fault rule, a host or a URL that is wrong
- */
-export async function startEmulator<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}): Promise<Emulator<T>> {
+/** Starts the three services. The package's `startEmulator` calls this with the routes of the web console. */
+export async function startEmulator<T extends Time = Time>(
+  options: EmulatorOptions & { time?: T } = {},
+  routes?: Routes,
+): Promise<Emulator<T>> {
   const host = checkAddress(options.host ?? '127.0.0.1');
   const allowedHosts = [host, ...(options.allowedHosts?.map(checkHost) ?? [])];
   const appEngineUrl = options.appEngineUrl?.trim();
@@ -90,10 +59,10 @@ export async function startEmulator<T extends Time = Time>(options: EmulatorOpti
     tasks: createTasksEmulator({ ...options.tasks, ...parts, identity, appEngineUrl }),
   });
   const services = orClose(createServices, journal);
-  const emulator: { current?: Emulator<T> } = {};
-  const running = () => emulator.current;
-  const [console, control] = [consoleOf(running, allowedHosts), controlOf(running)];
-  const controlled: RequestListener = (request, response) => (isConsole(request) ? console : control)(request, response);
+  let running: Emulator<T> | undefined;
+  const control = controlOf(() => running);
+  const controlled: RequestListener = (request, response) =>
+    ((running && routes?.(request, running, allowedHosts)) ?? control)(request, response);
   const listening: ListeningServer[] = [];
   const served = async <Service extends { register: TasksEmulator['register'] }>(service: Service, port = 0): Promise<Served<Service>> => {
     const rest = createRest(service.register, identity);
@@ -110,10 +79,10 @@ export async function startEmulator<T extends Time = Time>(options: EmulatorOpti
     const tasks = await served(services.tasks, ports.tasks);
     const front = appEngineUrl === undefined ? undefined : await createAppEngineFront({ target: appEngineUrl });
     const { promise: closed, resolve: noteClosed, reject: noteFailure } = Promise.withResolvers<void>();
-    // Who closes it hears of it too.
+    // The caller of `close()` gets the same error, so this rejection needs no handler.
     closed.catch(() => {});
     let closing: Promise<void> | undefined;
-    const started: Emulator<T> = {
+    running = {
       env: {
         PUBSUB_EMULATOR_HOST: pubsub.address,
         FIRESTORE_EMULATOR_HOST: firestore.address,
@@ -143,8 +112,7 @@ export async function startEmulator<T extends Time = Time>(options: EmulatorOpti
         return closing;
       },
     };
-    emulator.current = started;
-    return started;
+    return running;
   } catch (error) {
     await stop();
     throw error;

@@ -1,6 +1,7 @@
 import type { ConnectOptions, Toolkit } from '../connect/connect.ts';
-import { type Emulator, type EmulatorOptions, startEmulator } from '../emulator/server.ts';
-import type { Time } from '../emulator/time.ts';
+import { startEmulator } from '../console/emulator.ts';
+import type { Time } from '../emulator/core/time.ts';
+import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
 
 /** The hooks of a test runner: Vitest's `beforeAll`, `afterEach` and `afterAll`, or `before`, `afterEach` and `after` of `node:test`. */
 export type TestHooks = {

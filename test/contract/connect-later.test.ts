@@ -5,7 +5,7 @@ import express from 'express';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { openToolkit } from '../../src/connect/open.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import type { Environment } from '../../src/shared/core/options.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import type { Firestore } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { fired, neverScheduled, recurring } from '../../src/shared/delay/decide.ts';
 import { type DelayLedger, type DelayRecord, endedKeepMs, ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';

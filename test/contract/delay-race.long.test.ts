@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { delayStacks, hour } from '../support/emulator-delay-layer.ts';
 import { searchSize, seed } from '../support/seed.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { keyHashOf, shardOf } from '../../src/shared/core/message.ts';
 import { created, fired, recurring } from '../../src/shared/delay/decide.ts';
 import { type DelayLedger, type DelayRecord, endedKeepMs, ledgerKeyOf } from '../../src/shared/delay/ledger.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import { pause } from '../../src/shared/core/time.ts';
 import type { FifoParts } from '../../src/shared/fifo/options.ts';

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { fifoTopics } from '../support/emulator-fifo-topics.ts';

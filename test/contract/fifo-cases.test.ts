@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import type { Publisher } from '../../src/shared/core/ports.ts';
 import { firestoreDatabases } from '../support/databases.ts';

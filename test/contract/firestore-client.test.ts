@@ -1,6 +1,6 @@
 import { AggregateField, type Firestore, type Transaction } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { connectFirestore } from '../../src/runtime/clients.ts';
 import { readSettings } from '../../src/runtime/settings.ts';
 import { createInbox } from '../../src/shared/dedup/inbox.ts';

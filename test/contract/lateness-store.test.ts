@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import type { Firestore } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { checkIndexes } from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import type { LatenessStore } from '../../src/shared/delay/status.ts';
 import { firestoreLatenessStore } from '../../src/shared/firestore/delays.ts';
 import { latenessStoreContract } from '../../src/testing/contracts/lateness-store.ts';

@@ -1,6 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { errorCodeOf } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import type { PayloadStore } from '../../src/shared/core/ports.ts';

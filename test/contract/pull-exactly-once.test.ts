@@ -1,7 +1,7 @@
 import { PubSub, type Message as PubsubMessage } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';

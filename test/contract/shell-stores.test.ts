@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { ManualTime } from '../../src/emulator/time.ts';
+import type { ManualTime } from '../../src/emulator/core/time.ts';
 import type { Environment } from '../../src/shared/core/options.ts';
 import { takeOverSystemTimers } from '../support/patient-system.ts';
 import { startRedisCluster } from '../support/redis-cluster.ts';

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
 import { seed as defaultSeed } from '../support/seed.ts';
 import { type Book, createBook } from './dedup/book.ts';

@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import type { Addresses } from '../../bench/emulator/servers.ts';
 import { run } from '../../src/cli/processes.ts';
-import type { FaultRule } from '../../src/emulator/faults.ts';
+import type { FaultRule } from '../../src/emulator/core/faults.ts';
 
 /** The emulator of a crash test, in a process of its own. */
 export type EmulatorProcess = {

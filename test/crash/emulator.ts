@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import type { Addresses } from '../../bench/emulator/servers.ts';
 import { printTable } from '../../bench/measure/figures.ts';
 import { run } from '../../src/cli/processes.ts';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { seed as defaultSeed } from '../support/seed.ts';
 import { until } from '../support/until.ts';
 import { documentsPart } from './emulator/documents.ts';

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { seedOf } from '../support/seed.ts';
 import { type Book, createBook } from './fifo/book.ts';

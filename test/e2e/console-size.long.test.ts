@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { sections } from '../../src/console/sections.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { connections } from '../support/connected.ts';
 import { shippedIndexes } from '../support/emulator-console.ts';
 import { beyondReads, fill } from '../support/full-console.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ConsoleOptions } from '../../src/console/console.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
 import { fetchPage, pageSaying } from '../support/plain-page.ts';

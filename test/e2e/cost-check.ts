@@ -6,7 +6,7 @@ import { openRig } from '../../bench/cost/rig.ts';
 import { ways } from '../../bench/cost/ways.ts';
 import { recorded } from '../../src/cli/plan/recorded.ts';
 import { type Counts, countedIn, nameOf, type Way } from '../../src/cli/plan/ways.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 
 export const stale = 'the table of `plan` is stale: npm run bench -- cost --only counts --record';
 

@@ -9,7 +9,7 @@ import { runDelay } from '../../src/cli/delay/command.ts';
 import { runDoctor } from '../../src/cli/doctor/command.ts';
 import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
 import { freePort, untilAnswers } from '../../src/cli/processes.ts';
-import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
+import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import { calendar } from '../../src/shared/calendar.ts';
 import { createDelays } from '../../src/shared/delay/client.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';

@@ -4,7 +4,7 @@ import { cloudEvent } from '@google-cloud/functions-framework';
 import { getTestServer } from '@google-cloud/functions-framework/testing';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, post, pushBody, startFunction } from '../support/deployables.ts';
 import { firestoreClient } from '../support/targets.ts';

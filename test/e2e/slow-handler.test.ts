@@ -1,8 +1,8 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
-import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
 import { untilAcked } from '../support/backend.ts';
 import { type Deployed, startFunction } from '../support/deployables.ts';
 

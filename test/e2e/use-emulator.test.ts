@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterEach, describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { useEmulator } from '../../src/testing/use-emulator.ts';
 import { tasksClient } from '../support/emulator-tasks.ts';
 

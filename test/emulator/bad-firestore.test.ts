@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe } from 'vitest';
-import { readProtos } from '../../src/emulator/grpc.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import { readProtos } from '../../src/emulator/core/grpc.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { asking, prepare, type Refused, refuses, type Taken, takes } from './bad-input.ts';
 import { embeddedFirestore, firestoreTargets } from './firestore-targets.ts';

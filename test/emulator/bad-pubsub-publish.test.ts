@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe } from 'vitest';
-import { readProtos } from '../../src/emulator/grpc.ts';
+import { readProtos } from '../../src/emulator/core/grpc.ts';
 import type { Exception } from '../support/targets.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { asking, prepare, type Refused, refuses, takes } from './bad-input.ts';

@@ -1,7 +1,7 @@
 import { type IncomingHttpHeaders, type OutgoingHttpHeaders, request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
-import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
+import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
+import { type Emulator, startEmulator } from '../../src/entry/emulator.ts';
 import { firestoreClient, pubsubClient } from '../support/targets.ts';
 
 type Answer = { readonly status: number | undefined; readonly headers: IncomingHttpHeaders; readonly text: string };

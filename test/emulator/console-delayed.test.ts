@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { tasksClient } from '../support/emulator-tasks.ts';
 import { consolePages } from './console-page.ts';

@@ -1,8 +1,8 @@
 import type { QueryDocumentSnapshot } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
-import type { FaultKind } from '../../src/emulator/faults.ts';
+import type { FaultKind } from '../../src/emulator/core/faults.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { integerOf } from '../../src/emulator/firestore/values.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
 import { codeOf, embeddedFirestore, withFirestore, withRawFirestore } from './firestore-targets.ts';
 

@@ -1,7 +1,7 @@
 import { AggregateField, type CollectionReference, FieldPath, Filter, type Firestore } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { checkIndexes } from '../../src/emulator/firestore/index-definitions.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { firestoreClient, statement } from '../support/targets.ts';
 import { codeOf, embeddedFirestore, firestoreTargets, withFirestore } from './firestore-targets.ts';
 

@@ -1,7 +1,7 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { afterAll, describe, expect } from 'vitest';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { integerOf } from '../../src/emulator/firestore/values.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
 import { codeOf, embeddedFirestore, type RawFirestore, withFirestore, withRawFirestore } from './firestore-targets.ts';
 

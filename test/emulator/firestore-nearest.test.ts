@@ -1,6 +1,6 @@
 import { FieldValue, type Query, type VectorQueryOptions } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { codeOf, embeddedFirestore, fill, firestoreTargets, idsIn, onWire, withFirestore, withRawFirestore } from './firestore-targets.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { createDocuments, type StoredDocument } from '../../src/emulator/firestore/documents.ts';
 import type { Filter } from '../../src/emulator/firestore/filters.ts';
 import { planQuery, queryAmong, runQuery, type StructuredQuery } from '../../src/emulator/firestore/query.ts';

@@ -1,10 +1,10 @@
 import { type Firestore, Timestamp } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
+import { noJournal } from '../../src/emulator/core/journal.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { createDatabase } from '../../src/emulator/firestore/database.ts';
 import { databaseJournal, type KeptDatabase } from '../../src/emulator/firestore/journaled.ts';
 import { integerOf, type Value } from '../../src/emulator/firestore/values.ts';
-import { noJournal } from '../../src/emulator/journal.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { statement } from '../support/targets.ts';
 import { codeOf, embeddedFirestore, fill, firestoreTargets, withFirestore, withRawFirestore } from './firestore-targets.ts';
 

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Timestamp } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
-import { sqliteJournal } from '../../src/emulator/journal.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import { sqliteJournal } from '../../src/emulator/core/journal.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import type { EmbeddedFirestore, RawFirestore } from './firestore-targets.ts';
 import { codeOf, embeddedFirestore, withFirestore, withRawFirestore } from './firestore-targets.ts';
 

@@ -1,13 +1,13 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
+import { RpcError } from '../../src/emulator/core/grpc.ts';
+import { noJournal } from '../../src/emulator/core/journal.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { type Consistency, createDatabase } from '../../src/emulator/firestore/database.ts';
 import { databaseJournal } from '../../src/emulator/firestore/journaled.ts';
 import { planQuery, type StructuredQuery } from '../../src/emulator/firestore/query.ts';
 import { integerOf } from '../../src/emulator/firestore/values.ts';
 import type { Write } from '../../src/emulator/firestore/writes.ts';
-import { RpcError } from '../../src/emulator/grpc.ts';
-import { noJournal } from '../../src/emulator/journal.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { seed } from '../support/seed.ts';
 
 const name = 'projects/p/databases/d';

@@ -1,15 +1,15 @@
 import type { CollectionReference, Firestore } from '@google-cloud/firestore';
 import grpc from '@grpc/grpc-js';
-import { createFaults, type Faults } from '../../src/emulator/faults.ts';
+import { createFaults, type Faults } from '../../src/emulator/core/faults.ts';
+import { serviceOf } from '../../src/emulator/core/grpc.ts';
+import { noJournal } from '../../src/emulator/core/journal.ts';
+import { realTime, type Time } from '../../src/emulator/core/time.ts';
 import type { Timestamp } from '../../src/emulator/firestore/instants.ts';
 import { firestoreProtos } from '../../src/emulator/firestore/protos.ts';
 import { createFirestoreEmulator, type FirestoreEmulator, type FirestoreOptions } from '../../src/emulator/firestore/service.ts';
 import type { Fields } from '../../src/emulator/firestore/values.ts';
 import type { WriteResult } from '../../src/emulator/firestore/writes.ts';
-import { serviceOf } from '../../src/emulator/grpc.ts';
-import { noJournal } from '../../src/emulator/journal.ts';
 import { listen } from '../../src/emulator/listen.ts';
-import { realTime, type Time } from '../../src/emulator/time.ts';
 import { firestoreClient, googleTarget, type Target } from '../support/targets.ts';
 import { newProjectId } from '../support/unique-names.ts';
 

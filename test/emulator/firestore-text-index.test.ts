@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/emulator/faults.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { createDocuments, type StoredDocument } from '../../src/emulator/firestore/documents.ts';
 import { planQuery, queryAmong, type StructuredQuery } from '../../src/emulator/firestore/query.ts';
 import type { Fields } from '../../src/emulator/firestore/values.ts';

@@ -1,6 +1,6 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { afterAll, describe, expect } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { barrier } from './barrier.ts';
 import { attemptsOn, codeOf, embeddedFirestore, firestoreTargets, withFirestore, withRawFirestore } from './firestore-targets.ts';

@@ -1,6 +1,6 @@
 import { Timestamp } from '@google-cloud/firestore';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { changesOf, querySnapshots } from './firestore-snapshots.ts';
 import { embeddedFirestore, withFirestore, withRawFirestore } from './firestore-targets.ts';

@@ -1,5 +1,5 @@
 import { afterAll, test } from 'vitest';
-import { realTime } from '../../src/emulator/time.ts';
+import { realTime } from '../../src/emulator/core/time.ts';
 import { embeddedFirestore } from './firestore-targets.ts';
 import { fuzzTimeoutMs } from './fuzz-service.ts';
 import { picked, type Steps, walks } from './fuzz-walk.ts';

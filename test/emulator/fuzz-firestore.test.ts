@@ -1,5 +1,5 @@
 import { afterAll, describe } from 'vitest';
-import { realTime } from '../../src/emulator/time.ts';
+import { realTime } from '../../src/emulator/core/time.ts';
 import { embeddedFirestore, firestoreTargets } from './firestore-targets.ts';
 import { fuzzService, takesEmptyRequests } from './fuzz-service.ts';
 import { wireService } from './wire-client.ts';

@@ -1,5 +1,5 @@
 import { afterAll, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { fuzzTimeoutMs } from './fuzz-service.ts';
 import { picked, type Steps, walks } from './fuzz-walk.ts';
 import { embeddedPubsub } from './pubsub-targets.ts';

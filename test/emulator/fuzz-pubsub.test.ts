@@ -1,5 +1,5 @@
 import { afterAll } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { fuzzService } from './fuzz-service.ts';
 import { embeddedPubsub } from './pubsub-targets.ts';
 import { refusingAddress } from './refusing-port.ts';

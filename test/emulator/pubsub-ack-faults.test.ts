@@ -1,5 +1,5 @@
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { pushEndpoint } from './pubsub-endpoint.ts';
 import { textsOf, worker } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, withRawPubsub } from './pubsub-targets.ts';

@@ -1,14 +1,14 @@
 import { deserialize, serialize } from 'node:v8';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { createFaults } from '../../src/emulator/faults.ts';
-import type { Journal } from '../../src/emulator/journal.ts';
+import { createFaults } from '../../src/emulator/core/faults.ts';
+import type { Journal } from '../../src/emulator/core/journal.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { type Backlog, createBacklog } from '../../src/emulator/pubsub/backlog.ts';
 import type { Consumer, Delivery } from '../../src/emulator/pubsub/delivery.ts';
 import { createHistory } from '../../src/emulator/pubsub/history.ts';
 import { timestampOf } from '../../src/emulator/pubsub/messages.ts';
 import { normalized, type SubscriptionSettings } from '../../src/emulator/pubsub/settings.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { searchSize, seed } from '../support/seed.ts';
 
 type Mode = { readonly ordered: boolean; readonly exactlyOnce: boolean; readonly retains: boolean; readonly keyBatch: number };

@@ -1,6 +1,6 @@
 import { AckError, type Message, type PubSub, type Subscription } from '@google-cloud/pubsub';
 import { afterAll, describe, expect } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { neverExtending, statement, type Target } from '../support/targets.ts';
 import { rawPubsub } from './pubsub-raw.ts';
 import { embeddedPubsub, withPubsub } from './pubsub-targets.ts';

@@ -1,6 +1,6 @@
 import { afterAll, describe, expect, test } from 'vitest';
-import { seededRandom } from '../../src/emulator/faults.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import { seededRandom } from '../../src/emulator/core/faults.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { seed } from '../support/seed.ts';
 import { statement } from '../support/targets.ts';
 import { type RawReceived, textsOf } from './pubsub-raw.ts';

@@ -1,5 +1,5 @@
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { textsOf } from './pubsub-raw.ts';
 import { embeddedPubsub, withRawPubsub } from './pubsub-targets.ts';
 

@@ -1,5 +1,5 @@
 import { afterAll, describe, expect, test } from 'vitest';
-import { status } from '../../src/emulator/grpc.ts';
+import { status } from '../../src/emulator/core/grpc.ts';
 import { parseFilter } from '../../src/emulator/pubsub/filter.ts';
 import { statement } from '../support/targets.ts';
 import { textsOf } from './pubsub-raw.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
-import type { FaultKind } from '../../src/emulator/faults.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import type { FaultKind } from '../../src/emulator/core/faults.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { type RawPubsub, worker } from './pubsub-raw.ts';
 import { embeddedPubsub, withRawPubsub } from './pubsub-targets.ts';
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeEach, describe, expect } from 'vitest';
-import { realTime } from '../../src/emulator/time.ts';
+import { realTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { textsOf } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';

@@ -1,6 +1,6 @@
 import { createServer } from 'node:http';
 import { afterAll, describe, expect } from 'vitest';
-import { realTime } from '../../src/emulator/time.ts';
+import { realTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { longestAckSeconds, type RawPubsub } from './pubsub-raw.ts';
 import { embeddedPubsub, pubsubTargets, withRawPubsub } from './pubsub-targets.ts';

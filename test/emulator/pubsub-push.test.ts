@@ -1,6 +1,6 @@
 import { createServer, type Server } from 'node:http';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
+import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { type RawPubsub, rawPubsub } from './pubsub-raw.ts';
 import { embeddedPubsub } from './pubsub-targets.ts';

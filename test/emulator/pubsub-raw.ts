@@ -1,5 +1,5 @@
 import grpc from '@grpc/grpc-js';
-import { readProtos, serviceOf } from '../../src/emulator/grpc.ts';
+import { readProtos, serviceOf } from '../../src/emulator/core/grpc.ts';
 import type { PubsubMessage } from '../../src/emulator/pubsub/messages.ts';
 import type { SubscriptionSettings } from '../../src/emulator/pubsub/settings.ts';
 import type { StreamingPullRequest } from '../../src/emulator/pubsub/streaming.ts';

@@ -1,6 +1,6 @@
 import { AckError, type Message } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, vi } from 'vitest';
-import { realTime } from '../../src/emulator/time.ts';
+import { realTime } from '../../src/emulator/core/time.ts';
 import { neverExtending, statement } from '../support/targets.ts';
 import { hangMs } from '../support/until.ts';
 import { longestAckSeconds, type RawPubsub, rawPubsub, textsOf, worker } from './pubsub-raw.ts';

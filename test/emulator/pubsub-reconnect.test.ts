@@ -1,10 +1,10 @@
 import { afterAll, describe, expect } from 'vitest';
 import { freePort } from '../../src/cli/processes.ts';
-import { createFaults } from '../../src/emulator/faults.ts';
-import { noJournal } from '../../src/emulator/journal.ts';
+import { createFaults } from '../../src/emulator/core/faults.ts';
+import { noJournal } from '../../src/emulator/core/journal.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { listen } from '../../src/emulator/listen.ts';
 import { createPubsubEmulator } from '../../src/emulator/pubsub/service.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { statement, type Target } from '../support/targets.ts';
 import { acking, withPubsub } from './pubsub-targets.ts';
 

@@ -1,6 +1,6 @@
 import { Duration } from '@google-cloud/pubsub';
 import { afterAll, describe, expect, test } from 'vitest';
-import { manualTime } from '../../src/emulator/time.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { statement } from '../support/targets.ts';
 import { longestAckSeconds, type RawPubsub, type RawReceived } from './pubsub-raw.ts';
 import { codeOf, embeddedPubsub, pubsubTargets, withPubsub, withRawPubsub } from './pubsub-targets.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
-import { createIdentity } from '../../src/emulator/oidc.ts';
-import { manualTime } from '../../src/emulator/time.ts';
+import { createIdentity } from '../../src/emulator/core/oidc.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { textsOf, worker } from './pubsub-raw.ts';
 import { embeddedPubsub, withRawPubsub } from './pubsub-targets.ts';
 import { askRest, json, publishPath, refusal } from './rest-publish.ts';

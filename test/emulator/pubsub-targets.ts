@@ -1,10 +1,10 @@
 import type { PubSub, Topic } from '@google-cloud/pubsub';
 import grpc from '@grpc/grpc-js';
-import { createFaults, type Faults } from '../../src/emulator/faults.ts';
-import { noJournal } from '../../src/emulator/journal.ts';
+import { createFaults, type Faults } from '../../src/emulator/core/faults.ts';
+import { noJournal } from '../../src/emulator/core/journal.ts';
+import { manualTime, type Time } from '../../src/emulator/core/time.ts';
 import { listen } from '../../src/emulator/listen.ts';
 import { createPubsubEmulator, type PubsubEmulator, type PubsubOptions } from '../../src/emulator/pubsub/service.ts';
-import { manualTime, type Time } from '../../src/emulator/time.ts';
 import { googleTarget, pubsubClient, type Target } from '../support/targets.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { type RawPubsub, rawPubsub } from './pubsub-raw.ts';

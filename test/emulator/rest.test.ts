@@ -4,7 +4,7 @@ import { FieldValue, GeoPoint, Timestamp } from '@google-cloud/firestore';
 import { CloudTasksClient } from '@google-cloud/tasks';
 import { PassThroughClient } from 'google-auth-library';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
-import type { ProtoMethod } from '../../src/emulator/grpc.ts';
+import type { ProtoMethod } from '../../src/emulator/core/grpc.ts';
 import { routesOf } from '../../src/emulator/rest/routes.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { firestoreClient, googleTarget, statement, type Target } from '../support/targets.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { atTime, type TaskRequest, tasksClient } from '../support/emulator-tasks.ts';
 import type { Target } from '../support/targets.ts';
 import { type RawPubsub, rawPubsub, textOf, worker } from './pubsub-raw.ts';

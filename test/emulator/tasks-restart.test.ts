@@ -2,7 +2,7 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { sqliteJournal } from '../../src/emulator/journal.ts';
+import { sqliteJournal } from '../../src/emulator/core/journal.ts';
 import { atTime, codeOf, seconds, startTasksStack } from '../support/emulator-tasks.ts';
 
 type Stack = Awaited<ReturnType<typeof startTasksStack>>;

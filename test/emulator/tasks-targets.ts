@@ -1,9 +1,9 @@
 import { afterAll } from 'vitest';
-import { createFaults } from '../../src/emulator/faults.ts';
-import { noJournal } from '../../src/emulator/journal.ts';
+import { createFaults } from '../../src/emulator/core/faults.ts';
+import { noJournal } from '../../src/emulator/core/journal.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { listen } from '../../src/emulator/listen.ts';
 import { createTasksEmulator } from '../../src/emulator/tasks/service.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 
 /** Cloud Tasks alone, on manual time and without an app, until the tests of the file are over. */
 export async function embeddedTasks() {

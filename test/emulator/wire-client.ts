@@ -1,7 +1,7 @@
 import grpc from '@grpc/grpc-js';
 import type protobuf from 'protobufjs';
 import { afterAll } from 'vitest';
-import { readProtos } from '../../src/emulator/grpc.ts';
+import { readProtos } from '../../src/emulator/core/grpc.ts';
 
 export type WireMethod = {
   readonly name: string;

@@ -52,7 +52,7 @@ describe('time, chance and environment', () => {
     expect(
       offences(
         'src/emulator',
-        ['time', 'journal', ...withIds].map((file) => `src/emulator/${file}.ts`),
+        ['core/time', 'core/journal', ...withIds].map((file) => `src/emulator/${file}.ts`),
       ),
     ).toEqual([]);
   });

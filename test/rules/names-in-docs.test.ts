@@ -18,7 +18,6 @@ const entries = new Map(
   ourFiles('src/entry').map((path) => [entryOf(path), new Set([...exportsOf(path), ...(path.endsWith('index.ts') ? ports : [])])]),
 );
 entries.set('pubsub-toolkit/testing', new Set(ourFiles('src/testing').flatMap(exportsOf)));
-entries.set('pubsub-toolkit/emulator', new Set(exportsOf('src/emulator/server.ts')));
 const importable = new Set([...entries.values()].flatMap((names) => [...names]));
 const inner = new Set(
   ourFiles('src/shared')

@@ -1,6 +1,6 @@
 import { expect, inject } from 'vitest';
-import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/emulator/server.ts';
-import { realTime, type Time } from '../../src/emulator/time.ts';
+import { realTime, type Time } from '../../src/emulator/core/time.ts';
+import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/entry/emulator.ts';
 import { isOfficial, notRun } from './official.ts';
 
 /** What the deployables of a test file run on. */

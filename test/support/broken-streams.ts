@@ -1,4 +1,4 @@
-import type { FaultSite, Faults } from '../../src/emulator/faults.ts';
+import type { FaultSite, Faults } from '../../src/emulator/core/faults.ts';
 
 /** `call` counts the streamed calls from 0; `sent` is the number of responses that this call has sent. */
 export type BreakPoint = { readonly call: number; readonly sent: number };

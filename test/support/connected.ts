@@ -3,8 +3,8 @@ import type { ConnectOptions, Toolkit } from '../../src/connect/connect.ts';
 import { connect } from '../../src/connect/connect.ts';
 // Loaded with the file, and not in the time of its first test.
 import '../../src/connect/later.ts';
-import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/emulator/server.ts';
-import type { Time } from '../../src/emulator/time.ts';
+import type { Time } from '../../src/emulator/core/time.ts';
+import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/entry/emulator.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
 import { stretchSystemTimeouts } from './patient-system.ts';
 import { newProjectId } from './unique-names.ts';

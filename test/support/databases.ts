@@ -1,7 +1,7 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { afterAll } from 'vitest';
+import { realTime, type Time } from '../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
-import { realTime, type Time } from '../../src/emulator/time.ts';
 import { isOfficial, notRun, officialFirestore } from './official.ts';
 import { firestoreClient } from './targets.ts';
 import { newProjectId } from './unique-names.ts';

@@ -3,9 +3,9 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, expect, onTestFinished, TestRunner } from 'vitest';
 import type { Answer, Sources } from '../../src/console/reads/sources.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
 import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { manualTime } from '../../src/emulator/time.ts';
 import { calendar } from '../../src/shared/calendar.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../src/shared/core/message.ts';

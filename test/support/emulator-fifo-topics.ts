@@ -2,7 +2,7 @@
 
 import { Duration, PubSub } from '@google-cloud/pubsub';
 import { afterAll, expect, onTestFinished, vi } from 'vitest';
-import type { ManualTime, Time } from '../../src/emulator/time.ts';
+import type { ManualTime, Time } from '../../src/emulator/core/time.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Publisher, System } from '../../src/shared/core/ports.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';

@@ -1,8 +1,8 @@
 /** Real: fifo with its inbox, and Google's Firestore client, all in this process. Emulated: Firestore. */
 
 import type { Firestore, Transaction } from '@google-cloud/firestore';
-import type { FaultKind } from '../../src/emulator/faults.ts';
-import type { Time } from '../../src/emulator/time.ts';
+import type { FaultKind } from '../../src/emulator/core/faults.ts';
+import type { Time } from '../../src/emulator/core/time.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { System } from '../../src/shared/core/ports.ts';
 import type { InboxContext } from '../../src/shared/dedup/inbox.ts';

@@ -2,7 +2,7 @@
 
 import { type Message, PubSub, type Subscription } from '@google-cloud/pubsub';
 import { afterAll, onTestFinished } from 'vitest';
-import type { Time } from '../../src/emulator/time.ts';
+import type { Time } from '../../src/emulator/core/time.ts';
 import type { Publisher, System } from '../../src/shared/core/ports.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import type { Databases } from './databases.ts';

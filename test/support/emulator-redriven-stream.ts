@@ -3,7 +3,7 @@
  * keys and dead letters.
  */
 
-import type { Time } from '../../src/emulator/time.ts';
+import type { Time } from '../../src/emulator/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';

@@ -1,8 +1,8 @@
 /** Real: sequencer, outbox, relay and Google's Firestore client. Emulated: Firestore. In memory: the topic that is published to. */
 
 import type { Firestore, Transaction } from '@google-cloud/firestore';
-import type { FaultKind } from '../../src/emulator/faults.ts';
-import type { Time } from '../../src/emulator/time.ts';
+import type { FaultKind } from '../../src/emulator/core/faults.ts';
+import type { Time } from '../../src/emulator/core/time.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import type { System } from '../../src/shared/core/ports.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';

@@ -3,12 +3,12 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { CloudTasksClient, type protos } from '@google-cloud/tasks';
 import grpc from '@grpc/grpc-js';
-import { createFaults } from '../../src/emulator/faults.ts';
-import { type Journal, noJournal } from '../../src/emulator/journal.ts';
+import { createFaults } from '../../src/emulator/core/faults.ts';
+import { type Journal, noJournal } from '../../src/emulator/core/journal.ts';
+import { createIdentity } from '../../src/emulator/core/oidc.ts';
+import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import { listen } from '../../src/emulator/listen.ts';
-import { createIdentity } from '../../src/emulator/oidc.ts';
 import { createTasksEmulator } from '../../src/emulator/tasks/service.ts';
-import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
 import type { Target } from './targets.ts';
 
 export type TaskRequest = protos.google.cloud.tasks.v2.ITask;

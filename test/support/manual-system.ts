@@ -1,4 +1,4 @@
-import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
+import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import type { System } from '../../src/shared/core/ports.ts';
 
 /** Time that a test moves, ids that count, and dice that always fall in the middle. */

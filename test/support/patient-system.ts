@@ -1,5 +1,5 @@
 import { onTestFinished, vi } from 'vitest';
-import { type ManualTime, manualTime } from '../../src/emulator/time.ts';
+import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import type { Clock, System } from '../../src/shared/core/ports.ts';
 import { system } from '../../src/shared/core/time.ts';
 import { hangMs } from './until.ts';

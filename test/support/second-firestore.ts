@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module';
 import type * as firestore from '@google-cloud/firestore';
 import { afterAll } from 'vitest';
-import type { Time } from '../../src/emulator/time.ts';
+import type { Time } from '../../src/emulator/core/time.ts';
 import type { Databases } from './databases.ts';
 import { isOfficial, officialFirestore } from './official.ts';
 

@@ -3,7 +3,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { checkEffects, type Effect } from '../../demo/check.ts';
 import { dueAttribute, readDeliveries } from '../../demo/input.ts';
 import { publishAll } from '../../demo/publish.ts';
-import { type FaultRule, seededRandom } from '../../src/emulator/faults.ts';
+import { type FaultRule, seededRandom } from '../../src/emulator/core/faults.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { until } from '../support/until.ts';

@@ -1,4 +1,4 @@
-import type { FaultKind, FaultRule } from '../../emulator/server.ts';
+import type { FaultKind, FaultRule } from '../../emulator/core/faults.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { type Html, html } from '../view/html.ts';
 import { button, facts, grouped, table } from '../view/parts.ts';

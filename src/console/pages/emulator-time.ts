@@ -1,4 +1,5 @@
-import type { Emulator, ManualTime } from '../../emulator/server.ts';
+import type { ManualTime } from '../../emulator/core/time.ts';
+import type { Emulator } from '../../emulator/server.ts';
 import { readTask } from '../../shared/delay/tasks.ts';
 import { type Html, html } from '../view/html.ts';
 import { button, distance, instant, lengthOf } from '../view/parts.ts';

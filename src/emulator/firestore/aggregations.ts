@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { type FieldReference, type Operand, operandOf } from './filters.ts';
 import { checkFieldName, nameField } from './paths.ts';
 import type { Row } from './query.ts';

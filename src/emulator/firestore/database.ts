@@ -1,5 +1,5 @@
-import { aborted, invalidArgument, RpcError, status } from '../grpc.ts';
-import type { Time } from '../time.ts';
+import { aborted, invalidArgument, RpcError, status } from '../core/grpc.ts';
+import type { Time } from '../core/time.ts';
 import { type Change, createDocuments, type Documents } from './documents.ts';
 import { type Timestamp, timestampOf } from './instants.ts';
 import type { DatabaseJournal, KeptDatabase } from './journaled.ts';

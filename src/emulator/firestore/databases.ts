@@ -1,6 +1,6 @@
-import type { Faults } from '../faults.ts';
-import type { Journal } from '../journal.ts';
-import type { Time } from '../time.ts';
+import type { Faults } from '../core/faults.ts';
+import type { Journal } from '../core/journal.ts';
+import type { Time } from '../core/time.ts';
 import { createDatabase, type Database } from './database.ts';
 import { databaseJournal, type KeptDatabase, keptDatabases } from './journaled.ts';
 import { checkDatabase, checkParent, databaseOf } from './paths.ts';

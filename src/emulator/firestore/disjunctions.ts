@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import type { Filter } from './filters.ts';
 import { canonicalPath, nameField } from './paths.ts';
 

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import type { StoredDocument } from './documents.ts';
 import { fieldAt } from './fields.ts';
 import { canonicalPath, nameField, parseFieldPath, parseQueriedPath } from './paths.ts';

@@ -1,4 +1,4 @@
-import { failedPrecondition } from '../grpc.ts';
+import { failedPrecondition } from '../core/grpc.ts';
 import { type Disjunction, disjunctionsOf } from './disjunctions.ts';
 import type { CompositeIndex, IndexDefinitions, IndexField, QueryScope } from './index-definitions.ts';
 import { nameField } from './paths.ts';

@@ -1,4 +1,4 @@
-import type { Journal } from '../journal.ts';
+import type { Journal } from '../core/journal.ts';
 import type { Change, StoredDocument } from './documents.ts';
 import { databaseOf } from './paths.ts';
 import type { CommitResponse } from './transactions.ts';

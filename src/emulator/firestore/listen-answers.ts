@@ -1,4 +1,4 @@
-import type { RpcError } from '../grpc.ts';
+import type { RpcError } from '../core/grpc.ts';
 import { answering } from './answers.ts';
 import type { StoredDocument } from './documents.ts';
 import type { Timestamp } from './instants.ts';

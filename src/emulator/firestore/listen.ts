@@ -1,5 +1,5 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { afterCall, beforeCall, type CallParts, invalidArgument, RpcError, status, wireError } from '../grpc.ts';
+import { afterCall, beforeCall, type CallParts, invalidArgument, RpcError, status, wireError } from '../core/grpc.ts';
 import type { Database } from './database.ts';
 import type { Databases } from './databases.ts';
 import type { Change } from './documents.ts';

@@ -1,4 +1,4 @@
-import { invalidArgument, unimplemented } from '../grpc.ts';
+import { invalidArgument, unimplemented } from '../core/grpc.ts';
 import type { Reader } from './database.ts';
 import type { StoredDocument } from './documents.ts';
 import type { Timestamp } from './instants.ts';

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { type FieldReference, operandOf } from './filters.ts';
 import { checkFieldName } from './paths.ts';
 import type { QueryPlan, Row, StructuredQuery } from './query.ts';

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { numericIdOf } from './numeric-ids.ts';
 import { compareText } from './text-order.ts';
 

@@ -1,5 +1,5 @@
 import protobuf from 'protobufjs';
-import { type Protos, readProtos } from '../grpc.ts';
+import { type Protos, readProtos } from '../core/grpc.ts';
 
 /** The protos of the server's client, and `Write.verify`, which they lack: Firebase's SDKs send it for what a transaction has only read. */
 export function firestoreProtos(): Protos {

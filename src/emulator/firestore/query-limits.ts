@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { checkDisjunctions, memberships } from './disjunctions.ts';
 import { type Filter, itemsOf } from './filters.ts';
 import { indexedLimitBytes } from './indexed.ts';

@@ -1,4 +1,4 @@
-import { type CallParts, invalidArgument } from '../grpc.ts';
+import { type CallParts, invalidArgument } from '../core/grpc.ts';
 import { type Aggregation, aggregated, aggregatedFields } from './aggregations.ts';
 import { answering } from './answers.ts';
 import type { Consistency, Reader } from './database.ts';

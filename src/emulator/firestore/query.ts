@@ -1,5 +1,5 @@
-import { invalidArgument } from '../grpc.ts';
-import { insertSorted } from '../listed.ts';
+import { invalidArgument } from '../core/grpc.ts';
+import { insertSorted } from '../core/listed.ts';
 import { type Documents, inScope, type Scope, type StoredDocument } from './documents.ts';
 import { type Bound, compileFilter, type FieldReference, type Filter, type Operand, operandOf, type Predicate } from './filters.ts';
 import { indexed } from './indexed.ts';

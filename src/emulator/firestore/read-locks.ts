@@ -1,4 +1,4 @@
-import { passingMap } from '../passing-map.ts';
+import { passingMap } from '../core/passing-map.ts';
 import type { Change } from './documents.ts';
 import type { Predicate } from './filters.ts';
 

@@ -1,4 +1,4 @@
-import { type CallParts, notFound, unary } from '../grpc.ts';
+import { type CallParts, notFound, unary } from '../core/grpc.ts';
 import { type Mask, masked } from './answers.ts';
 import type { Consistency } from './database.ts';
 import type { Databases } from './databases.ts';

@@ -1,4 +1,4 @@
-import { addService, type CallParts, type Registry, serviceOf } from '../grpc.ts';
+import { addService, type CallParts, type Registry, serviceOf } from '../core/grpc.ts';
 import { createDatabases } from './databases.ts';
 import { checkIndexes } from './index-definitions.ts';
 import { createPlanner } from './indexes.ts';

@@ -1,4 +1,4 @@
-import { failedPrecondition, invalidArgument } from '../grpc.ts';
+import { failedPrecondition, invalidArgument } from '../core/grpc.ts';
 import { type Documents, inScope, type Scope, type StoredDocument } from './documents.ts';
 import { microsOf, type Timestamp } from './instants.ts';
 import { mostMebibytes, mostVersions, type Past, reachMicros } from './past.ts';

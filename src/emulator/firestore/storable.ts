@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { checkFieldName, checkReference, type FieldPath } from './paths.ts';
 import { arrayOf, type Fields, mapOf, timestampValueOf, type Value, vectorItems } from './values.ts';
 

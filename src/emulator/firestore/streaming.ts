@@ -1,5 +1,5 @@
 import grpc, { type ServerWritableStream } from '@grpc/grpc-js';
-import { afterCall, beforeCall, type CallParts, RpcError, status, wireError } from '../grpc.ts';
+import { afterCall, beforeCall, type CallParts, RpcError, status, wireError } from '../core/grpc.ts';
 
 /** One method that answers a request with several messages, all of them of one instant. */
 export function streaming<Request extends { readonly database?: string; readonly parent?: string }>(

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { invalidArgument, type RpcError } from '../grpc.ts';
-import { passingMap } from '../passing-map.ts';
-import { readyQueue } from '../ready-queue.ts';
-import type { Time } from '../time.ts';
+import { invalidArgument, type RpcError } from '../core/grpc.ts';
+import { passingMap } from '../core/passing-map.ts';
+import { readyQueue } from '../core/ready-queue.ts';
+import type { Time } from '../core/time.ts';
 import type { Timestamp } from './instants.ts';
 import type { DatabaseJournal, KeptOutcome } from './journaled.ts';
 import type { WriteResult } from './writes.ts';

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { timestampOf } from './instants.ts';
 import { storableItem } from './storable.ts';
 import type { Value } from './values.ts';

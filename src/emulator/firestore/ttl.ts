@@ -1,4 +1,4 @@
-import { RpcError } from '../grpc.ts';
+import { RpcError } from '../core/grpc.ts';
 import type { Database } from './database.ts';
 import type { StoredDocument } from './documents.ts';
 import { fieldAt } from './fields.ts';

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { type CallParts, invalidArgument, RpcError, unary } from '../grpc.ts';
+import { type CallParts, invalidArgument, RpcError, unary } from '../core/grpc.ts';
 import { type Mask, masked } from './answers.ts';
 import type { Database, TransactionOptions } from './database.ts';
 import type { Databases } from './databases.ts';

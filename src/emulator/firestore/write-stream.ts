@@ -1,5 +1,5 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { answered, type CallParts, invalidArgument, RpcError, status, unimplemented, wireError } from '../grpc.ts';
+import { answered, type CallParts, invalidArgument, RpcError, status, unimplemented, wireError } from '../core/grpc.ts';
 import type { Databases } from './databases.ts';
 import { checkDatabase } from './paths.ts';
 import type { Write } from './writes.ts';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { alreadyExists, failedPrecondition, invalidArgument, notFound } from '../grpc.ts';
+import { alreadyExists, failedPrecondition, invalidArgument, notFound } from '../core/grpc.ts';
 import type { Change, StoredDocument } from './documents.ts';
 import { fieldAt, withField } from './fields.ts';
 import { microsOf, type Timestamp, timestampOf } from './instants.ts';

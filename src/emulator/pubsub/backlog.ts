@@ -1,7 +1,7 @@
-import type { Fault, FaultKind, Faults } from '../faults.ts';
-import type { Journal } from '../journal.ts';
-import type { Part } from '../listed.ts';
-import type { Time } from '../time.ts';
+import type { Fault, FaultKind, Faults } from '../core/faults.ts';
+import type { Journal } from '../core/journal.ts';
+import type { Part } from '../core/listed.ts';
+import type { Time } from '../core/time.ts';
 import { type Consumer, type Consumers, createConsumers, type Delivery } from './delivery.ts';
 import { recentAckIds } from './exactly-once.ts';
 import type { History } from './history.ts';

@@ -1,6 +1,6 @@
 import grpc from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
-import { RpcError, status } from '../grpc.ts';
+import { RpcError, status } from '../core/grpc.ts';
 
 /** The error model that Google's clients read from a trailer (`docs/facts.md` 0.5). */
 const errorModel = `syntax = "proto3";

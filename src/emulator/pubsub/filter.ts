@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 
 /** Whether a subscription takes a message with these attributes. */
 export type Filter = (attributes: Readonly<Record<string, string>>) => boolean;

@@ -1,6 +1,6 @@
 import type { Http2Session } from 'node:http2';
-import type { Journal } from '../journal.ts';
-import { realTime, type Time } from '../time.ts';
+import type { Journal } from '../core/journal.ts';
+import { realTime, type Time } from '../core/time.ts';
 import { receipt } from './receipt.ts';
 
 /**

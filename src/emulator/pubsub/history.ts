@@ -1,5 +1,5 @@
-import { type FaultKind, faultKinds } from '../faults.ts';
-import type { Time } from '../time.ts';
+import { type FaultKind, faultKinds } from '../core/faults.ts';
+import type { Time } from '../core/time.ts';
 
 /** `expired`: the ack deadline of a delivery passed. `dropped`: the subscription retains the message no longer. */
 type Step = 'published' | 'delivered' | 'acked' | 'nacked' | 'expired' | 'dead' | 'dropped';

@@ -1,4 +1,4 @@
-import type { Time } from '../time.ts';
+import type { Time } from '../core/time.ts';
 
 export type IdleTimer = {
   /** It is used now. */

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 
 /** As it stands on the wire; `source` names the field that is set. */
 export type IngestionSettings = { readonly source?: string } & Readonly<Record<string, unknown>>;

@@ -1,6 +1,6 @@
-import { type Journal, noJournal } from '../journal.ts';
-import { passingMap } from '../passing-map.ts';
-import type { Time } from '../time.ts';
+import { type Journal, noJournal } from '../core/journal.ts';
+import { passingMap } from '../core/passing-map.ts';
+import type { Time } from '../core/time.ts';
 import type { Lease } from './leases.ts';
 import { msOf, type PubsubMessage, sizeOf } from './messages.ts';
 

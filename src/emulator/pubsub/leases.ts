@@ -1,5 +1,5 @@
-import { passingMap } from '../passing-map.ts';
-import type { Time } from '../time.ts';
+import { passingMap } from '../core/passing-map.ts';
+import type { Time } from '../core/time.ts';
 import type { Consumer } from './delivery.ts';
 import type { Item } from './items.ts';
 

@@ -1,5 +1,5 @@
-import type { Journal } from '../journal.ts';
-import { readyQueue } from '../ready-queue.ts';
+import type { Journal } from '../core/journal.ts';
+import { readyQueue } from '../core/ready-queue.ts';
 import { msOf, type PubsubMessage } from './messages.ts';
 
 /** Messages kept for a replay, by a topic or a snapshot. */

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 
 export type Timestamp = { readonly seconds: string; readonly nanos: number };
 

@@ -1,4 +1,4 @@
-import { alreadyExists, invalidArgument, notFound, type RpcError } from '../grpc.ts';
+import { alreadyExists, invalidArgument, notFound, type RpcError } from '../core/grpc.ts';
 
 const id = /^(?!goog)[A-Za-z][\w.~+%-]{2,254}$/;
 

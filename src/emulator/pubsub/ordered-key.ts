@@ -1,4 +1,4 @@
-import { readyQueue } from '../ready-queue.ts';
+import { readyQueue } from '../core/ready-queue.ts';
 import type { Item } from './items.ts';
 
 /**

@@ -1,5 +1,5 @@
 import type { Http2Session } from 'node:http2';
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import type { MessageContent } from './messages.ts';
 import { checkProject, deletedTopic, type Mask, type Paging, page } from './names.ts';
 import type { PubsubState } from './state.ts';

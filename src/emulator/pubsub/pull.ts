@@ -1,5 +1,5 @@
-import type { RpcError } from '../grpc.ts';
-import type { Time } from '../time.ts';
+import type { RpcError } from '../core/grpc.ts';
+import type { Time } from '../core/time.ts';
 import type { Consumer, Delivery } from './delivery.ts';
 import type { Source } from './subscription.ts';
 

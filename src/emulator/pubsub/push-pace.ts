@@ -1,4 +1,4 @@
-import type { Time } from '../time.ts';
+import type { Time } from '../core/time.ts';
 
 const nacksBefore = 10;
 const leastPauseMs = 100;

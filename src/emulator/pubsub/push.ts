@@ -1,6 +1,6 @@
-import type { Faults } from '../faults.ts';
-import type { Identity } from '../oidc.ts';
-import type { Time } from '../time.ts';
+import type { Faults } from '../core/faults.ts';
+import type { Identity } from '../core/oidc.ts';
+import type { Time } from '../core/time.ts';
 import type { Backlog } from './backlog.ts';
 import type { Consumer, Delivery } from './delivery.ts';
 import type { HeadStart } from './head-start.ts';

@@ -1,5 +1,5 @@
-import { readyQueue } from '../ready-queue.ts';
-import type { Time } from '../time.ts';
+import { readyQueue } from '../core/ready-queue.ts';
+import type { Time } from '../core/time.ts';
 import type { Item } from './items.ts';
 import { type OrderedKey, orderedKey } from './ordered-key.ts';
 

@@ -1,5 +1,5 @@
 import type { Http2Session } from 'node:http2';
-import { realTime } from '../time.ts';
+import { realTime } from '../core/time.ts';
 
 const machine = realTime();
 

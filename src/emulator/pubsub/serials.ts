@@ -1,5 +1,5 @@
-import { invalidArgument } from '../grpc.ts';
-import type { Journal } from '../journal.ts';
+import { invalidArgument } from '../core/grpc.ts';
+import type { Journal } from '../core/journal.ts';
 
 /** Ids that never come twice, after a restart neither. */
 export type Serials = { nextMessageId(): string; nextAckId(): string };

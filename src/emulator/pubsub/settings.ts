@@ -1,4 +1,4 @@
-import { invalidArgument, unimplemented } from '../grpc.ts';
+import { invalidArgument, unimplemented } from '../core/grpc.ts';
 import { parseFilter } from './filter.ts';
 
 export type Duration = { readonly seconds: string; readonly nanos: number };

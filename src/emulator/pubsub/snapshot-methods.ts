@@ -1,4 +1,4 @@
-import { failedPrecondition, invalidArgument } from '../grpc.ts';
+import { failedPrecondition, invalidArgument } from '../core/grpc.ts';
 import { msOf, type Timestamp } from './messages.ts';
 import { checkProject, type Mask, type Paging, page, projectOf } from './names.ts';
 import type { SnapshotSettings } from './snapshots.ts';

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { failedPrecondition, invalidArgument } from '../grpc.ts';
-import type { Policies } from '../iam.ts';
-import type { Journal } from '../journal.ts';
-import type { Time } from '../time.ts';
+import { failedPrecondition, invalidArgument } from '../core/grpc.ts';
+import type { Policies } from '../core/iam.ts';
+import type { Journal } from '../core/journal.ts';
+import type { Time } from '../core/time.ts';
 import { createMessageLog, type MessageLog } from './message-log.ts';
 import { msOf, type PubsubMessage, type Timestamp, timestampOf } from './messages.ts';
 import { checkName, deletedTopic, missing, projectOf, taken } from './names.ts';

@@ -1,11 +1,11 @@
-import { type CallParts, notFound } from '../grpc.ts';
-import { createPolicies, type Policies } from '../iam.ts';
-import type { Identity } from '../oidc.ts';
+import { type CallParts, notFound } from '../core/grpc.ts';
+import { createPolicies, type Policies } from '../core/iam.ts';
+import type { Identity } from '../core/oidc.ts';
 import { createHeadStart, type HeadStart } from './head-start.ts';
 import { createHistory, type History } from './history.ts';
 import type { PubsubMessage } from './messages.ts';
 import { checkName } from './names.ts';
-import { createSchemas, type Schemas } from './schemas/store.ts';
+import { createSchemas, type Schemas } from './schema-store.ts';
 import { createSerials } from './serials.ts';
 import type { SubscriptionSettings } from './settings.ts';
 import { createSnapshots, type Snapshots } from './snapshots.ts';

@@ -1,5 +1,5 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { afterCall, beforeCall, type CallParts, invalidArgument, RpcError, status, wireError } from '../grpc.ts';
+import { afterCall, beforeCall, type CallParts, invalidArgument, RpcError, status, wireError } from '../core/grpc.ts';
 import type { Backlog } from './backlog.ts';
 import type { Consumer } from './delivery.ts';
 import { createHeldAnswers } from './head-start.ts';

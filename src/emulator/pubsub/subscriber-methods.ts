@@ -1,6 +1,6 @@
 import type { ServerUnaryCall } from '@grpc/grpc-js';
-import { invalidArgument } from '../grpc.ts';
-import type { Time } from '../time.ts';
+import { invalidArgument } from '../core/grpc.ts';
+import type { Time } from '../core/time.ts';
 import { type StaleAnswer, staleAckIds } from './exactly-once.ts';
 import { checkName, checkProject, type Mask, type Paging, page, projectOf, taken } from './names.ts';
 import { pull } from './pull.ts';

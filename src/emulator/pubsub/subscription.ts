@@ -1,8 +1,8 @@
-import type { Faults } from '../faults.ts';
-import { failedPrecondition, type RpcError } from '../grpc.ts';
-import type { Journal } from '../journal.ts';
-import type { Identity } from '../oidc.ts';
-import type { Time } from '../time.ts';
+import type { Faults } from '../core/faults.ts';
+import { failedPrecondition, type RpcError } from '../core/grpc.ts';
+import type { Journal } from '../core/journal.ts';
+import type { Identity } from '../core/oidc.ts';
+import type { Time } from '../core/time.ts';
 import { type Backlog, createBacklog } from './backlog.ts';
 import { deadLetterAttributes } from './dead-letter.ts';
 import { parseFilter } from './filter.ts';

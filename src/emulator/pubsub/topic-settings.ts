@@ -1,7 +1,7 @@
-import { invalidArgument, unimplemented } from '../grpc.ts';
+import { invalidArgument, unimplemented } from '../core/grpc.ts';
 import { checkedIngestion, type IngestionSettings } from './ingestion.ts';
-import type { SchemaSettings } from './schemas/topic-schema.ts';
 import { checkRetention, type Duration } from './settings.ts';
+import type { SchemaSettings } from './topic-schema.ts';
 
 /** A topic as it stands on the wire, as far as the emulator keeps it. */
 export type TopicSettings = {

@@ -1,14 +1,14 @@
-import type { Policies } from '../iam.ts';
-import type { Journal } from '../journal.ts';
-import type { Time } from '../time.ts';
+import type { Policies } from '../core/iam.ts';
+import type { Journal } from '../core/journal.ts';
+import type { Time } from '../core/time.ts';
 import type { History } from './history.ts';
 import { createMessageLog, type MessageLog } from './message-log.ts';
 import { checkPublish, type MessageContent, type PubsubMessage, timestampOf } from './messages.ts';
 import { checkName, missing, projectOf, taken } from './names.ts';
-import type { Schemas } from './schemas/store.ts';
-import { checkSchemaSettings, deletedSchema, validated } from './schemas/topic-schema.ts';
+import type { Schemas } from './schema-store.ts';
 import type { Serials } from './serials.ts';
 import { type Duration, msOfDuration } from './settings.ts';
+import { checkSchemaSettings, deletedSchema, validated } from './topic-schema.ts';
 import { normalizedTopic, type TopicSettings, updatedTopic } from './topic-settings.ts';
 
 export type Topics = {

@@ -1,6 +1,6 @@
 import protobuf, { type Type } from 'protobufjs';
-import { invalidArgument } from '../grpc.ts';
-import { type Fields, fieldOf, messageIn, valueIn } from '../proto-json.ts';
+import { invalidArgument } from '../core/grpc.ts';
+import { type Fields, fieldOf, messageIn, valueIn } from '../core/proto-json.ts';
 import type { Route } from './routes.ts';
 
 /** Parameters that every API of Google's takes, and that are no part of a request. */

@@ -1,6 +1,6 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
-import type { Registry } from '../grpc.ts';
-import type { Identity } from '../oidc.ts';
+import type { Registry } from '../core/grpc.ts';
+import type { Identity } from '../core/oidc.ts';
 
 /** Whether a request is for the REST side of a service. */
 export const isRest = ({ url = '' }: IncomingMessage): boolean => /^\/v[12](\/|\?|$)/.test(url);

@@ -1,5 +1,5 @@
 import type { Method } from 'protobufjs';
-import { invalidArgument, notFound } from '../grpc.ts';
+import { invalidArgument, notFound } from '../core/grpc.ts';
 
 const httpMethods = ['get', 'put', 'post', 'patch', 'delete'] as const;
 

@@ -1,10 +1,10 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import grpc from '@grpc/grpc-js';
-import { invalidArgument, type ProtoMethod, type Registry, RpcError, status, unimplemented, wireError } from '../grpc.ts';
-import { jsonOf as bodyOf } from '../json-body.ts';
-import type { Identity } from '../oidc.ts';
-import { parseExactly } from '../proto-json.ts';
+import { invalidArgument, type ProtoMethod, type Registry, RpcError, status, unimplemented, wireError } from '../core/grpc.ts';
+import { jsonOf as bodyOf } from '../core/json-body.ts';
+import type { Identity } from '../core/oidc.ts';
+import { parseExactly } from '../core/proto-json.ts';
 import { requestOf } from './request.ts';
 import { findRoute, type Route, routesOf } from './routes.ts';
 import { jsonOf } from './to-json.ts';

@@ -1,5 +1,5 @@
 import protobuf, { type Field, type Type } from 'protobufjs';
-import type { Fields } from '../proto-json.ts';
+import type { Fields } from '../core/proto-json.ts';
 
 /** A decoded message in the JSON mapping of protobuf: fields that have their default are left out, unless being set says something. */
 export function jsonOf(type: Type, decoded: object): unknown {

@@ -1,7 +1,7 @@
 import type { status as Code } from '@grpc/grpc-js';
-import type { Access } from '../access-tokens.ts';
-import { status } from '../grpc.ts';
-import type { TokenClaims } from '../oidc.ts';
+import type { Access } from '../core/access-tokens.ts';
+import { status } from '../core/grpc.ts';
+import type { TokenClaims } from '../core/oidc.ts';
 import type { QueueName } from './names.ts';
 import type { Overload } from './retry.ts';
 import { type AppEngineHttpRequest, bytesOf, type HttpRequest, type Method, type Target, type Task } from './task.ts';

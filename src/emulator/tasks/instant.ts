@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 
 /** google.protobuf.Timestamp and Duration on the wire. */
 export type Seconds = { readonly seconds: string; readonly nanos: number };

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 
 export type QueueName = { readonly name: string; readonly location: string; readonly project: string; readonly id: string };
 export type TaskName = { readonly name: string; readonly queue: string; readonly id: string };

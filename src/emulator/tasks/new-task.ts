@@ -1,5 +1,5 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http';
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { type Seconds, toMs } from './instant.ts';
 import { type QueueName, quoted } from './names.ts';
 import type { Routing } from './queue-settings.ts';

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { quoted } from './names.ts';
 
 export type PageRequest = { readonly pageSize: number; readonly pageToken: string };

@@ -1,4 +1,4 @@
-import { alreadyExists, invalidArgument, unimplemented } from '../grpc.ts';
+import { alreadyExists, invalidArgument, unimplemented } from '../core/grpc.ts';
 import { parseLocation, parseQueue } from './names.ts';
 import { type PageRequest, pageOf } from './paging.ts';
 import { maskSettings, type QueueRequest, resolveSettings } from './queue-settings.ts';

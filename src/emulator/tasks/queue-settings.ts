@@ -1,4 +1,4 @@
-import { invalidArgument } from '../grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { type Seconds, toMs } from './instant.ts';
 import { quoted } from './names.ts';
 import type { RetryPolicy } from './retry.ts';

@@ -1,7 +1,7 @@
-import type { Faults } from '../faults.ts';
-import { alreadyExists, failedPrecondition, notFound, status } from '../grpc.ts';
-import type { Journal } from '../journal.ts';
-import type { Time } from '../time.ts';
+import type { Faults } from '../core/faults.ts';
+import { alreadyExists, failedPrecondition, notFound, status } from '../core/grpc.ts';
+import type { Journal } from '../core/journal.ts';
+import type { Time } from '../core/time.ts';
 import type { AppEngine } from './app-engine.ts';
 import { callUserFunction, type Outcome, overloadOf, requestOf } from './dispatch.ts';
 import { toSeconds } from './instant.ts';

@@ -1,5 +1,5 @@
-import { failedPrecondition, notFound } from '../grpc.ts';
-import { createPolicies } from '../iam.ts';
+import { failedPrecondition, notFound } from '../core/grpc.ts';
+import { createPolicies } from '../core/iam.ts';
 import { parseQueue } from './names.ts';
 import { createQueue, type Queue, type QueueParts, type QueueState, queueKind, taskKind } from './queue.ts';
 import type { QueueSettings } from './queue-settings.ts';

@@ -1,7 +1,7 @@
 import http from 'node:http';
 import https from 'node:https';
-import type { Identity } from '../oidc.ts';
-import type { Time } from '../time.ts';
+import type { Identity } from '../core/oidc.ts';
+import type { Time } from '../core/time.ts';
 import { type DispatchRequest, type Outcome, redirected } from './dispatch.ts';
 
 export type Sender = {

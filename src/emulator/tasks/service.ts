@@ -1,8 +1,8 @@
 import type { ServerUnaryCall } from '@grpc/grpc-js';
-import { addService, type CallParts, invalidArgument, type Registry, serviceOf, unary } from '../grpc.ts';
-import { iamMethods, tasksAndIamProtos } from '../iam.ts';
-import { createIdentity, type Identity } from '../oidc.ts';
-import { realTime } from '../time.ts';
+import { addService, type CallParts, invalidArgument, type Registry, serviceOf, unary } from '../core/grpc.ts';
+import { iamMethods, tasksAndIamProtos } from '../core/iam.ts';
+import { createIdentity, type Identity } from '../core/oidc.ts';
+import { realTime } from '../core/time.ts';
 import { type AppEngineScope, createAppEngine } from './app-engine.ts';
 import { type Inspection, inspect } from './inspection.ts';
 import { createQueueMethods } from './queue-methods.ts';

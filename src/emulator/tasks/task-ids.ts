@@ -1,4 +1,4 @@
-import type { Journal } from '../journal.ts';
+import type { Journal } from '../core/journal.ts';
 
 const kind = 'tasks serial';
 const key = 'last';

@@ -1,5 +1,5 @@
-import { invalidArgument, notFound } from '../grpc.ts';
-import type { Time } from '../time.ts';
+import { invalidArgument, notFound } from '../core/grpc.ts';
+import type { Time } from '../core/time.ts';
 import { parseQueue, parseTask } from './names.ts';
 import { createTask, type TaskRequest } from './new-task.ts';
 import { type PageRequest, pageOf } from './paging.ts';

@@ -1,5 +1,5 @@
-import type { Time } from '../time.ts';
-import { type Timer, timerHeap } from '../timer-heap.ts';
+import type { Time } from '../core/time.ts';
+import { type Timer, timerHeap } from '../core/timer-heap.ts';
 import type { Task } from './task.ts';
 
 export type Waiting = {

@@ -1,4 +1,4 @@
-import { afterTurns } from '../time.ts';
+import { afterTurns } from '../core/time.ts';
 
 export type Batches = {
   /** Runs it after all earlier ones: at once, unless the present batch is full. */

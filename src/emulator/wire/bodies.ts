@@ -1,5 +1,5 @@
 import protobuf from 'protobufjs';
-import type { ProtoMethod } from '../grpc.ts';
+import type { ProtoMethod } from '../core/grpc.ts';
 import { prefixBytes } from './frames.ts';
 
 /** Answers share a write up to this size. The others stay unencoded until it has left, so a client that does not read costs no copies. */

@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
-import { type ProtoMethod, RpcError, status, wireError } from '../grpc.ts';
-import type { Time } from '../time.ts';
+import { type ProtoMethod, RpcError, status, wireError } from '../core/grpc.ts';
+import type { Time } from '../core/time.ts';
 import type { Batches } from './batches.ts';
 import { free, takeBody } from './bodies.ts';
 import { acceptedEncodings, FrameReader } from './frames.ts';

@@ -1,6 +1,6 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
-import { RpcError, status } from '../grpc.ts';
-import { mostRequestBytes } from '../json-body.ts';
+import { RpcError, status } from '../core/grpc.ts';
+import { mostRequestBytes } from '../core/json-body.ts';
 
 /** A message follows one byte that says whether it is compressed, and four of its length. */
 export const prefixBytes = 5;

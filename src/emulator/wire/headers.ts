@@ -1,6 +1,6 @@
 import type { OutgoingHttpHeaders } from 'node:http2';
 import type { StatusObject } from '@grpc/grpc-js';
-import { RpcError, status } from '../grpc.ts';
+import { RpcError, status } from '../core/grpc.ts';
 
 /** How a call ends. */
 export type Ending = Partial<StatusObject>;

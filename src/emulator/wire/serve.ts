@@ -1,7 +1,7 @@
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import { type ProtoMethod, type Registry, unimplemented, wireError } from '../grpc.ts';
-import { realTime } from '../time.ts';
+import { type ProtoMethod, type Registry, unimplemented, wireError } from '../core/grpc.ts';
+import { realTime } from '../core/time.ts';
 import { createBatches } from './batches.ts';
 import { refuse, type ServedMethod, WireCall } from './call.ts';
 

@@ -1,6 +1,8 @@
 import { createHash } from 'node:crypto';
 import { PubSub } from '@google-cloud/pubsub';
-import { type FaultRule, type ManualTime, manualTime, startEmulator } from '../../../src/emulator/server.ts';
+import type { FaultRule } from '../../../src/emulator/core/faults.ts';
+import { type ManualTime, manualTime } from '../../../src/emulator/core/time.ts';
+import { startEmulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/google/tasks-client.ts';
 import { until } from '../../support/until.ts';
 import { type Front, openFront } from './front.ts';

@@ -1,11 +1,11 @@
 import { parseArgs } from 'node:util';
-import { createFaults } from '../../../src/emulator/faults.ts';
+import { createFaults } from '../../../src/emulator/core/faults.ts';
+import { type Journal, sqliteJournal } from '../../../src/emulator/core/journal.ts';
+import { realTime } from '../../../src/emulator/core/time.ts';
 import { createFirestoreEmulator } from '../../../src/emulator/firestore/service.ts';
-import { type Journal, sqliteJournal } from '../../../src/emulator/journal.ts';
 import { listen } from '../../../src/emulator/listen.ts';
 import { createPubsubEmulator } from '../../../src/emulator/pubsub/service.ts';
 import { createTasksEmulator } from '../../../src/emulator/tasks/service.ts';
-import { realTime } from '../../../src/emulator/time.ts';
 
 /** The emulator with a data folder and one protection less: the control of its crash test. */
 const { values } = parseArgs({ options: { 'data-dir': { type: 'string', default: '' }, without: { type: 'string', default: '' } } });

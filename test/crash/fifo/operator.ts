@@ -1,6 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
 import type { PubSub } from '@google-cloud/pubsub';
-import { seededRandom } from '../../../src/emulator/faults.ts';
+import { seededRandom } from '../../../src/emulator/core/faults.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
 import { keyOrIdOf, type Message } from '../../../src/shared/core/message.ts';
 import { forwarded } from '../../../src/shared/core/onward.ts';

@@ -1,6 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { Duration, PubSub } from '@google-cloud/pubsub';
-import type { FaultRule } from '../../../src/emulator/faults.ts';
+import type { FaultRule } from '../../../src/emulator/core/faults.ts';
 import { settledPut } from '../../../src/shared/core/records.ts';
 import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import { firestoreFifoStore } from '../../../src/shared/firestore/fifo.ts';

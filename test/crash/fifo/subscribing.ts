@@ -1,5 +1,5 @@
 import type { Firestore } from '@google-cloud/firestore';
-import { seededRandom } from '../../../src/emulator/faults.ts';
+import { seededRandom } from '../../../src/emulator/core/faults.ts';
 import type { Context, Handler, VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import { attribute, type Message } from '../../../src/shared/core/message.ts';
 import type { DeadLetters } from '../../../src/shared/core/ports.ts';

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { timerHeap } from '../../../src/emulator/timer-heap.ts';
+import { timerHeap } from '../../../src/emulator/core/timer-heap.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
 import { system } from '../../../src/shared/core/time.ts';
 

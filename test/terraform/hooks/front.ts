@@ -1,7 +1,7 @@
 import { createPublicKey, type JsonWebKey } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { OAuth2Client } from 'google-auth-library';
-import type { Identity } from '../../../src/emulator/oidc.ts';
+import type { Identity } from '../../../src/emulator/core/oidc.ts';
 
 export type Front = {
   readonly url: string;

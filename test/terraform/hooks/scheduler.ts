@@ -1,4 +1,4 @@
-import type { Identity } from '../../../src/emulator/oidc.ts';
+import type { Identity } from '../../../src/emulator/core/oidc.ts';
 import type { Cloud } from '../provider/cloud.ts';
 import { isObject, objectsOf, text, type Values } from '../provider/values.ts';
 

@@ -1,5 +1,5 @@
 import { Server, ServerCredentials } from '@grpc/grpc-js';
-import { serviceOf } from '../../../src/emulator/grpc.ts';
+import { serviceOf } from '../../../src/emulator/core/grpc.ts';
 import { type Cloud, createCloud, type Resource, type WritableCloud } from './cloud.ts';
 import type { Hooks } from './hooks.ts';
 import type { Project } from './made.ts';

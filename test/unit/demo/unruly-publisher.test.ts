@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { unrulyPublisher } from '../../../demo/unruly-publisher.ts';
-import { seededRandom } from '../../../src/emulator/faults.ts';
+import { seededRandom } from '../../../src/emulator/core/faults.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 const messages = ['1', '2', '3', '4', '5'].map((text) => ({ data: Buffer.from(text), attributes: { 'ptk-seq': text } }));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { createFaults, type FaultRule } from '../../../src/emulator/faults.ts';
+import { createFaults, type FaultRule } from '../../../src/emulator/core/faults.ts';
 
 const rolls = (seed: number, rules: FaultRule[]) => {
   const faults = createFaults({ seed, rules });

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type Journal, sqliteJournal } from '../../../src/emulator/journal.ts';
+import { type Journal, sqliteJournal } from '../../../src/emulator/core/journal.ts';
 
 let folder = '';
 const open = new Set<Journal>();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { checkRules } from '../../../src/emulator/faults.ts';
+import { checkRules } from '../../../src/emulator/core/faults.ts';
 import { checkIndexes } from '../../../src/emulator/firestore/index-definitions.ts';
 import { savedJson } from '../../../src/emulator/saved-json.ts';
 

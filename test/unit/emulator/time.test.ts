@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../src/emulator/faults.ts';
-import { manualTime, realTime } from '../../../src/emulator/time.ts';
-import { timerHeap } from '../../../src/emulator/timer-heap.ts';
+import { seededRandom } from '../../../src/emulator/core/faults.ts';
+import { manualTime, realTime } from '../../../src/emulator/core/time.ts';
+import { timerHeap } from '../../../src/emulator/core/timer-heap.ts';
 
 describe('manual time', () => {
   test('runs what is due in order of its instant, each at that instant, and nothing else', async () => {

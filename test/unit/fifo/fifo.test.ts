@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../src/emulator/faults.ts';
+import { seededRandom } from '../../../src/emulator/core/faults.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';

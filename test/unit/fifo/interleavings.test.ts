@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { seededRandom } from '../../../src/emulator/faults.ts';
+import { seededRandom } from '../../../src/emulator/core/faults.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { Options } from '../../../src/shared/core/options.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { manualTime } from '../../../src/emulator/core/time.ts';
 import { createTransactions, type Outcome } from '../../../src/emulator/firestore/transactions.ts';
-import { manualTime } from '../../../src/emulator/time.ts';
 
 const committed: Outcome = { kind: 'committed', response: { writeResults: [], commitTime: { seconds: '1', nanos: 0 } } };
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { manualTime } from '../../../src/emulator/core/time.ts';
 import { pushPace } from '../../../src/emulator/pubsub/push-pace.ts';
-import { manualTime } from '../../../src/emulator/time.ts';
 
 /** A pace after so many nacks in a row, each as soon as the pause allows, and when it was woken. */
 async function paced(nacks: number) {

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { invalidArgument } from '../../grpc.ts';
+import { invalidArgument } from '../../core/grpc.ts';
 import { avro } from './avro.ts';
 import type { Language } from './language.ts';
 import { protocolBuffers } from './protobuf.ts';

@@ -1,5 +1,5 @@
 import protobuf from 'protobufjs';
-import { messageIn, parseExactly } from '../../proto-json.ts';
+import { messageIn, parseExactly } from '../../core/proto-json.ts';
 import type { Language } from './language.ts';
 import { checkBinary } from './protobuf-binary.ts';
 

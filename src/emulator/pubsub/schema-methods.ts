@@ -1,9 +1,9 @@
-import { invalidArgument } from '../../grpc.ts';
-import type { Time } from '../../time.ts';
-import { checkName, checkProject, type Paging, page, projectOf, taken } from '../names.ts';
-import type { PubsubState } from '../state.ts';
-import { checkCompatible, checkDefinition, checkEncoding, type Definition, firstFitting } from './definition.ts';
-import { type Revision, revisionOf, type Schema, withoutRevision, withRevision } from './revisions.ts';
+import { invalidArgument } from '../core/grpc.ts';
+import type { Time } from '../core/time.ts';
+import { checkName, checkProject, type Paging, page, projectOf, taken } from './names.ts';
+import { type Revision, revisionOf, type Schema, withoutRevision, withRevision } from './schema-revisions.ts';
+import { checkCompatible, checkDefinition, checkEncoding, type Definition, firstFitting } from './schemas/definition.ts';
+import type { PubsubState } from './state.ts';
 
 type Named = { readonly name: string };
 type InProject = { readonly parent: string };

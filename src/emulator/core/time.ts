@@ -1,6 +1,6 @@
 import { performance as loop } from 'node:perf_hooks';
 import { setImmediate as nextTurn } from 'node:timers';
-import type { Clock } from '../shared/core/ports.ts';
+import type { Clock } from '../../shared/core/ports.ts';
 import { timerHeap } from './timer-heap.ts';
 
 /**

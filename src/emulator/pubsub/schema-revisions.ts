@@ -1,8 +1,8 @@
 import { hash } from 'node:crypto';
-import { invalidArgument, RpcError, status } from '../../grpc.ts';
-import { type Timestamp, timestampOf } from '../messages.ts';
-import { missing } from '../names.ts';
-import type { Definition } from './definition.ts';
+import { invalidArgument, RpcError, status } from '../core/grpc.ts';
+import { type Timestamp, timestampOf } from './messages.ts';
+import { missing } from './names.ts';
+import type { Definition } from './schemas/definition.ts';
 
 /** A schema as it stands on the wire. */
 export type Revision = Definition & { readonly name: string; readonly revisionId: string; readonly revisionCreateTime: Timestamp };

@@ -1,8 +1,8 @@
-import { invalidArgument, notFound } from '../../grpc.ts';
-import type { MessageContent } from '../messages.ts';
-import { checkEncoding, firstFitting } from './definition.ts';
-import { revisionOf, revisionsBetween } from './revisions.ts';
-import type { Schemas } from './store.ts';
+import { invalidArgument, notFound } from '../core/grpc.ts';
+import type { MessageContent } from './messages.ts';
+import { revisionOf, revisionsBetween } from './schema-revisions.ts';
+import type { Schemas } from './schema-store.ts';
+import { checkEncoding, firstFitting } from './schemas/definition.ts';
 
 /** As it stands on the wire. */
 export type SchemaSettings = {

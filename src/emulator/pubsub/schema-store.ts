@@ -1,7 +1,7 @@
-import type { Policies } from '../../iam.ts';
-import type { Journal } from '../../journal.ts';
-import { checkName, missing } from '../names.ts';
-import type { Schema } from './revisions.ts';
+import type { Policies } from '../core/iam.ts';
+import type { Journal } from '../core/journal.ts';
+import { checkName, missing } from './names.ts';
+import type { Schema } from './schema-revisions.ts';
 
 export type Schemas = {
   has(name: string): boolean;

@@ -1,0 +1,31 @@
+import type { RequestListener } from 'node:http';
+import type { Time } from '../emulator/core/time.ts';
+import { type Emulator, type EmulatorOptions, type Routes, startEmulator as startWithRoutes } from '../emulator/server.ts';
+
+/**
+ * Starts Pub/Sub, Firestore and Cloud Tasks in this process, on loopback unless `host` says otherwise.
+ *
+ * @throws Error that names a port in use, a data folder that cannot be used, or a fault rule, a host or a URL that is wrong
+ */
+export function startEmulator<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}): Promise<Emulator<T>> {
+  return startWithRoutes(options, consoleRoutes());
+}
+
+/** Serves `/console/`. The console's code is loaded with the first request, so that starting an emulator does not load the library. */
+function consoleRoutes(): Routes {
+  let loading: Promise<RequestListener> | undefined;
+  return ({ url = '' }, emulator, hosts) => {
+    if (!/^\/console(\/|\?|$)/.test(url)) return undefined;
+    loading ??= import('./emulator-mount.ts').then(({ emulatorConsole }) => emulatorConsole(emulator, hosts));
+    const loaded = loading;
+    return (request, response) =>
+      loaded.then(
+        (listener) => listener(request, response),
+        (error: Error) => {
+          // The next request retries.
+          loading = undefined;
+          response.writeHead(503, { 'content-type': 'text/plain' }).end(`${error.message}\n`);
+        },
+      );
+  };
+}
