@@ -1,14 +1,14 @@
 import type { OutgoingMessage } from '../src/shared/core/message.ts';
-import type { Letter, LetterBox } from '../src/shared/redrive/letter-box.ts';
+import type { DeadLetterMessage, DeadLetterSubscription } from '../src/shared/redrive/subscription.ts';
 
 /** A pulled letter is kept from other pulls for so long. */
 const heldMs = 60_000;
 
-export type Letters = { readonly box: LetterBox; add(message: OutgoingMessage): string; waiting(): number };
+export type Letters = { readonly box: DeadLetterSubscription; add(message: OutgoingMessage): string; waiting(): number };
 
 /** The subscription of dead letters, as `redrive` pulls it. */
 export function createLetters(nowMs: () => number, topicOf: (subscription: string) => string): Letters {
-  const letters = new Map<string, Letter>();
+  const letters = new Map<string, DeadLetterMessage>();
   const heldUntilMs = new Map<string, number>();
   let ids = 0;
   return {

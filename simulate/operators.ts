@@ -4,7 +4,7 @@ import { keyOrIdOf } from '../src/shared/core/message.ts';
 import { forwarded } from '../src/shared/core/onward.ts';
 import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../src/shared/fifo/commands.ts';
 import { firestoreFifoStore } from '../src/shared/firestore/fifo.ts';
-import { redrive } from '../src/shared/redrive/redriving.ts';
+import { redrive } from '../src/shared/redrive/redrive.ts';
 import type { Machine } from './machine.ts';
 import { type Command, minute } from './plan.ts';
 import { clientsOf, consumer, gapTimeoutMs, projectId, subscriptions, topics } from './process.ts';
@@ -135,8 +135,8 @@ async function redriveFrom(world: World, name: string, atMs: number): Promise<ne
         ...{ publisher, system, as: 'accept-new', dryRun: false, messageIds: new Set(), limit: Number.POSITIVE_INFINITY },
         ...redriveStores({ settings, open: async () => db, publisher, system, log }),
         store: plan.setup.transaction ? records : store,
-        letters: machine.reach(letters.box, 'SERVICE_UNAVAILABLE'),
-        tell: ({ key, reason }, fate) => tell(() => `${machine.name}: the dead letter of ${key} (${reason}) is ${fate}`),
+        deadLetters: machine.reach(letters.box, 'SERVICE_UNAVAILABLE'),
+        report: ({ key, reason }, fate) => tell(() => `${machine.name}: the dead letter of ${key} (${reason}) is ${fate}`),
       });
     });
   }

@@ -322,7 +322,7 @@ export const protections: readonly Protection[] = [
   },
   {
     name: 'a redrive finds the record of a replayed message',
-    file: 'shared/redrive/case.ts',
+    file: 'shared/redrive/parse.ts',
     line: 'evidence.keyHash, evidence.round)',
     without: 'evidence.keyHash)',
   },

@@ -6,9 +6,9 @@ import { consumerScope } from '../shared/dedup/run.ts';
 import { firestorePayloadStore } from '../shared/firestore/payloads.ts';
 import { firestoreStreamStore } from '../shared/firestore/streams.ts';
 import { readingOfSettings } from '../shared/keys/keys.ts';
-import { type Case, keyOfLetter } from '../shared/redrive/case.ts';
-import { createNextNumbers, type SendNext } from '../shared/redrive/next-number.ts';
-import type { RedriveParts } from '../shared/redrive/redriving.ts';
+import { type DeadLetterInfo, keyOfDeadLetter } from '../shared/redrive/parse.ts';
+import type { RedriveParts } from '../shared/redrive/redrive.ts';
+import { createSendNext, type SendNext } from '../shared/redrive/send-next.ts';
 import type { Settings } from './settings.ts';
 
 export type StoresParts = {
@@ -35,7 +35,7 @@ export function redriveStores(parts: StoresParts): Pick<RedriveParts, 'recordOf'
     async sendNext(asked) {
       const db = await open().catch((error: unknown) => textOf(error));
       if (typeof db === 'string') return { kind: 'refused', why: `its stream is not known: ${db}` };
-      numbers ??= createNextNumbers({ streams: firestoreStreamStore(db, system.clock, prefix), publisher, system, log });
+      numbers ??= createSendNext({ streams: firestoreStreamStore(db, system.clock, prefix), publisher, system, log });
       return await numbers(asked);
     },
     openPayloads: async () => firestorePayloadStore(await open(), system.clock, prefix),
@@ -43,12 +43,12 @@ export function redriveStores(parts: StoresParts): Pick<RedriveParts, 'recordOf'
 }
 
 /** Where the consumer that the settings name keeps its keys. */
-function recordsOf(settings: Settings): ((found: Case) => string | undefined) | undefined {
+function recordsOf(settings: Settings): ((info: DeadLetterInfo) => string | undefined) | undefined {
   if (settings.CONSUMER === '') return undefined;
   const scope = consumerScope(settings.CONSUMER);
   const { keyOf: own } = readingOfSettings(settings);
-  return ({ letter, source, originId, key: known }) => {
-    const key = own ? keyOfLetter(letter, source, originId, own) : known;
+  return ({ deadLetter, source, originId, key: known }) => {
+    const key = own ? keyOfDeadLetter(deadLetter, source, originId, own) : known;
     return key === '' ? undefined : documentId(scope, hash(key));
   };
 }

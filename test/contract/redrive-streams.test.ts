@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import type { RedriveParts } from '../../src/shared/redrive/redriving.ts';
+import type { RedriveParts } from '../../src/shared/redrive/redrive.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { redrivenStream } from '../support/emulator-redriven-stream.ts';
 
@@ -48,7 +48,7 @@ describe('redrive of a message whose number its stream has passed', () => {
           'once it is published': {
             publisher: { publish: (...args: Parameters<typeof publisher.publish>) => publisher.publish(...args).then(killed) },
           },
-          'before the ack': { letters: { ...letters, ack: killed } },
+          'before the ack': { deadLetters: { ...letters, ack: killed } },
         }[point] ?? {};
       await expect(redrive(dying)).rejects.toThrow('killed');
       expect(await redrive()).toEqual(decided);
@@ -64,7 +64,7 @@ describe('redrive of a message whose number its stream has passed', () => {
       let pulls = 0;
       return { ...letters, pull: async () => (pulls++ === 0 && letter ? [letter] : []) };
     };
-    expect(await Promise.all([redrive({ letters: box() }), redrive({ letters: box() })])).toEqual([decided, decided]);
+    expect(await Promise.all([redrive({ deadLetters: box() }), redrive({ deadLetters: box() })])).toEqual([decided, decided]);
     await deliver();
     expect([ran, (await counter())?.next]).toEqual([['k2', 'k1'], 4]);
   });
@@ -107,7 +107,7 @@ test('redrive of several messages of a stream gives them numbers in the order th
     await skip(index + 1);
   }
   broken.clear();
-  await redrive({ letters: { ...letters, pull: async (most) => (await letters.pull(most)).toReversed() } });
+  await redrive({ deadLetters: { ...letters, pull: async (most) => (await letters.pull(most)).toReversed() } });
   expect([await deliver(), ran]).toEqual([
     ['processed', 'processed', 'processed'],
     ['k1', 'k2', 'k3'],

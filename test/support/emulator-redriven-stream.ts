@@ -8,8 +8,8 @@ import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
-import { createNextNumbers } from '../../src/shared/redrive/next-number.ts';
-import type { RedriveParts } from '../../src/shared/redrive/redriving.ts';
+import type { RedriveParts } from '../../src/shared/redrive/redrive.ts';
+import { createSendNext } from '../../src/shared/redrive/send-next.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../src/testing/memory.ts';
@@ -53,7 +53,7 @@ export function redrivenStream(databases: Databases<Time>, broken: Set<string>) 
     publish: (...keys: string[]) => Promise.all(keys.map((key) => publish(draft(key, { topic: sourceTopic })))),
     skip: (number: number) => createFifoCommands(fifoParts).skip('s', number),
     redrive: (more: Partial<RedriveParts> = {}) => {
-      const sendNext = createNextNumbers({ streams: streams(), publisher: more.publisher ?? publisher, system, log: silentLog });
+      const sendNext = createSendNext({ streams: streams(), publisher: more.publisher ?? publisher, system, log: silentLog });
       return ask('accept-new', { store, system, publisher, sendNext, ...more });
     },
   };

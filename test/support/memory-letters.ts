@@ -1,16 +1,16 @@
 import type { Publisher } from '../../src/shared/core/ports.ts';
-import type { Letter, LetterBox } from '../../src/shared/redrive/letter-box.ts';
+import type { DeadLetterMessage, DeadLetterSubscription } from '../../src/shared/redrive/subscription.ts';
 
 /** Dead letters of this process: a topic to publish them, and the box that hands them out as long as they are not acked. */
-export type MemoryLetters = LetterBox & {
+export type MemoryLetters = DeadLetterSubscription & {
   readonly topic: Publisher;
-  kept(): readonly Letter[];
+  kept(): readonly DeadLetterMessage[];
   /** How many were given back last. */
   released(): number;
 };
 
 export function memoryLetters(): MemoryLetters {
-  const letters = new Map<string, Letter>();
+  const letters = new Map<string, DeadLetterMessage>();
   const pulled = new Set<string>();
   let released = 0;
   let ids = 0;

@@ -5,7 +5,7 @@ import type { RecordStore } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import type { Redrive } from '../../src/shared/dedup/redrive.ts';
-import { type RedriveParts, redrive } from '../../src/shared/redrive/redriving.ts';
+import { type RedriveParts, redrive } from '../../src/shared/redrive/redrive.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
@@ -48,7 +48,7 @@ export function redriving({ store: given, maxAttempts = 0, round = 0, onRun = ()
   const told: string[] = [];
   const ask = (as: Redrive, more: Partial<RedriveParts> = {}) =>
     redrive({
-      letters,
+      deadLetters: letters,
       store,
       publisher,
       system,
@@ -56,7 +56,7 @@ export function redriving({ store: given, maxAttempts = 0, round = 0, onRun = ()
       messageIds: new Set(),
       limit: Number.POSITIVE_INFINITY,
       dryRun: false,
-      tell: (_, fate) => void told.push(fate),
+      report: (_, fate) => void told.push(fate),
       ...more,
     });
   /** What was published comes to the consumer. */

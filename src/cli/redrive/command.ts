@@ -7,12 +7,12 @@ import { redriveStores } from '../../runtime/redrive.ts';
 import { readSettings, type Settings } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
+import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
 import { keepalive } from '../../shared/google/grpc.ts';
-import { letterBox } from '../../shared/google/letter-box.ts';
 import { pubsubPublisher } from '../../shared/google/pubsub.ts';
-import type { Case } from '../../shared/redrive/case.ts';
-import { type Asked, eachLetter } from '../../shared/redrive/pulled.ts';
-import { type Redriven, redrive } from '../../shared/redrive/redriving.ts';
+import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
+import { type RedriveCounts, redrive } from '../../shared/redrive/redrive.ts';
+import { forEachDeadLetter, type Selection } from '../../shared/redrive/scan.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
 
@@ -24,9 +24,9 @@ export async function runRedrive(args: string[], environment: Environment = proc
   const settings = readSettings('redrive', { ...environment, ...command.settings });
   const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive, ...pubsubEmulatorIn(environment) });
   const { messageIds, limit, choice } = command;
-  const asked: Asked = {
-    letters: letterBox(pubsub, command.subscription),
-    isChosen: (found) => isChosen(choice, found, system.clock.nowMs()),
+  const asked: Selection = {
+    deadLetters: deadLetterSubscription(pubsub, command.subscription),
+    isChosen: (info) => isChosen(choice, info, system.clock.nowMs()),
     messageIds,
     limit,
   };
@@ -40,11 +40,11 @@ export async function runRedrive(args: string[], environment: Environment = proc
   }
 }
 
-async function list({ json }: RedriveCommand, asked: Asked, print: Print): Promise<Redriven> {
+async function list({ json }: RedriveCommand, asked: Selection, print: Print): Promise<RedriveCounts> {
   const show = telling(print, json ? undefined : listHeader);
-  const left = await eachLetter(asked, async ({ found }) => {
+  const left = await forEachDeadLetter(asked, async ({ info }) => {
     const nowMs = system.clock.nowMs();
-    show(json ? jsonOf(found, nowMs) : listRowOf(found, nowMs));
+    show(json ? jsonOf(info, nowMs) : listRowOf(info, nowMs));
     return false;
   });
   return { accepted: 0, kept: 0, left };
@@ -53,7 +53,7 @@ async function list({ json }: RedriveCommand, asked: Asked, print: Print): Promi
 type Decided = RedriveCommand & { readonly as: NonNullable<RedriveCommand['as']> };
 type Connection = { readonly settings: Settings; readonly environment: Environment; readonly pubsub: PubSub };
 
-async function decide({ as, topic, dryRun, json }: Decided, asked: Asked, { settings, environment, pubsub }: Connection, print: Print) {
+async function decide({ as, topic, dryRun, json }: Decided, asked: Selection, { settings, environment, pubsub }: Connection, print: Print) {
   const publisher = pubsubPublisher(pubsub);
   const log = lineLog((line) => process.stderr.write(line), 'warn');
   let opening: Promise<Firestore> | undefined;
@@ -63,7 +63,7 @@ async function decide({ as, topic, dryRun, json }: Decided, asked: Asked, { sett
   };
   const { store, close } = await openDedupStore(settings, log, undefined, environment);
   const show = telling(print, json ? undefined : header);
-  const tell = (found: Case, fate: string) => show(json ? jsonOf(found, system.clock.nowMs(), fate) : rowOf(found, fate));
+  const report = (info: DeadLetterInfo, fate: string) => show(json ? jsonOf(info, system.clock.nowMs(), fate) : rowOf(info, fate));
   try {
     return await redrive({
       ...asked,
@@ -73,7 +73,7 @@ async function decide({ as, topic, dryRun, json }: Decided, asked: Asked, { sett
       as,
       topic,
       dryRun,
-      tell,
+      report,
       ...redriveStores({ settings, open, publisher, system, log }),
     });
   } finally {

@@ -1,7 +1,7 @@
 import { parseArgs } from 'node:util';
 import { topicName } from '../../runtime/settings.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
-import type { Case } from '../../shared/redrive/case.ts';
+import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import { isReason, type Reason, reasons } from '../../shared/redrive/reasons.ts';
 import { redriveFlags as flags } from '../common/definitions.ts';
 import { UsageError } from '../common/failure.ts';
@@ -53,11 +53,11 @@ export function redriveCommandOf(args: string[]): RedriveCommand {
   };
 }
 
-export const isChosen = ({ reasons, sources, keys, leastAgeMs }: Choice, found: Case, nowMs: number): boolean =>
-  (reasons.length === 0 || reasons.includes(found.reason)) &&
-  (sources.length === 0 || sources.some((name) => found.source === name || found.source.endsWith(`/subscriptions/${name}`))) &&
-  (keys.length === 0 || keys.includes(found.key)) &&
-  (leastAgeMs === 0 || (found.firstPublishedMs !== undefined && nowMs - found.firstPublishedMs >= leastAgeMs));
+export const isChosen = ({ reasons, sources, keys, leastAgeMs }: Choice, info: DeadLetterInfo, nowMs: number): boolean =>
+  (reasons.length === 0 || reasons.includes(info.reason)) &&
+  (sources.length === 0 || sources.some((name) => info.source === name || info.source.endsWith(`/subscriptions/${name}`))) &&
+  (keys.length === 0 || keys.includes(info.key)) &&
+  (leastAgeMs === 0 || (info.firstPublishedMs !== undefined && nowMs - info.firstPublishedMs >= leastAgeMs));
 
 function checkedAs(text: string | undefined): Redrive {
   if (text === 'accept-new' || text === 'keep-old') return text;

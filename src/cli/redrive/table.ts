@@ -1,4 +1,4 @@
-import type { Case } from '../../shared/redrive/case.ts';
+import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 
 const unprintable = /[\p{C}\p{Z}]/gu;
 
@@ -9,33 +9,46 @@ const decidedWidths = [20, 24, 32, 12, 12, 24] as const;
 export const header = row(decidedWidths, ['message id', 'consumer', 'key', 'its content', 'stored', 'first seen'], 'outcome');
 
 /** One letter that was decided as a line; of its content the fingerprint alone. */
-export function rowOf({ letter, evidence, key, source, firstPublishedMs }: Case, fate: string): string {
+export function rowOf({ deadLetter, evidence, key, source, firstPublishedMs }: DeadLetterInfo, fate: string): string {
   const { consumer, fingerprint, stored, firstSeenAt } = evidence ?? {
     consumer: shortName(source),
     fingerprint: '',
     stored: '',
     firstSeenAt: instant(firstPublishedMs) ?? '',
   };
-  return row(decidedWidths, [letter.messageId, consumer, key, fingerprint, stored, firstSeenAt], printable(fate));
+  return row(decidedWidths, [deadLetter.messageId, consumer, key, fingerprint, stored, firstSeenAt], printable(fate));
 }
 
 const listedWidths = [20, 14, 24, 5, 8, 32] as const;
 export const listHeader = row(listedWidths, ['message id', 'reason', 'source', 'age', 'attempts', 'key'], 'detail');
 
 /** One letter as it lies there. */
-export function listRowOf({ letter, reason, source, firstPublishedMs, attempts, key, evidence, detail }: Case, nowMs: number): string {
+export function listRowOf(
+  { deadLetter, reason, source, firstPublishedMs, attempts, key, evidence, detail }: DeadLetterInfo,
+  nowMs: number,
+): string {
   const age = firstPublishedMs === undefined ? '' : ageText(nowMs - firstPublishedMs);
   const about = evidence ? `known to consumer ${evidence.consumer}` : detail;
-  return row(listedWidths, [letter.messageId, reason, shortName(source), age, String(attempts ?? ''), key], printable(about));
+  return row(listedWidths, [deadLetter.messageId, reason, shortName(source), age, String(attempts ?? ''), key], printable(about));
 }
 
 /** The same as a line of JSON. */
-export function jsonOf(found: Case, nowMs: number, outcome?: string): string {
-  const { letter, reason, source, firstPublishedMs, attempts = null, key, evidence, detail } = found;
+export function jsonOf(info: DeadLetterInfo, nowMs: number, outcome?: string): string {
+  const { deadLetter, reason, source, firstPublishedMs, attempts = null, key, evidence, detail } = info;
   const known = evidence && { consumer: evidence.consumer, content: evidence.fingerprint, stored: evidence.stored };
   const ageMs = firstPublishedMs === undefined ? null : Math.max(nowMs - firstPublishedMs, 0);
   const firstPublishedAt = instant(firstPublishedMs) ?? null;
-  const fields = { messageId: letter.messageId, reason, source, key, firstPublishedAt, ageMs, attempts, ...(known ?? { detail }), outcome };
+  const fields = {
+    messageId: deadLetter.messageId,
+    reason,
+    source,
+    key,
+    firstPublishedAt,
+    ageMs,
+    attempts,
+    ...(known ?? { detail }),
+    outcome,
+  };
   // What JSON leaves as it is may drive a terminal all the same.
   return JSON.stringify({ letter: fields }).replace(unprintable, (text) => (text === ' ' ? text : units(text).map(escaped).join('')));
 }

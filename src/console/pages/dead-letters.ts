@@ -5,11 +5,11 @@ import type { RecordStore } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import { firestoreRecordStore } from '../../shared/firestore/records.ts';
-import { letterBox } from '../../shared/google/letter-box.ts';
-import type { Case } from '../../shared/redrive/case.ts';
-import type { LetterBox } from '../../shared/redrive/letter-box.ts';
-import { eachLetter } from '../../shared/redrive/pulled.ts';
-import { redrive } from '../../shared/redrive/redriving.ts';
+import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
+import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
+import { redrive } from '../../shared/redrive/redrive.ts';
+import { forEachDeadLetter } from '../../shared/redrive/scan.ts';
+import type { DeadLetterSubscription } from '../../shared/redrive/subscription.ts';
 import { type Html, html } from '../view/html.ts';
 import { button, distance, keyLink, named, plural, table } from '../view/parts.ts';
 import type { Action, Page, Section, View } from '../view/view.ts';
@@ -50,11 +50,11 @@ async function subscriptionsOf({ pubsub, settings }: View): Promise<readonly str
 }
 
 /** Letters that one decision fits. */
-type Group = Pick<Case, 'reason' | 'source'> & { readonly consumer: string; readonly letters: readonly Case[] };
+type Group = Pick<DeadLetterInfo, 'reason' | 'source'> & { readonly consumer: string; readonly letters: readonly DeadLetterInfo[] };
 
 /** By reason, subscription and consumer, the largest group first. */
-function groupsOf(letters: readonly Case[]): readonly Group[] {
-  const groups = new Map<string, Group & { readonly letters: Case[] }>();
+function groupsOf(letters: readonly DeadLetterInfo[]): readonly Group[] {
+  const groups = new Map<string, Group & { readonly letters: DeadLetterInfo[] }>();
   for (const letter of letters) {
     const { reason, source } = letter;
     const consumer = letter.evidence?.consumer ?? '';
@@ -79,10 +79,10 @@ const fetchLetters: Action = async (view, form) => {
   const subscription = form.get('subscription') ?? '';
   const refusal = await refusalOf(view, subscription);
   if (refusal !== undefined) return { kind: 'refused', text: refusal, about: { subscription } };
-  const found: Case[] = [];
-  const letters = searched(letterBox(view.pubsub, subscription, { waitMs }), 1);
-  await eachLetter({ letters, messageIds: new Set(), limit: lettersAtOnce }, async (pulled) => {
-    found.push(pulled.found);
+  const found: DeadLetterInfo[] = [];
+  const letters = searched(deadLetterSubscription(view.pubsub, subscription, { waitMs }), 1);
+  await forEachDeadLetter({ deadLetters: letters, messageIds: new Set(), limit: lettersAtOnce }, async (pulled) => {
+    found.push(pulled.info);
     return false;
   });
   const about = { subscription, letters: found.length };
@@ -97,8 +97,8 @@ const fetchLetters: Action = async (view, form) => {
 };
 
 function groupOf(view: View, subscription: string, { reason, source, consumer, letters }: Group, nowMs: number): Html {
-  const rows = letters.map(({ letter, key, firstPublishedMs, attempts, detail, evidence }) => [
-    letter.messageId,
+  const rows = letters.map(({ deadLetter, key, firstPublishedMs, attempts, detail, evidence }) => [
+    deadLetter.messageId,
     key !== '' && keyLink(key),
     firstPublishedMs !== undefined && distance(firstPublishedMs, nowMs),
     attempts,
@@ -107,7 +107,7 @@ function groupOf(view: View, subscription: string, { reason, source, consumer, l
   return html`
 <section class="group">
 <h2>${reason} <small>${plural(letters.length, 'letter')} of ${source === '' ? 'unknown source' : named(source.slice(source.lastIndexOf('/') + 1))}${consumer !== '' && html`, known to consumer ${named(consumer)}`}</small></h2>
-${decisionForm(view, { subscription, consumer, ids: letters.map(({ letter }) => letter.messageId) })}
+${decisionForm(view, { subscription, consumer, ids: letters.map(({ deadLetter }) => deadLetter.messageId) })}
 <details><summary>Letters</summary>${table(['Message id', 'Key', 'First published', 'Attempts', 'Why'], rows)}</details>
 </section>`;
 }
@@ -127,7 +127,7 @@ ${consumer === '' && html`<label>Consumer, whose attempts begin anew <input name
     : undefined;
 
 /** Ends a search once all that were asked for have come, and after so many pulls. */
-function searched(letters: LetterBox, pulls: number, ids: readonly string[] = []): LetterBox {
+function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly string[] = []): DeadLetterSubscription {
   const missing = new Set(ids);
   let left = pulls;
   return {
@@ -168,10 +168,10 @@ const decided =
     const { publisher, system, log } = view;
     const settings = { ...view.settings, ...(consumer !== '' && { CONSUMER: consumer }) };
     const { store, close } = await openStore(view);
-    const fates: (readonly [Case, string])[] = [];
+    const fates: (readonly [DeadLetterInfo, string])[] = [];
     try {
       const counts = await redrive({
-        letters: searched(letterBox(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
+        deadLetters: searched(deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
         messageIds: new Set(ids),
         limit: ids.length,
         store,
@@ -180,7 +180,7 @@ const decided =
         as,
         topic: topic || undefined,
         dryRun,
-        tell: (found, fate) => fates.push([found, fate]),
+        report: (found, fate) => fates.push([found, fate]),
         ...redriveStores({ settings, open: async () => view.sources.db, publisher, system, log }),
       });
       const again = {
@@ -197,7 +197,7 @@ ${
   fates.length > 0 &&
   table(
     ['Message id', 'Key', 'Outcome'],
-    fates.map(([{ letter, key }, fate]) => [letter.messageId, key !== '' && keyLink(key), fate]),
+    fates.map(([{ deadLetter, key }, fate]) => [deadLetter.messageId, key !== '' && keyLink(key), fate]),
   )
 }
 ${dryRun && fates.some(([, fate]) => !fate.startsWith('left')) && html`<div class="buttons">${button(view, again, 'danger')}</div>`}`,

@@ -1,13 +1,13 @@
 import type { DeadLetterReason } from '../core/delivery.ts';
 
-/** Why a message is a dead letter. `deliveries`: Pub/Sub gave it up, by the policy of its subscription. `unknown`: nothing says. */
+/** Why a message was dead-lettered. `deliveries`: by the subscription's dead-letter policy. `unknown`: no known reason is recorded. */
 export type Reason = DeadLetterReason | 'deliveries' | 'unknown';
 
 /**
- * Whether the number of a message that died so is over for its stream: counted, passed over, or taken by a tombstone. Else its stream may wait for it,
- * and it is sent again as it was; a consumer that has passed it says so.
+ * Whether the stream has moved past the sequence number of a message dead-lettered for this reason: counted, skipped or replaced by a tombstone. If not, the
+ * stream may still wait for the message, so it is republished unchanged; a consumer that has already moved past it reports that.
  */
-const isNumberOver: Readonly<Record<Reason, boolean>> = {
+const sequenceConsumedBy: Readonly<Record<Reason, boolean>> = {
   malformed: true,
   conflict: true,
   attempts: true,
@@ -26,6 +26,6 @@ const isNumberOver: Readonly<Record<Reason, boolean>> = {
   unknown: false,
 };
 
-export const reasons = Object.keys(isNumberOver) as readonly Reason[];
-export const isReason = (text: string): text is Reason => Object.hasOwn(isNumberOver, text);
-export const endsNumber = (reason: Reason): boolean => isNumberOver[reason];
+export const reasons = Object.keys(sequenceConsumedBy) as readonly Reason[];
+export const isReason = (text: string): text is Reason => Object.hasOwn(sequenceConsumedBy, text);
+export const consumesSequence = (reason: Reason): boolean => sequenceConsumedBy[reason];

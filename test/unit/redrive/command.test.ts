@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { isChosen, redriveCommandOf } from '../../../src/cli/redrive/input.ts';
 import { jsonOf, listHeader, listRowOf } from '../../../src/cli/redrive/table.ts';
-import { caseOf } from '../../../src/shared/redrive/case.ts';
+import { parseDeadLetter } from '../../../src/shared/redrive/parse.ts';
 import { givenUp } from '../../support/given-up.ts';
 
 const publishedMs = Date.UTC(2026, 0, 1);
@@ -13,7 +13,7 @@ describe('a dead letter that is listed', () => {
     expect(listHeader).toBe(
       'message id            reason          source                    age    attempts  key                               detail',
     );
-    expect(listRowOf(caseOf(letter({ 'ptk-key': 'k' })), publishedMs + 90 * minute)).toBe(
+    expect(listRowOf(parseDeadLetter(letter({ 'ptk-key': 'k' })), publishedMs + 90 * minute)).toBe(
       '17                    deliveries      test                      1h     5         k                                 ',
     );
   });
@@ -25,7 +25,7 @@ describe('a dead letter that is listed', () => {
     [86_400_000, '1d'],
     [-5, '0s'],
   ])('of %i ms has the age %s', (ageMs, age) => {
-    expect(listRowOf(caseOf(letter()), publishedMs + ageMs)).toContain(` ${age} `);
+    expect(listRowOf(parseDeadLetter(letter()), publishedMs + ageMs)).toContain(` ${age} `);
   });
 
   test('says what its consumer wrote beside the reason, and drives no terminal', () => {
@@ -34,11 +34,11 @@ describe('a dead letter that is listed', () => {
       'ptk-dead-detail': 'number 2\u009b2J',
       'ptk-dead-source': 'projects/p/subscriptions/s',
     };
-    expect(listRowOf(caseOf(letter(attributes)), publishedMs)).toMatch(/^17 +skipped +s +0s .* {2}number 2\uFFFD2J$/);
+    expect(listRowOf(parseDeadLetter(letter(attributes)), publishedMs)).toMatch(/^17 +skipped +s +0s .* {2}number 2\uFFFD2J$/);
   });
 
   test('is one line of JSON, which drives no terminal either', () => {
-    const line = jsonOf(caseOf(letter({ 'ptk-key': 'k\u009b\u202e\u{e0001} é' })), publishedMs + 5, 'accepted');
+    const line = jsonOf(parseDeadLetter(letter({ 'ptk-key': 'k\u009b\u202e\u{e0001} é' })), publishedMs + 5, 'accepted');
     expect(line).toMatch(/"k\\u009b\\u202e\\udb40\\udc01 é"/);
     expect(JSON.parse(line)).toEqual({
       letter: {
@@ -57,7 +57,7 @@ describe('a dead letter that is listed', () => {
 });
 
 describe('redrive', () => {
-  const found = caseOf(letter({ 'ptk-key': 'k' }));
+  const found = parseDeadLetter(letter({ 'ptk-key': 'k' }));
   test.each<[string[], boolean]>([
     [[], true],
     [['--reason', 'deliveries'], true],

@@ -3,7 +3,7 @@ import { header, rowOf } from '../../../src/cli/redrive/table.ts';
 import { type ErrorCode, ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { Redrive } from '../../../src/shared/dedup/redrive.ts';
-import type { Letter } from '../../../src/shared/redrive/letter-box.ts';
+import type { DeadLetterMessage } from '../../../src/shared/redrive/subscription.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { keyed, recordId, redriving, withConflict } from '../../support/memory-redriving.ts';
 
@@ -108,10 +108,10 @@ describe('redrive', () => {
       ...letters,
       pull: async () =>
         [[...given, stray], [...given, stray].map((letter) => ({ ...letter, ackId: `${letter.ackId} again` }))][pulls++] ?? [],
-      ack: async ({ ackId }: Letter) => void acked.push(ackId),
-      release: async (left: readonly Letter[]) => void released.push(...left.map(({ ackId }) => ackId)),
+      ack: async ({ ackId }: DeadLetterMessage) => void acked.push(ackId),
+      release: async (left: readonly DeadLetterMessage[]) => void released.push(...left.map(({ ackId }) => ackId)),
     };
-    expect(await ask('keep-old', { letters: again })).toEqual({ accepted: 0, kept: 1, left: 1 });
+    expect(await ask('keep-old', { deadLetters: again })).toEqual({ accepted: 0, kept: 1, left: 1 });
     const strayFate = 'left: nothing is stored in its place; --as accept-new sends it again';
     expect([told, acked, released, pulls]).toEqual([['kept', strayFate], ['letter-1', 'letter-1 again'], ['letter-2 again'], 2]);
   });
@@ -144,7 +144,7 @@ describe('redrive', () => {
 test('a line of the table shows no payload, and drives no terminal', async () => {
   const { ask } = await withConflict();
   const lines: string[] = [];
-  await ask('keep-old', { dryRun: true, tell: (found, fate) => void lines.push(rowOf({ ...found, key: 'k\u001b[2J\u202e€' }, fate)) });
+  await ask('keep-old', { dryRun: true, report: (found, fate) => void lines.push(rowOf({ ...found, key: 'k\u001b[2J\u202e€' }, fate)) });
   expect(header).toBe(
     'message id            consumer                  key                               its content   stored        first seen                outcome',
   );

@@ -36,7 +36,7 @@ describe('redrive of a message that Pub/Sub gave up', () => {
     const { ask, letters, ran, deliverPublished } = redriving();
     await letters.topic.publish('dead', [givenUp('a')]);
     const ack = () => Promise.reject(new Error('killed'));
-    await expect(ask('accept-new', { letters: { ...letters, ack } })).rejects.toThrow('killed');
+    await expect(ask('accept-new', { deadLetters: { ...letters, ack } })).rejects.toThrow('killed');
     expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
     expect([await deliverPublished(), ran]).toEqual([['processed', 'duplicate'], ['a']]);
   });
@@ -164,7 +164,7 @@ describe('redrive', () => {
     await letters.topic.publish('dead', [givenUp('a'), givenUp('b')]);
     const asked: string[] = [];
     const topicOf = async (source: string) => `topic-${asked.push(source)}`;
-    await ask('accept-new', { letters: { ...letters, topicOf } });
+    await ask('accept-new', { deadLetters: { ...letters, topicOf } });
     expect(asked).toEqual(['projects/test/subscriptions/test']);
   });
 

@@ -3,7 +3,7 @@ import { ack } from '../../../src/shared/core/delivery.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
-import { redrive } from '../../../src/shared/redrive/redriving.ts';
+import { redrive } from '../../../src/shared/redrive/redrive.ts';
 import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
@@ -27,8 +27,8 @@ test('redrive --as accept-new runs a message whose number its stream has counted
     testMessage({ messageId: seq, data, attributes: { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': seq, 'ptk-epoch': '1' } });
 
   expect([await deliver(numbered('1', 'old')), await deliver(numbered('2', 'new'))]).toEqual([ack('processed'), ack('skipped')]);
-  const asked = { as: 'accept-new', messageIds: new Set<string>(), limit: 1, dryRun: false, tell: () => {} } as const;
-  expect(await redrive({ letters, store, publisher, system, ...asked })).toEqual({ accepted: 1, kept: 0, left: 0 });
+  const asked = { as: 'accept-new', messageIds: new Set<string>(), limit: 1, dryRun: false, report: () => {} } as const;
+  expect(await redrive({ deadLetters: letters, store, publisher, system, ...asked })).toEqual({ accepted: 1, kept: 0, left: 0 });
   const [accepted] = publisher.published;
   expect(accepted?.message.attributes).toEqual({ 'ptk-key': 'k', 'ptk-origin-id': '2', 'ptk-origin-time': expect.any(String) });
   expect(await deliver(testMessage({ messageId: '3', data: 'new', attributes: accepted?.message.attributes ?? {} }))).toEqual(

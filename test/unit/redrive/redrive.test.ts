@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { RedriveParts } from '../../../src/shared/redrive/redriving.ts';
+import type { RedriveParts } from '../../../src/shared/redrive/redrive.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 import { keyed, recordId, redriving, withConflict } from '../../support/memory-redriving.ts';
@@ -45,9 +45,9 @@ describe('redrive --as accept-new', () => {
           'once it is published': {
             publisher: { publish: (...args: Parameters<typeof publisher.publish>) => publisher.publish(...args).then(killed) },
           },
-          'before the ack': { letters: { ...letters, ack: killed } },
+          'before the ack': { deadLetters: { ...letters, ack: killed } },
           'once it is acked': {
-            letters: { ...letters, ack: (letter: Parameters<typeof letters.ack>[0]) => letters.ack(letter).then(killed) },
+            deadLetters: { ...letters, ack: (letter: Parameters<typeof letters.ack>[0]) => letters.ack(letter).then(killed) },
           },
         }[point] ?? {};
       await expect(ask('accept-new', dying)).rejects.toThrow('killed');
@@ -68,7 +68,7 @@ describe('redrive --as accept-new', () => {
     const ack = async () => {
       throw new Error('killed');
     };
-    await expect(ask('accept-new', { letters: { ...letters, ack } })).rejects.toThrow('killed');
+    await expect(ask('accept-new', { deadLetters: { ...letters, ack } })).rejects.toThrow('killed');
     await deliverPublished();
     expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
     expect([publisher.published, letters.kept(), ran]).toEqual([[], [], ['old', 'new']]);
@@ -137,9 +137,9 @@ describe('redrive --as accept-new', () => {
   test('publishes to the topic that is named, and needs to know no other', async () => {
     const { ask, letters, publisher, told } = await withConflict();
     const lost = { ...letters, topicOf: () => Promise.reject(new Error('the topic is deleted')) };
-    expect(await ask('accept-new', { letters: lost })).toEqual({ accepted: 0, kept: 0, left: 1 });
+    expect(await ask('accept-new', { deadLetters: lost })).toEqual({ accepted: 0, kept: 0, left: 1 });
     expect(told).toEqual(['left: its topic is not known, so name one with --topic: the topic is deleted']);
-    await ask('accept-new', { letters: lost, topic: 'other' });
+    await ask('accept-new', { deadLetters: lost, topic: 'other' });
     expect(publisher.published.map(({ topic }) => topic)).toEqual(['other']);
   });
 
@@ -160,7 +160,7 @@ describe('redrive --as accept-new', () => {
     const slow: RecordStore<DedupRecord> = {
       get: store.get,
       async put(...args) {
-        if (++puts === 1) await ask('accept-new', { letters: other });
+        if (++puts === 1) await ask('accept-new', { deadLetters: other });
         return store.put(...args);
       },
     };

@@ -4,7 +4,7 @@ import type { VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import type { KeyRules } from '../../../src/shared/dedup/dedup.ts';
 import { attributeKey } from '../../../src/shared/keys/keys.ts';
-import { redrive } from '../../../src/shared/redrive/redriving.ts';
+import { redrive } from '../../../src/shared/redrive/redrive.ts';
 import { deadLetterTopic } from '../../../src/shared/transports/dead-letters.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { context, dedupWorkers } from '../../support/memory-dedup-workers.ts';
@@ -33,8 +33,8 @@ test.each<[string, KeyRules]>([
 
   expect([await deliver(first, order('10 EUR')), await deliver(first, order('12 EUR'))]).toEqual(['processed', 'conflict']);
   const before = published();
-  const asked = { as: 'accept-new', messageIds: new Set<string>(), limit: 10, dryRun: false, tell: () => {} } as const;
-  await redrive({ letters, store: records, publisher, system, ...asked });
+  const asked = { as: 'accept-new', messageIds: new Set<string>(), limit: 10, dryRun: false, report: () => {} } as const;
+  await redrive({ deadLetters: letters, store: records, publisher, system, ...asked });
   for (const redriven of published()) expect(await deliver(first, redriven)).toBe('processed');
   for (const message of [...before, ...published()]) expect(await deliver(next, message)).toBe('processed');
   expect(ran).toEqual(['10 EUR', '12 EUR']);

@@ -79,7 +79,7 @@ test('what an operator accepted is applied to the versioned document that refuse
 test('a second copy of what an operator accepted is not applied again by a document that has forgotten the first', async () => {
   const { redrive, deliverPublished, applied, system, event, letters } = await withTooOld();
   await system.time.advance(1_000);
-  await expect(redrive({ letters: { ...letters, ack: () => Promise.reject(new Error('killed')) } })).rejects.toThrow('killed');
+  await expect(redrive({ deadLetters: { ...letters, ack: () => Promise.reject(new Error('killed')) } })).rejects.toThrow('killed');
   expect(await deliverPublished()).toEqual(['processed']);
   await system.time.advance(1_000);
   await event('c');
@@ -96,7 +96,7 @@ test('of two operators who accept a letter at once one sends it, and the other o
     let pulls = 0;
     return { ...letters, pull: async () => (pulls++ === 0 ? given : []) };
   };
-  const counts = await Promise.all([redrive({ letters: box() }), redrive({ letters: box() })]);
+  const counts = await Promise.all([redrive({ deadLetters: box() }), redrive({ deadLetters: box() })]);
   expect(counts.map(({ accepted }) => accepted).toSorted()).toEqual([0, 1]);
   expect([await deliverPublished(), applied]).toEqual([['processed'], ['a', 'b', 'late']]);
 });

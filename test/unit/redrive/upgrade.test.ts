@@ -33,7 +33,7 @@ describe('a consumer that was upgraded', () => {
     await deliver(keyed('m1', 'old', own));
     await deliver(keyed('m2', 'new', own));
     upgrade();
-    await expect(ask('accept-new', { letters: { ...letters, ack: killed } })).rejects.toThrow('killed');
+    await expect(ask('accept-new', { deadLetters: { ...letters, ack: killed } })).rejects.toThrow('killed');
     expect(await deliverPublished()).toEqual(['processed']);
     await ask('accept-new');
     expect([await deliverPublished(), ran]).toEqual([[], ['old', 'new']]);

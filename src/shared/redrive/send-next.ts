@@ -9,34 +9,34 @@ import { refuseTooLarge } from '../outbox/outbox.ts';
 import { tombstoneOfEntry } from '../outbox/publishing.ts';
 import { entryIdOf, type StreamStore } from '../outbox/store.ts';
 
-export type NextParts = { readonly streams: StreamStore; readonly publisher: Publisher; readonly system: System; readonly log: Log };
+export type SendNextParts = { readonly streams: StreamStore; readonly publisher: Publisher; readonly system: System; readonly log: Log };
 
-/** `refused`: its topic takes it not. `unnumbered`: the stream gives it no number. */
-export type Next =
+/** `refused`: the topic rejected the message. `unnumbered`: the stream cannot assign it a sequence number. */
+export type SendNextResult =
   | { readonly kind: 'sent'; readonly stream: string; readonly sequence: number }
   | { readonly kind: 'refused' | 'unnumbered'; readonly why: string };
 
 /**
- * Publishes a message as the next one of its stream: of a letter once, however often it is asked. Only to the topic that the stream's numbers go to:
- * behind another one a layer may know the message already, and pass on its number alone.
+ * Publishes a message with the next sequence number of its stream, once per dead letter however often it is called. Only to the stream's own topic: behind
+ * another topic, a layer may already have seen the message and forward only its sequence number.
  */
-export type SendNext = (asked: {
+export type SendNext = (request: {
   readonly message: OutgoingMessage;
   readonly stream: string;
-  readonly letterId: string;
+  readonly deadLetterId: string;
   readonly topic: string;
-}) => Promise<Next>;
+}) => Promise<SendNextResult>;
 
-/** Longer than a letter lies, which may be 31 days. */
-const keepMs = 40 * 86_400_000;
-const pendingAtOnce = 100;
+/** Longer than Pub/Sub retains a dead letter, which is at most 31 days. */
+const retentionMs = 40 * 86_400_000;
+const pendingLimit = 100;
 
 /**
- * The number is durable before the message is published, as a publisher's is, so a relay goes on where this process dies. The entry has a name of its
- * own: under the message's key stands the number that is over.
+ * As in a publisher, the sequence number is stored before the message is published, so a relay takes over if this process crashes. The outbox entry gets its
+ * own key, because the entry under the message's key holds the consumed sequence number.
  */
-export function createNextNumbers({ streams, publisher, system, log }: NextParts): SendNext {
-  /** A counter that is made here would begin a new epoch, which stops every consumer. */
+export function createSendNext({ streams, publisher, system, log }: SendNextParts): SendNext {
+  /** Never creates a counter: that would start a new epoch, which stops every consumer. */
   const look: StreamStore['look'] = async (stream, group) => {
     const seen = await streams.look(stream, group);
     if ('counter' in seen.state) return seen;
@@ -50,42 +50,42 @@ export function createNextNumbers({ streams, publisher, system, log }: NextParts
     isDirect: false,
   });
 
-  const published = async (entry: Entry, message: OutgoingMessage): Promise<Next> => {
+  const publishEntry = async (entry: Entry, message: OutgoingMessage): Promise<SendNextResult> => {
     const { stream, topic, seq: sequence } = entry;
     try {
       const [messageId = ''] = await publisher.publish(topic, [message]);
-      await streams.markPublished([{ entry, id: entryIdOf(entry), messageId }], keepMs);
+      await streams.markPublished([{ entry, id: entryIdOf(entry), messageId }], retentionMs);
       return { kind: 'sent', stream, sequence };
     } catch (error) {
       if (errorCodeOf(error) !== 'REFUSED') throw error;
-      await bury(entry);
+      await replaceWithTombstone(entry);
       return { kind: 'refused', why: textOf(error) };
     }
   };
 
-  /** What follows in the stream waits for the number; where that cannot be given back here, the relay does it. */
-  const bury = async (entry: Entry): Promise<void> => {
+  /** Later messages wait for this sequence number, so a tombstone replaces it. If that fails here, the relay publishes the tombstone. */
+  const replaceWithTombstone = async (entry: Entry): Promise<void> => {
     const tombstone = tombstoneOfEntry(entry);
     if (tombstone) await publishTombstone({ publisher, log }, entry.topic, tombstone);
-    const pending = (await streams.pending(entry.stream, pendingAtOnce)).find(({ id }) => id === entryIdOf(entry));
+    const pending = (await streams.pending(entry.stream, pendingLimit)).find(({ id }) => id === entryIdOf(entry));
     if (pending) await streams.note(pending, { state: 'dead' });
   };
 
-  return async ({ message, stream, letterId, topic }) => {
+  return async ({ message, stream, deadLetterId, topic }) => {
     try {
       refuseTooLarge(message);
       const { state } = await look(stream, []);
-      // Where the first of its numbers goes is for its publishers to say; what is delayed goes another way.
+      // Only a stream's publishers may choose the topic of its first message. Delayed messages take another route.
       if (!('counter' in state && state.counter.topic) && message.attributes[attribute.deliverAt] === undefined)
         return { kind: 'unnumbered', why: `stream ${stream} has no topic yet` };
-      for (let turn = 1; ; turn++) {
-        const key = checkedKey(`${message.attributes[attribute.key]}>redrive ${letterId} ${turn}`, 'the key of the entry');
+      for (let attempt = 1; ; attempt++) {
+        const key = checkedKey(`${message.attributes[attribute.key]}>redrive ${deadLetterId} ${attempt}`, 'the key of the entry');
         const { fresh, old, refused } = await number(stream, [{ stream, key, topic, message }]);
         const [entry] = [...fresh, ...old];
         if (!entry) return { kind: 'unnumbered', why: textOf(refused.get(key)) };
         if (entry.state === 'published') return { kind: 'sent', stream, sequence: entry.seq };
-        // Where it is dead its topic refused it then, and may take it now.
-        if (entry.state === 'pending' && entry.message) return await published(entry, entry.message);
+        // A dead entry was refused by the topic earlier. The topic may accept it now, so the loop tries a new entry.
+        if (entry.state === 'pending' && entry.message) return await publishEntry(entry, entry.message);
       }
     } catch (error) {
       const code = errorCodeOf(error);

@@ -1,0 +1,190 @@
+import { errorCodeOf, textOf } from '../core/errors.ts';
+import { attribute, type OutgoingMessage } from '../core/message.ts';
+import type { Log, PayloadStore, Publisher, RecordStore, System } from '../core/ports.ts';
+import { settledGet, settledPut } from '../core/records.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import { createIdempotent } from '../dedup/idempotent.ts';
+import { decideRedrive, decideResend, type Redrive } from '../dedup/redrive.ts';
+import { type DeadLetterInfo, isSubscription, ownTopicOf } from './parse.ts';
+import { restoreMessage, whyUnsendable, withoutSequence } from './restore.ts';
+import { forEachDeadLetter, type Pulled, type Selection } from './scan.ts';
+import type { SendNext } from './send-next.ts';
+import { withTaskMessage } from './task-message.ts';
+
+export type RedriveParts = Selection & {
+  readonly store: RecordStore<DedupRecord>;
+  readonly publisher: Publisher;
+  readonly system: System;
+  readonly as: Redrive;
+  /** Overrides the message's source topic. */
+  readonly topic?: string | undefined;
+  readonly dryRun: boolean;
+  /** The id of the consumer's dedup record for a message, used if the dead letter does not name the record. */
+  readonly recordOf?: ((info: DeadLetterInfo) => string | undefined) | undefined;
+  /** If absent, a message whose sequence number is consumed is republished without a sequence number. */
+  readonly sendNext?: SendNext;
+  /** Opens the store that holds large delayed messages. */
+  readonly openPayloads?: () => Promise<PayloadStore>;
+  /** Called with each visited dead letter and its outcome. */
+  readonly report: (info: DeadLetterInfo, outcome: string) => void;
+};
+
+export type RedriveCounts = { readonly accepted: number; readonly kept: number; readonly left: number };
+
+type Left = { readonly kind: 'left'; readonly why: string };
+/** `note`: extra information for the operator. */
+type Outcome = { readonly kind: 'decided'; readonly note?: string } | Left;
+type Verdict = { readonly kind: 'run' | 'settled' } | Left;
+
+const storeTimeoutMs = 10_000;
+const left = (why: string): Left => ({ kind: 'left', why });
+
+/**
+ * Resolves dead letters: writes the record, publishes the message, then acks. Safe to interrupt at any point and run again: the record stores the decision, and
+ * a message published twice is deduplicated.
+ * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; unresolved dead letters are nacked
+ */
+export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
+  const { as, dryRun, report } = parts;
+  const decide = as === 'keep-old' ? keepOld(parts) : acceptNew(parts);
+  let decided = 0;
+  const nacked = await forEachDeadLetter(parts, async (pulled) => {
+    const outcome = await decide(pulled);
+    report(pulled.info, formatOutcome(outcome, parts));
+    const isDecided = outcome.kind === 'decided' && !dryRun;
+    if (isDecided) decided += 1;
+    return isDecided;
+  });
+  return { accepted: as === 'accept-new' ? decided : 0, kept: as === 'keep-old' ? decided : 0, left: nacked };
+}
+
+function formatOutcome(outcome: Outcome, { as, dryRun }: RedriveParts): string {
+  if (outcome.kind === 'left') return `left: ${outcome.why}`;
+  const word = as === 'accept-new' ? 'accepted' : 'kept';
+  const note = outcome.note === undefined ? '' : `, ${outcome.note}`;
+  return dryRun ? `would be ${word}` : word + note;
+}
+
+type Decide = (pulled: Pulled) => Promise<Outcome>;
+
+const keepOld =
+  (parts: RedriveParts): Decide =>
+  async ({ info }) => {
+    if (!info.evidence) return left('nothing is stored in its place; --as accept-new sends it again');
+    const verdict = await recordDecision(parts, info);
+    return verdict.kind === 'left' ? verdict : { kind: 'decided' };
+  };
+
+function acceptNew(parts: RedriveParts): Decide {
+  const accepted = new Map<string, { readonly fingerprint: string | undefined; readonly pull: number }>();
+  const topicOf = createTopicOf(parts);
+  return async ({ info: pulled, pull }) => {
+    const info = await withTaskMessage(pulled, parts.openPayloads);
+    if (typeof info === 'string') return left(info);
+    const unsendable = whyUnsendable(info);
+    if (unsendable !== undefined) return left(unsendable);
+    const fingerprint = info.evidence?.fingerprint;
+    const identity = info.documentId ?? `${info.source} ${info.key || info.originId}`;
+    const before = accepted.get(identity);
+    // Only one content can win under a key, and the arrival order of the dead letters must not choose which.
+    if (before && before.fingerprint !== fingerprint) return left('another letter with this key was accepted just now');
+    if (before && before.pull < pull) return left('it was sent again just now, and is a dead letter once more');
+    const topic = await topicOf(info);
+    if (typeof topic !== 'string') return topic;
+    const verdict = await recordDecision(parts, info);
+    if (verdict.kind === 'left') return verdict;
+    accepted.set(identity, { fingerprint, pull });
+    return verdict.kind === 'run' && !parts.dryRun ? await republish(parts, info, topic) : { kind: 'decided' };
+  };
+}
+
+/** Looks up the topic of each subscription once. */
+function createTopicOf({ deadLetters, topic }: RedriveParts): (info: DeadLetterInfo) => Promise<string | Left> {
+  const known = new Map<string, Promise<string | Left>>();
+  const unknown = (why: string) => left(`its topic is not known, so name one with --topic: ${why}`);
+  return async (info) => {
+    const { source } = info;
+    const named = topic ?? ownTopicOf(info);
+    if (named !== undefined) return named;
+    if (!isSubscription(source)) return unknown('nothing says where it came from');
+    const lookup = known.get(source) ?? deadLetters.topicOf(source).catch((error: unknown) => unknown(textOf(error)));
+    known.set(source, lookup);
+    return lookup;
+  };
+}
+
+/** Republishes a message, with the next sequence number of its stream if its old sequence number is consumed. */
+async function republish(parts: RedriveParts, info: DeadLetterInfo, topic: string): Promise<Outcome> {
+  const { publisher, sendNext } = parts;
+  const message = info.reason === 'tooOld' ? await withAcceptedAt(parts, info) : restoreMessage(info);
+  if (!message) return left('another redrive is at it');
+  const stream = message.attributes[attribute.stream] ?? '';
+  const { isSequenceConsumed } = info;
+  let note: string | undefined;
+  if (isSequenceConsumed && stream !== '' && sendNext) {
+    const next = await sendNext({ message: withoutSequence(message), stream, deadLetterId: info.deadLetter.messageId, topic });
+    if (next.kind === 'refused') return left(next.why);
+    if (next.kind === 'sent') return { kind: 'decided', note: `as number ${next.sequence} of stream ${next.stream}` };
+    note = `without its number: ${next.why}`;
+  }
+  try {
+    await publisher.publish(topic, [isSequenceConsumed ? withoutSequence(message) : message]);
+  } catch (error) {
+    if (errorCodeOf(error) !== 'REFUSED') throw error;
+    return left(textOf(error));
+  }
+  return { kind: 'decided', ...(note !== undefined && { note }) };
+}
+
+const silent: Log = { debug() {}, info() {}, warn() {}, error() {} };
+/** Longer than Pub/Sub retains a dead letter, which is at most 31 days. */
+const ttlSeconds = 40 * 86_400;
+
+/**
+ * The message with its acceptance time, which is the time of the dead letter's first redrive. With a later time, a second copy could run after its dedup
+ * document has forgotten the first copy. `undefined`: a concurrent redrive is about to set the time.
+ */
+async function withAcceptedAt({ store, system }: RedriveParts, info: DeadLetterInfo): Promise<OutgoingMessage | undefined> {
+  const once = createIdempotent({ consumer: 'ptk-redrive', store, system, log: silent, options: { ttlSeconds } });
+  const { attributes, ...message } = restoreMessage(info);
+  try {
+    const key = `${info.source} ${info.deadLetter.messageId}`;
+    const acceptedAt = await once(key, async () => new Date(system.clock.nowMs()).toISOString());
+    return { ...message, attributes: { ...attributes, [attribute.acceptedAt]: acceptedAt } };
+  } catch (error) {
+    if (errorCodeOf(error) !== 'IN_PROGRESS' && errorCodeOf(error) !== 'LEASE_LOST') throw error;
+    return undefined;
+  }
+}
+
+/** Writes the operator's decision, unless the record already reflects it. */
+async function recordDecision({ store, system, as, dryRun, recordOf }: RedriveParts, info: DeadLetterInfo): Promise<Verdict> {
+  const { evidence } = info;
+  const parts = { store, system, storeTimeoutMs };
+  const documentId = info.documentId ?? recordOf?.(info);
+  if (documentId === undefined) return { kind: 'run' };
+  try {
+    for (;;) {
+      const current = await settledGet(parts, documentId);
+      const runId = system.randomId();
+      const decision = evidence ? decideRedrive(current, { fingerprint: evidence.fingerprint, runId, as }) : decideResend(current, runId);
+      switch (decision.kind) {
+        case 'publish':
+          return { kind: 'run' };
+        case 'settled':
+          return decision;
+        case 'busy':
+          return left(`busy, a run holds the key for up to ${Math.ceil(decision.retryAfterMs / 1000)} s`);
+        case 'unreadable':
+          return left(`its record is of ${decision.found}`);
+      }
+      const verdict: Verdict = { kind: decision.runs ? 'run' : 'settled' };
+      if (dryRun) return verdict;
+      const put = await settledPut(parts, documentId, decision.write, current?.version ?? 'absent', decision.write.ttlMs);
+      if (put.kind === 'applied') return verdict;
+    }
+  } catch (error) {
+    if (errorCodeOf(error) !== 'RECORD_UNREADABLE') throw error;
+    return left(textOf(error));
+  }
+}

@@ -1,0 +1,71 @@
+import { dueOf } from '../core/due.ts';
+import { attribute, type OutgoingMessage } from '../core/message.ts';
+import { onwardAttributes } from '../core/onward.ts';
+import { type DeadLetterInfo, ownTopicOf, policy } from './parse.ts';
+
+/** Attributes to drop: why and where it was dead-lettered, its delay pass count, and the marker that its due time counts from the publish time. */
+const deadLetterAttributes = /^(ptk-dead-|CloudPubSubDeadLetter|ptk-delay-passes$|ptk-delay-from$)/;
+const sequenceAttributes: readonly string[] = [attribute.stream, attribute.sequence, attribute.epoch];
+
+/**
+ * Restores the message as it was before dead-lettering. It keeps its original key and first publish time, so two redrives of a dead letter publish the same
+ * message.
+ */
+export function restoreMessage(info: DeadLetterInfo): OutgoingMessage {
+  const { deadLetter, key, originId, firstPublishedMs } = info;
+  const goesToTarget = ownTopicOf(info) !== undefined;
+  const own = Object.entries(onwardAttributes(deadLetter.message.attributes)).filter(
+    ([name]) => !deadLetterAttributes.test(name) && !(goesToTarget && name === attribute.target),
+  );
+  const known = {
+    ...Object.fromEntries(own),
+    ...(key !== '' && { [attribute.key]: key }),
+    [attribute.originId]: originId,
+    ...(firstPublishedMs !== undefined && { [attribute.originTime]: new Date(firstPublishedMs).toISOString() }),
+  };
+  return { ...deadLetter.message, attributes: withOriginalSchedule(known, info) };
+}
+
+/**
+ * Holds the time at which a message with a `ptk-delay-id` was first published to its subscription, and that subscription (**wire**). Needed because, once
+ * Pub/Sub dead-letters the message again, Pub/Sub's own attribute holds the time of the last redrive.
+ */
+const redrivenAttribute = 'ptk-redriven';
+
+/** A delay counts from the first publication, and any later schedule or cancellation under the same delay id takes precedence. */
+function withOriginalSchedule(
+  attributes: Record<string, string>,
+  { deadLetter, source, firstPublishedMs }: DeadLetterInfo,
+): Record<string, string> {
+  if (firstPublishedMs === undefined) return attributes;
+  const { [attribute.delayMs]: _, ...others } = attributes;
+  const dueAtMs = relativeDueAt(firstPublishedMs, attributes);
+  const due = dueAtMs === undefined ? attributes : { ...others, [attribute.deliverAt]: new Date(dueAtMs).toISOString() };
+  if (attributes[attribute.delayId] === undefined) return due;
+  const [recordedTime = '', recordedSource] = attributes[redrivenAttribute]?.split(' ') ?? [];
+  const currentTime = deadLetter.message.attributes[policy.publishTime] ?? new Date(firstPublishedMs).toISOString();
+  const publishTime = recordedSource === source ? recordedTime : currentTime;
+  return { ...due, [redrivenAttribute]: `${publishTime} ${source}`, [policy.subscription]: source, [policy.publishTime]: publishTime };
+}
+
+/** When a relative delay ends; `undefined` if the due time is absolute or invalid. */
+function relativeDueAt(publishTimeMs: number, attributes: Record<string, string>): number | undefined {
+  const isDelay = attributes[attribute.delayMs] !== undefined || /^p/i.test(attributes[attribute.deliverAt] ?? '');
+  try {
+    return isDelay ? dueOf({ attributes, publishTimeMs })?.dueAtMs : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export const withoutSequence = (message: OutgoingMessage): OutgoingMessage => ({
+  ...message,
+  attributes: Object.fromEntries(Object.entries(message.attributes).filter(([name]) => !sequenceAttributes.includes(name))),
+});
+
+/** Why the dead letter holds no message that can be republished, if so. */
+export function whyUnsendable({ deadLetter, detail, isSequenceConsumed }: DeadLetterInfo): string | undefined {
+  if (isSequenceConsumed && deadLetter.message.attributes[attribute.tombstone] !== undefined)
+    return 'it only took the place of a number, and holds no message';
+  return detail.startsWith('cut, ') ? `it is not whole: ${detail}` : undefined;
+}
