@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { findGoogleEmulators, type GoogleService, startGoogleEmulator } from '../src/cli/google-emulators.ts';
+import { findGoogleEmulators, type GoogleService, startGoogleEmulator } from '../demo/google-emulators.ts';
 import { openContendedCounter, openFirestoreLoad } from './emulator/firestore-load.ts';
 import { millionRssRatio, rssMb100k } from './emulator/memory.ts';
 import { printProfiles } from './emulator/profile.ts';

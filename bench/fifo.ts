@@ -1,4 +1,4 @@
-import { findGoogleEmulators, startGoogleEmulator } from '../src/cli/google-emulators.ts';
+import { findGoogleEmulators, startGoogleEmulator } from '../demo/google-emulators.ts';
 import { startOurs } from './emulator/servers.ts';
 import { openBlockedLoad } from './fifo/blocked-load.ts';
 import { type Addresses, slowFirestore } from './fifo/clients.ts';

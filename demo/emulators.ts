@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url';
-import { startGoogleEmulator } from '../src/cli/google-emulators.ts';
-import { type Running, run } from '../src/cli/processes.ts';
 import type { FaultRule } from '../src/emulator/core/faults.ts';
+import { startGoogleEmulator } from './google-emulators.ts';
+import { type Running, run } from './processes.ts';
 
 /** Pub/Sub, Firestore and Cloud Tasks for the demo's processes. */
 export type Emulators = {

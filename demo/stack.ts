@@ -1,8 +1,8 @@
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freePort, type ProcessPlan, type Running, run, untilAnswers } from '../src/cli/processes.ts';
 import { type Emulators, startEmulators } from './emulators.ts';
+import { freePort, type ProcessPlan, type Running, run, untilAnswers } from './processes.ts';
 
 export const projectId = 'ptk-demo';
 export const topics = { delayed: 'ptk-demo-delayed', final: 'ptk-demo-final', plain: 'ptk-demo-plain' } as const;

@@ -23,7 +23,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
   const { engines, exports }: Manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const sources = new Map(Object.values(exports).map((entry) => [entry.default.replace(/^\.\/dist\/(.*)\.js$/, '$1'), entry.source]));
   const library = [...sources.keys()];
-  const programs = ['src/cli/main', 'demo/demo', 'demo/sink'];
+  const programs = ['src/cli/main', 'demo/main', 'demo/sink'];
   const built = await rolldown({
     input: Object.fromEntries([...library, ...programs].map((name) => [name, join(root, sources.get(name) ?? `${name}.ts`)])),
     platform: 'node',

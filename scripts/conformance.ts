@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { startVitest } from 'vitest/node';
-import { findGoogleEmulators } from '../src/cli/google-emulators.ts';
+import { findGoogleEmulators } from '../demo/google-emulators.ts';
 import { readNumberedTests } from './conformance/numbered-tests.ts';
 import { embeddedResult, googleResult, type Outcome, outcomeOf } from './conformance/outcomes.ts';
 import { readStatements, rewritten } from './conformance/statements.ts';

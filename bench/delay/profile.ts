@@ -1,4 +1,4 @@
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import { busyShare, type CallFrame, type CpuProfile, functionOf, selfTimes } from '../measure/cpu-profile.ts';
 import { printTable } from '../measure/figures.ts';
 import { inspected } from '../measure/inspected.ts';

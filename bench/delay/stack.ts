@@ -1,6 +1,6 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import type { OutgoingMessage } from '../../src/shared/core/message.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { type Deployed, startAppEngine, startFunction } from '../../test/support/deployables.ts';

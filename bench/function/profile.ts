@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import { printProfile } from '../delay/profile.ts';
 import { inspected } from '../measure/inspected.ts';
 import { startServer } from '../start/processes.ts';

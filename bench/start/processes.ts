@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { setTimeout as passed } from 'node:timers/promises';
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import { post } from '../../test/support/deployables.ts';
 import { median } from '../measure/figures.ts';
 

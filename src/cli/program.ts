@@ -9,19 +9,12 @@ import { createProgress, type Progress } from './progress.ts';
 /** Resolves to the exit code, if to a number. @param args of the command alone, its verb first */
 type Run = (args: string[], progress: Progress) => Promise<unknown>;
 
-/** The demo is no part of the package: it needs what a checkout installs and builds. */
-const loadDemo = () =>
-  import('../../demo/demo.ts').catch((error: { readonly code?: string }) => {
-    if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
-    throw new Error('it runs in a checkout of the repository: npm ci && npm run demo');
-  });
-
 // Loaded by need: the emulator must not wait for what the other commands import.
 const runs: Readonly<Record<CommandName, Run>> = {
   doctor: async (args, { print, say }) => (await import('./doctor/command.ts')).runDoctor(args, process.env, print, say),
   emulator: async (args) => (await import('./emulator.ts')).runEmulator(args),
   console: async (args) => (await import('./console.ts')).runConsole(args),
-  demo: async (args) => (await loadDemo()).runDemo(args),
+  demo: async (args) => (await import('./demo.ts')).startDemo(['demo', ...args]),
   redrive: async (args, { print }) => (await import('./redrive/command.ts')).runRedrive(args, process.env, print),
   fifo: async (args, { print }) => (await import('./fifo.ts')).runFifo(args, process.env, print),
   delay: async (args, { print }) => (await import('./delay/command.ts')).runDelay(args, process.env, print),
@@ -40,7 +33,7 @@ const endsWithOne: readonly string[] = ['emulator', 'demo', 'redrive', 'fifo', '
  * Runs the command that the words ask for, and ends the process: by its exit code, or with one sentence or line of JSON that says why it could not
  * run.
  */
-export async function main(argv: readonly string[]): Promise<void> {
+export async function main(argv: readonly string[], overrides: Partial<typeof runs> = {}): Promise<void> {
   for (const output of [process.stdout, process.stderr]) output.on('error', unlessReaderLeft);
   const words = verbFirst(argv);
   const [name = ''] = words;
@@ -49,7 +42,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   let code = 0;
   const program = programOf(async (command, doing) => {
     if (doing !== undefined) progress.begin(`${command}: ${doing}`);
-    const ended = await runs[command](words.slice(1), progress);
+    const ended = await { ...runs, ...overrides }[command](words.slice(1), progress);
     if (typeof ended === 'number') code = ended;
   });
   try {

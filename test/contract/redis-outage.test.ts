@@ -2,7 +2,7 @@ import { createServer, type Socket } from 'node:net';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import { ack } from '../../src/shared/core/delivery.ts';
 import type { Log, System } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';

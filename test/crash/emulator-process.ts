@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
 import type { Addresses } from '../../bench/emulator/servers.ts';
-import { run } from '../../src/cli/processes.ts';
+import { run } from '../../demo/processes.ts';
 import type { FaultRule } from '../../src/emulator/core/faults.ts';
 
 /** The emulator of a crash test, in a process of its own. */

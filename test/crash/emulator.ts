@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { Addresses } from '../../bench/emulator/servers.ts';
 import { printTable } from '../../bench/measure/figures.ts';
-import { run } from '../../src/cli/processes.ts';
+import { run } from '../../demo/processes.ts';
 import { seededRandom } from '../../src/emulator/core/faults.ts';
 import { seed as defaultSeed } from '../support/seed.ts';
 import { until } from '../support/until.ts';

@@ -1,5 +1,5 @@
 import { fileURLToPath } from 'node:url';
-import { run } from '../../src/cli/processes.ts';
+import { run } from '../../demo/processes.ts';
 import { hangMs } from '../support/until.ts';
 
 /** A process of a crash test, which tells what it does by lines of JSON: at least that it is ready, with its pid, or what went wrong. */

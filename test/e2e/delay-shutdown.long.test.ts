@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePort, untilAnswers } from '../../src/cli/processes.ts';
+import { freePort, untilAnswers } from '../../demo/processes.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';

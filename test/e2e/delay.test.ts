@@ -2,7 +2,7 @@ import { Buffer } from 'node:buffer';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { type Deployed, post, startAppEngine, startFunction } from '../support/deployables.ts';

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { freePort, untilAnswers } from '../../src/cli/processes.ts';
+import { freePort, untilAnswers } from '../../demo/processes.ts';
 import { type Backend, longAckDeadline, startBackend } from '../support/backend.ts';
 import { gate } from '../support/manual-system.ts';
 import { newProjectId } from '../support/unique-names.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import { startFunction } from '../support/deployables.ts';
 import { refusal, project as settings } from './start-cases.ts';
 

@@ -1,5 +1,5 @@
 import { afterAll, describe, expect } from 'vitest';
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import { createFaults } from '../../src/emulator/core/faults.ts';
 import { noJournal } from '../../src/emulator/core/journal.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Running, run } from '../../src/cli/processes.ts';
+import { type Running, run } from '../../demo/processes.ts';
 import { refusingAddress } from '../emulator/refusing-port.ts';
 import { hangMs } from '../support/until.ts';
 import { installed } from './installed.ts';

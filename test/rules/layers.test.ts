@@ -32,7 +32,7 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   testing: [...library, 'connect', 'console', 'emulator', 'testing'],
   shell: [...library, 'shell'],
   console: [...library, 'connect', 'shell', 'console', 'emulator'],
-  command: [...library, 'emulator', 'shell', 'console', 'command', 'demo'],
+  command: [...library, 'emulator', 'shell', 'console', 'command'],
   demo: [...library, 'emulator', 'shell', 'command', 'demo'],
 };
 

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import type { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { inspected } from '../../bench/measure/inspected.ts';
-import { freePort } from '../../src/cli/processes.ts';
+import { freePort } from '../../demo/processes.ts';
 import { startAppEngine, startFunction } from '../support/deployables.ts';
 import type { Way } from './decide.ts';
 

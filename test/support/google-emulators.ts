@@ -1,5 +1,5 @@
 import type { TestProject } from 'vitest/node';
-import { findGoogleEmulators, type RunningGoogleEmulator, startGoogleEmulator } from '../../src/cli/google-emulators.ts';
+import { findGoogleEmulators, type RunningGoogleEmulator, startGoogleEmulator } from '../../demo/google-emulators.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {

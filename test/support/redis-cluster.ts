@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient, type RedisClientOptions } from 'redis';
-import { freePort, runProgram } from '../../src/cli/processes.ts';
+import { freePort, runProgram } from '../../demo/processes.ts';
 import { type RedisServer, startRedisServer, startSecureRedisServer } from './redis-server.ts';
 import { until } from './until.ts';
 

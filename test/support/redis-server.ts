@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { TestProject } from 'vitest/node';
-import { freePort, runProgram } from '../../src/cli/processes.ts';
+import { freePort, runProgram } from '../../demo/processes.ts';
 import { installed } from './debian-packages.ts';
 
 declare module 'vitest' {

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { freePort, type Running, run, untilAnswers } from '../../../src/cli/processes.ts';
+import { freePort, type Running, run, untilAnswers } from '../../../demo/processes.ts';
 import type { Emulator } from '../../../src/emulator/server.ts';
 import type { Cloud } from '../provider/cloud.ts';
 import type { Hooks } from '../provider/hooks.ts';

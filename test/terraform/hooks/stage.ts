@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { freePort } from '../../../src/cli/processes.ts';
+import { freePort } from '../../../demo/processes.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import type { Cloud, Resource } from '../provider/cloud.ts';
 import { type Provider, startProvider } from '../provider/server.ts';

@@ -1,8 +1,8 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import { parseItem } from 'structured-headers';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { freePort } from '../../../demo/processes.ts';
 import { createSink } from '../../../functions/sink.ts';
-import { freePort } from '../../../src/cli/processes.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
