@@ -38,10 +38,11 @@ export type { Evidence, FirstResult, Replay } from '../shared/dedup/outcomes.ts'
 export { /** @deprecated An inner part, kept for programs that import it. */ decideRedrive } from '../shared/dedup/redrive.ts';
 export type { Reconcile } from '../shared/dedup/run.ts';
 export { checkStore } from '../shared/dedup/store-check.ts';
+export type { DispatchedTask, Released, ReleaseParts } from '../shared/delay/dispatch.ts';
 export type { DelayLedger, DelayRecord, DelayState } from '../shared/delay/ledger.ts';
 export { createDelay, type DelayParts } from '../shared/delay/on-message.ts';
 export { delayOptions } from '../shared/delay/options.ts';
-export { createRelease, type DispatchedTask, type Released, type ReleaseParts } from '../shared/delay/release.ts';
+export { createRelease } from '../shared/delay/release.ts';
 export { createRepair, type Repaired, type RepairParts } from '../shared/delay/repair.ts';
 export {
   createDelayStatus,

@@ -1,6 +1,6 @@
 import { errorCodeOf, textOf } from '../shared/core/errors.ts';
 import type { Log, Meter } from '../shared/core/ports.ts';
-import type { DispatchedTask, Released } from '../shared/delay/release.ts';
+import type { DispatchedTask, Released } from '../shared/delay/dispatch.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
 
 export type TaskCallsParts = {

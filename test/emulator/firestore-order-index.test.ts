@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../src/emulator/core/faults.ts';
-import { createDocuments, type StoredDocument } from '../../src/emulator/firestore/documents.ts';
-import type { Filter } from '../../src/emulator/firestore/filters.ts';
-import { planQuery, queryAmong, runQuery, type StructuredQuery } from '../../src/emulator/firestore/query.ts';
-import { type Fields, integerOf, nullOf, referenceOf, type Value } from '../../src/emulator/firestore/values.ts';
+import { createDocuments } from '../../src/emulator/firestore/documents.ts';
+import { planQuery, queryAmong, runQuery } from '../../src/emulator/firestore/query.ts';
+import type { Filter, StructuredQuery } from '../../src/emulator/firestore/structured-query.ts';
+import { type Fields, integerOf, nullOf, referenceOf, type StoredDocument, type Value } from '../../src/emulator/firestore/values.ts';
 import { seed } from '../support/seed.ts';
 
 const parent = 'projects/p/databases/d/documents';

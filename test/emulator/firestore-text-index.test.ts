@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/emulator/core/faults.ts';
-import { createDocuments, type StoredDocument } from '../../src/emulator/firestore/documents.ts';
-import { planQuery, queryAmong, type StructuredQuery } from '../../src/emulator/firestore/query.ts';
-import type { Fields } from '../../src/emulator/firestore/values.ts';
+import { createDocuments } from '../../src/emulator/firestore/documents.ts';
+import { planQuery, queryAmong } from '../../src/emulator/firestore/query.ts';
+import type { StructuredQuery } from '../../src/emulator/firestore/structured-query.ts';
+import type { Fields, StoredDocument } from '../../src/emulator/firestore/values.ts';
 import { seed } from '../support/seed.ts';
 
 const parent = 'projects/p/databases/(default)/documents';

@@ -5,8 +5,9 @@
 
 import type { Calendar, OutgoingMessage, Publisher, QueueState, Scheduler, Task, TaskName } from '../../src/entry/index.ts';
 import { createDelays, type DelaysParts } from '../../src/shared/delay/client.ts';
+import type { ReleaseParts } from '../../src/shared/delay/dispatch.ts';
 import { createDelay, type DelayParts } from '../../src/shared/delay/on-message.ts';
-import { createRelease, type ReleaseParts } from '../../src/shared/delay/release.ts';
+import { createRelease } from '../../src/shared/delay/release.ts';
 import { createRepair } from '../../src/shared/delay/repair.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';

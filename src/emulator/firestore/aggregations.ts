@@ -1,7 +1,8 @@
 import { invalidArgument } from '../core/grpc.ts';
-import { type FieldReference, type Operand, operandOf } from './filters.ts';
+import { type Operand, operandOf } from './filters.ts';
 import { checkFieldName, nameField } from './paths.ts';
-import type { Row } from './query.ts';
+import type { Row } from './query-plan.ts';
+import type { FieldReference } from './structured-query.ts';
 import { doubleOf, integerOf, isNumber, nullOf, numberOf, type Value } from './values.ts';
 
 /** A `StructuredAggregationQuery.Aggregation` as it arrives. */

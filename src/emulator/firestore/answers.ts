@@ -1,7 +1,7 @@
-import type { StoredDocument } from './documents.ts';
 import { projected } from './fields.ts';
 import { timestampOf } from './instants.ts';
 import { type FieldPath, parseStoredPath } from './paths.ts';
+import type { StoredDocument } from './values.ts';
 
 /** A `google.firestore.v1.DocumentMask` as it arrives. */
 export type Mask = { readonly fieldPaths: readonly string[] };

@@ -2,12 +2,12 @@ import { aborted, invalidArgument, RpcError, status } from '../core/grpc.ts';
 import type { Time } from '../core/time.ts';
 import { type Change, createDocuments, type Documents } from './documents.ts';
 import { type Timestamp, timestampOf } from './instants.ts';
-import type { DatabaseJournal, KeptDatabase } from './journaled.ts';
+import type { CommitResponse, DatabaseJournal, KeptDatabase } from './journaled.ts';
 import { createPast } from './past.ts';
 import { runQuery, takesPart } from './query.ts';
 import { createReadLocks } from './read-locks.ts';
 import { readableMicros, type Snapshot, snapshotAt } from './snapshot.ts';
-import { type CommitResponse, createTransactions, type Outcome, type Transaction } from './transactions.ts';
+import { createTransactions, type Outcome, type Transaction } from './transactions.ts';
 import type { CountCommit } from './usage.ts';
 import { type CommitPlan, planCommit, targetOf, type Write } from './writes.ts';
 

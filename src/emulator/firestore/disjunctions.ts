@@ -1,6 +1,6 @@
 import { invalidArgument } from '../core/grpc.ts';
-import type { Filter } from './filters.ts';
 import { canonicalPath, nameField } from './paths.ts';
+import type { Filter } from './structured-query.ts';
 
 /** Fields that one way to satisfy a filter compares with a value, or looks for one in. What bounds a range is in the orders. */
 export type Disjunction = { readonly equal: ReadonlySet<string>; readonly contains: ReadonlySet<string> };

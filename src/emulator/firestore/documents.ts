@@ -1,16 +1,8 @@
 import { createOrderIndex, type OrderIndex } from './order-index.ts';
 import { idOf, parentOf } from './paths.ts';
-import type { QueryPlan } from './query.ts';
+import type { QueryPlan, Scope } from './query-plan.ts';
 import { createTextIndex, type TextEquality, type TextIndex } from './text-index.ts';
-import type { Fields } from './values.ts';
-
-/** One version of a document; a change makes a new one. */
-export type StoredDocument = {
-  readonly name: string;
-  readonly fields: Fields;
-  readonly createdAtMicros: number;
-  readonly updatedAtMicros: number;
-};
+import type { StoredDocument } from './values.ts';
 
 /** What a commit does to one document. */
 export type Change = {
@@ -18,9 +10,6 @@ export type Change = {
   readonly before: StoredDocument | undefined;
   readonly after: StoredDocument | undefined;
 };
-
-/** Where a query looks: one collection of the parent, or all of that id below it; an empty id means any. */
-export type Scope = { readonly parent: string; readonly collectionId: string; readonly allDescendants: boolean };
 
 export function inScope({ parent, collectionId, allDescendants }: Scope, collection: string): boolean {
   if (collectionId !== '' && !allDescendants) return collection === `${parent}/${collectionId}`;

@@ -1,20 +1,9 @@
 import { invalidArgument } from '../core/grpc.ts';
-import type { StoredDocument } from './documents.ts';
 import { fieldAt } from './fields.ts';
 import { canonicalPath, nameField, parseFieldPath, parseQueriedPath } from './paths.ts';
+import type { FieldReference, Filter } from './structured-query.ts';
 import type { TextEquality } from './text-index.ts';
-import { compareValues, equalValues, isNaNValue, referenceOf, typeOrder, type Value } from './values.ts';
-
-export type FieldReference = { readonly fieldPath: string };
-
-/** A `StructuredQuery.Filter` as it arrives. */
-export type Filter =
-  | { readonly filterType: 'compositeFilter'; readonly compositeFilter: { readonly op: string; readonly filters: readonly Filter[] } }
-  | {
-      readonly filterType: 'fieldFilter';
-      readonly fieldFilter: { readonly field: FieldReference | null; readonly op: string; readonly value: Value | null };
-    }
-  | { readonly filterType: 'unaryFilter'; readonly unaryFilter: { readonly field: FieldReference | null; readonly op: string } };
+import { compareValues, equalValues, isNaNValue, referenceOf, type StoredDocument, typeOrder, type Value } from './values.ts';
 
 export type Predicate = (document: StoredDocument) => boolean;
 

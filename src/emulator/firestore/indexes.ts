@@ -2,7 +2,9 @@ import { failedPrecondition } from '../core/grpc.ts';
 import { type Disjunction, disjunctionsOf } from './disjunctions.ts';
 import type { CompositeIndex, IndexDefinitions, IndexField, QueryScope } from './index-definitions.ts';
 import { nameField } from './paths.ts';
-import { planQuery, type QueryPlan, type StructuredQuery } from './query.ts';
+import { planQuery } from './query.ts';
+import type { QueryPlan } from './query-plan.ts';
+import type { StructuredQuery } from './structured-query.ts';
 
 /** Plans a query, and in strict mode refuses one that production would have no index for. */
 export type Planner = (parent: string, query: StructuredQuery, aggregatedFields?: readonly string[]) => QueryPlan;

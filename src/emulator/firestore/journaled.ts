@@ -1,7 +1,11 @@
 import type { Journal } from '../core/journal.ts';
-import type { Change, StoredDocument } from './documents.ts';
+import type { Change } from './documents.ts';
+import type { Timestamp } from './instants.ts';
 import { databaseOf } from './paths.ts';
-import type { CommitResponse } from './transactions.ts';
+import type { StoredDocument } from './values.ts';
+import type { WriteResult } from './writes.ts';
+
+export type CommitResponse = { readonly writeResults: readonly WriteResult[]; readonly commitTime: Timestamp };
 
 /** What the commit of a transaction answers when it is repeated, and until when it is. */
 export type KeptOutcome = { readonly id: string; readonly response: CommitResponse; readonly forgetAtMs: number };

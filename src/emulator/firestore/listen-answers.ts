@@ -1,8 +1,8 @@
 import type { RpcError } from '../core/grpc.ts';
 import { answering } from './answers.ts';
-import type { StoredDocument } from './documents.ts';
 import type { Timestamp } from './instants.ts';
 import type { FieldPath } from './paths.ts';
+import type { StoredDocument } from './values.ts';
 import type { ViewChange } from './view.ts';
 
 /** A `ListenResponse` on its way. */

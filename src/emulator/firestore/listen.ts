@@ -7,7 +7,7 @@ import type { Planner } from './indexes.ts';
 import { timestampOf } from './instants.ts';
 import { changeAnswers, type ListenAnswer, refusal, snapshotAnswer, targetAnswer, targetAnswerAt } from './listen-answers.ts';
 import { checkDatabase, checkDocument, checkParent, type FieldPath } from './paths.ts';
-import type { StructuredQuery } from './query.ts';
+import type { StructuredQuery } from './structured-query.ts';
 import { type CountReads, collectionIdOf } from './usage.ts';
 import { documentsView, queryView, type View } from './view.ts';
 

@@ -1,10 +1,11 @@
 import { invalidArgument, unimplemented } from '../core/grpc.ts';
 import type { Reader } from './database.ts';
-import type { StoredDocument } from './documents.ts';
 import type { Timestamp } from './instants.ts';
 import { idsBelow, nameField } from './paths.ts';
-import { planQuery, type StructuredQuery } from './query.ts';
+import { planQuery } from './query.ts';
+import type { StructuredQuery } from './structured-query.ts';
 import { compareNames } from './text-order.ts';
+import type { StoredDocument } from './values.ts';
 
 export type ListDocumentsRequest = {
   readonly parent: string;

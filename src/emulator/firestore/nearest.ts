@@ -1,19 +1,10 @@
 import { invalidArgument } from '../core/grpc.ts';
-import { type FieldReference, operandOf } from './filters.ts';
+import { operandOf } from './filters.ts';
 import { checkFieldName } from './paths.ts';
-import type { QueryPlan, Row, StructuredQuery } from './query.ts';
+import type { QueryPlan, Row } from './query-plan.ts';
 import { storableValue } from './storable.ts';
+import type { FindNearest, StructuredQuery } from './structured-query.ts';
 import { doubleOf, numberOf, type Value, vectorItems } from './values.ts';
-
-/** A `StructuredQuery.FindNearest` as it arrives. */
-export type FindNearest = {
-  readonly vectorField: FieldReference | null;
-  readonly queryVector: Value | null;
-  readonly distanceMeasure: string;
-  readonly limit: { readonly value: number } | null;
-  readonly distanceResultField: string;
-  readonly distanceThreshold: { readonly value: number } | null;
-};
 
 type Vector = readonly number[];
 /** `sign` is -1 where the greater distance is the nearer. */

@@ -1,5 +1,5 @@
-import type { StoredDocument } from './documents.ts';
-import type { QueryPlan, Row } from './query.ts';
+import type { QueryPlan, Row } from './query-plan.ts';
+import type { StoredDocument } from './values.ts';
 
 /** The documents of a collection in the order of a query, so that its first rows are found without sorting all. */
 export type OrderIndex = {

@@ -1,5 +1,6 @@
-import type { Change, StoredDocument } from './documents.ts';
+import type { Change } from './documents.ts';
 import { documentBytes } from './storable.ts';
+import type { StoredDocument } from './values.ts';
 
 /** Production reads back an hour. */
 export const reachMicros = 3_600_000_000;

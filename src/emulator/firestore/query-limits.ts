@@ -1,10 +1,10 @@
 import { invalidArgument } from '../core/grpc.ts';
 import { checkDisjunctions, memberships } from './disjunctions.ts';
-import { type Filter, itemsOf } from './filters.ts';
+import { itemsOf } from './filters.ts';
 import { indexedLimitBytes } from './indexed.ts';
 import { canonicalPath, databaseOf, nameField, rootOf } from './paths.ts';
-import type { StructuredQuery } from './query.ts';
 import { checkComparable, valueBytes } from './storable.ts';
+import type { Filter, StructuredQuery } from './structured-query.ts';
 import { arrayOf, equalValues, type Value } from './values.ts';
 
 /** A filter on one field, with each value that it compares with. */

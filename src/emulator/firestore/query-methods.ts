@@ -5,8 +5,9 @@ import type { Consistency, Reader } from './database.ts';
 import type { Databases } from './databases.ts';
 import { type Cost, executionStatsOf, planSummaryOf } from './explain.ts';
 import { indexesFor, type Planner } from './indexes.ts';
-import type { QueryPlan, StructuredQuery } from './query.ts';
+import type { QueryPlan } from './query-plan.ts';
 import { streaming } from './streaming.ts';
+import type { StructuredQuery } from './structured-query.ts';
 import type { CountReads } from './usage.ts';
 
 type QueryRequest = Consistency & { readonly parent: string; readonly explainOptions: { readonly analyze: boolean } | null };

@@ -1,54 +1,15 @@
 import { invalidArgument } from '../core/grpc.ts';
 import { insertSorted } from '../core/listed.ts';
-import { type Documents, inScope, type Scope, type StoredDocument } from './documents.ts';
-import { type Bound, compileFilter, type FieldReference, type Filter, type Operand, operandOf, type Predicate } from './filters.ts';
+import { type Documents, inScope } from './documents.ts';
+import { type Bound, compileFilter, operandOf, type Predicate } from './filters.ts';
 import { indexed } from './indexed.ts';
-import { type FindNearest, nearestOf } from './nearest.ts';
+import { nearestOf } from './nearest.ts';
 import { canonicalPath, checkId, comparePaths, type FieldPath, nameField, parentOf, parseFieldPath } from './paths.ts';
 import { checkLimits } from './query-limits.ts';
-import type { TextEquality } from './text-index.ts';
+import type { Order, QueryPlan, Row, Scope } from './query-plan.ts';
+import type { Cursor, FieldReference, StructuredQuery } from './structured-query.ts';
 import { compareNames } from './text-order.ts';
-import { compareValues, type Value } from './values.ts';
-
-type Cursor = { readonly values: readonly Value[]; readonly before: boolean };
-
-/** A `google.firestore.v1.StructuredQuery` as it arrives. */
-export type StructuredQuery = {
-  readonly select: { readonly fields: readonly FieldReference[] } | null;
-  readonly from: readonly { readonly collectionId: string; readonly allDescendants: boolean }[];
-  readonly where: Filter | null;
-  readonly orderBy: readonly { readonly field: FieldReference | null; readonly direction: string }[];
-  readonly startAt: Cursor | null;
-  readonly endAt: Cursor | null;
-  readonly offset: number;
-  readonly limit: { readonly value: number } | null;
-  readonly findNearest: FindNearest | null;
-};
-
-export type Order = { readonly fieldPath: string; readonly operand: Operand; readonly descending: boolean };
-
-/** A document with what it is sorted by. */
-export type Row = { readonly document: StoredDocument; readonly keys: readonly Value[]; readonly distance?: number };
-
-export type QueryPlan = {
-  readonly scope: Scope;
-  readonly equalities: readonly TextEquality[];
-  /** Those that were asked for and those that follow from the query; the last one is by name. */
-  readonly orders: readonly Order[];
-  /** The document with what it is sorted by, whether the query finds it or not; undefined where it lacks a field of the orders. */
-  sortable(document: StoredDocument): Row | undefined;
-  /** The document as a row of the result, before offset and limit; undefined where it is none. */
-  rowOf(document: StoredDocument): Row | undefined;
-  compare(left: Row, right: Row): number;
-  /** Where a document stands in the order of the query: those before and behind the result are none of its rows. */
-  position(document: StoredDocument): 'before' | 'within' | 'behind';
-  readonly offset: number;
-  readonly limit: number;
-  /** The fields to answer with; all of them when absent. */
-  readonly select: readonly FieldPath[] | undefined;
-  /** Set where the rows come by their distance from a vector; `searched` finds all that are measured. */
-  readonly vector?: { readonly fieldPath: string; readonly dimension: number; readonly searched: QueryPlan };
-};
+import { compareValues, type StoredDocument, type Value } from './values.ts';
 
 /** A query's rows, and the last document it had to look at: what is sorted after it cannot change the result. */
 export type QueryResult = { readonly rows: readonly Row[]; readonly skipped: number; readonly last: Row | undefined };

@@ -1,10 +1,12 @@
 import { failedPrecondition, invalidArgument } from '../core/grpc.ts';
-import { type Documents, inScope, type Scope, type StoredDocument } from './documents.ts';
+import { type Documents, inScope } from './documents.ts';
 import { microsOf, type Timestamp } from './instants.ts';
 import { mostMebibytes, mostVersions, type Past, reachMicros } from './past.ts';
 import { parentOf } from './paths.ts';
-import { type QueryPlan, type QueryResult, queryAmong } from './query.ts';
+import { type QueryResult, queryAmong } from './query.ts';
+import type { QueryPlan, Scope } from './query-plan.ts';
 import type { TextEquality } from './text-index.ts';
+import type { StoredDocument } from './values.ts';
 
 /** The documents as of one instant. It is good until the next commit. */
 export type Snapshot = {

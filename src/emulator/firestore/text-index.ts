@@ -1,4 +1,4 @@
-import type { StoredDocument } from './documents.ts';
+import type { StoredDocument } from './values.ts';
 
 /** A field that must hold this text. */
 export type TextEquality = { readonly field: string; readonly text: string };

@@ -3,11 +3,7 @@ import { invalidArgument, type RpcError } from '../core/grpc.ts';
 import { passingMap } from '../core/passing-map.ts';
 import { readyQueue } from '../core/ready-queue.ts';
 import type { Time } from '../core/time.ts';
-import type { Timestamp } from './instants.ts';
-import type { DatabaseJournal, KeptOutcome } from './journaled.ts';
-import type { WriteResult } from './writes.ts';
-
-export type CommitResponse = { readonly writeResults: readonly WriteResult[]; readonly commitTime: Timestamp };
+import type { CommitResponse, DatabaseJournal, KeptOutcome } from './journaled.ts';
 
 /** What the commit of a transaction answers, again and again. */
 export type Outcome =

@@ -1,9 +1,9 @@
 import { RpcError } from '../core/grpc.ts';
 import type { Database } from './database.ts';
-import type { StoredDocument } from './documents.ts';
 import { fieldAt } from './fields.ts';
 import { timestampOf } from './instants.ts';
 import { parseFieldPath, rootOf } from './paths.ts';
+import type { StoredDocument } from './values.ts';
 
 /** A field whose timestamp says from when on a document of the collection group may be deleted. */
 export type TtlPolicy = { readonly collectionGroup: string; readonly field: string };

@@ -3,6 +3,14 @@ import { compareNames, compareText } from './text-order.ts';
 
 export type Fields = { readonly [name: string]: Value };
 
+/** One version of a document; a change makes a new one. */
+export type StoredDocument = {
+  readonly name: string;
+  readonly fields: Fields;
+  readonly createdAtMicros: number;
+  readonly updatedAtMicros: number;
+};
+
 /** A `google.firestore.v1.Value` as it arrives and as it is stored; nothing changes one in place. */
 export type Value =
   | { readonly valueType: 'nullValue'; readonly nullValue: 'NULL_VALUE' }

@@ -1,6 +1,8 @@
-import type { Change, Documents, StoredDocument } from './documents.ts';
-import { type QueryPlan, type Row, runQuery, takesPart } from './query.ts';
+import type { Change, Documents } from './documents.ts';
+import { runQuery, takesPart } from './query.ts';
+import type { QueryPlan, Row } from './query-plan.ts';
 import { touches } from './read-locks.ts';
+import type { StoredDocument } from './values.ts';
 
 /** What a listener sees of the database, kept up with the commits. */
 export type View = {

@@ -1,12 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { alreadyExists, failedPrecondition, invalidArgument, notFound } from '../core/grpc.ts';
-import type { Change, StoredDocument } from './documents.ts';
+import type { Change } from './documents.ts';
 import { fieldAt, withField } from './fields.ts';
 import { microsOf, type Timestamp, timestampOf } from './instants.ts';
 import { checkDocument, type FieldPath, parseStoredPath } from './paths.ts';
 import { checkDisjoint, documentBytes, documentLimitBytes, fieldsBytes, requestLimitBytes, storableFields } from './storable.ts';
 import { type FieldTransform, transformed } from './transforms.ts';
-import type { Fields, Value } from './values.ts';
+import type { Fields, StoredDocument, Value } from './values.ts';
 
 type Mask = { readonly fieldPaths: readonly string[] };
 

@@ -1,7 +1,7 @@
 import { type Journal, noJournal } from '../core/journal.ts';
 import { passingMap } from '../core/passing-map.ts';
 import type { Time } from '../core/time.ts';
-import type { Lease } from './leases.ts';
+import type { Consumer } from './delivery.ts';
 import { msOf, type PubsubMessage, sizeOf } from './messages.ts';
 
 /** A message of one subscription, as long as something may deliver it. */
@@ -20,6 +20,9 @@ export type Item = {
   replayed: boolean;
   lease: Lease | undefined;
 };
+
+/** A delivery that is out: it ends by an ack, a nack or its deadline. */
+export type Lease = { readonly ackId: string; readonly item: Item; readonly consumer: Consumer; untilMs: number };
 
 /** What a subscription holds, in the order of publishing. */
 export type Items = {

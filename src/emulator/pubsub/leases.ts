@@ -1,10 +1,7 @@
 import { passingMap } from '../core/passing-map.ts';
 import type { Time } from '../core/time.ts';
 import type { Consumer } from './delivery.ts';
-import type { Item } from './items.ts';
-
-/** A delivery that is out: it ends by an ack, a nack or its deadline. */
-export type Lease = { readonly ackId: string; readonly item: Item; readonly consumer: Consumer; untilMs: number };
+import type { Item, Lease } from './items.ts';
 
 export type Leases = {
   start(ackId: string, item: Item, consumer: Consumer): Lease;

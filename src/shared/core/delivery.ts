@@ -1,7 +1,10 @@
+import type { DeadLetter, DeadLetterReason } from './dead-letter.ts';
 import { type ErrorCode, errorCodeOf, type Failure, failureOf, keptFailureOf, textOf } from './errors.ts';
 import { attribute, type Message } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
+
+export type { DeadLetter, DeadLetterReason };
 
 /** What a handler is given beside the message. */
 export type Context = {
@@ -40,26 +43,8 @@ export type Verdict =
   | { readonly kind: 'nack'; readonly reason: NackReason; readonly retryAfterMs?: number }
   | DeadLetter;
 
-/** `key`: the dedup key, where one was made. */
-export type DeadLetter = { readonly kind: 'deadLetter'; readonly reason: DeadLetterReason; readonly detail: string; readonly key?: string };
-
 export type AckReason = 'processed' | 'duplicate' | 'old' | 'parked' | 'tombstone' | 'scheduled' | 'superseded' | 'skipped';
 export type NackReason = 'inProgress' | 'early' | 'blocked' | 'failed' | 'storeUnavailable' | 'leaseLost';
-export type DeadLetterReason =
-  | 'malformed'
-  | 'conflict'
-  | 'attempts'
-  | 'abandoned'
-  | 'oldEpoch'
-  | 'skipped'
-  | 'sequenceReused'
-  | 'beforeStart'
-  | 'tooOld'
-  | 'tooLarge'
-  | 'loop'
-  | 'ledgerMissing'
-  | 'payloadMissing'
-  | 'refused';
 
 /** A symbol of the registry, so that a verdict made by a second copy of this package is known too. Its value is the failure behind the verdict, if any. */
 const brand = Symbol.for('pubsub-toolkit.verdict');

@@ -1,4 +1,4 @@
-import type { DeadLetter } from './delivery.ts';
+import type { DeadLetter } from './dead-letter.ts';
 import type { Message, OutgoingMessage } from './message.ts';
 import type { MetricName } from './metrics.ts';
 

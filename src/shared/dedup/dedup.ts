@@ -20,8 +20,9 @@ import type { RecordStore, System } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
 import type { DedupRecord } from './decide.ts';
 import { dedupOptions } from './options.ts';
+import type { Delivery } from './outcomes.ts';
 import { duplicateOf, isSameNumber, keptResult, numberPassedOn, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
-import type { DedupClaim, Effects, HeldKey, KeyedWork, RunOutcome, StandIn, WorkEnd } from './run.ts';
+import type { Effects, HeldKey, KeyedWork, RunOutcome, StandIn, WorkEnd } from './run.ts';
 import { createClaims, createRunner } from './run.ts';
 
 /** How a message is told from others. */
@@ -220,9 +221,6 @@ function digestOf(fingerprint: string): string {
   if (typeof fingerprint !== 'string') throw malformed('the fingerprint made by fingerprintOf is no text');
   return isDigest.test(fingerprint) ? fingerprint : hash(fingerprint);
 }
-
-/** One delivery with what it claims. */
-export type Delivery = DedupClaim & { readonly message: Message; readonly context: Context };
 
 /** Ids for the log; never the payload. */
 const about = ({ message, claim: { key } }: Delivery) => ({ key, messageId: message.messageId, traceId: traceIdOf(message) });

@@ -10,9 +10,9 @@ import { patientGet, writtenLater } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
 import type { Outbox, OutboxDraft, Sent } from '../outbox/outbox.ts';
 import { type Attempt, type AttemptDecision, type DedupRecord, decideAttempt, decideInbox, effectKeyOf } from './decide.ts';
-import { claimedBy, createJoining, type Delivery, type KeyRules } from './dedup.ts';
+import { claimedBy, createJoining, type KeyRules } from './dedup.ts';
 import { dedupOptions } from './options.ts';
-import { keptResult, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
+import { type Delivery, keptResult, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
 import { createClaims, unreadableRecord } from './run.ts';
 
 type Work<Transaction> = (marker: Stored<DedupRecord> | undefined, transaction: Transaction) => Promise<DedupRecord | undefined>;

@@ -1,11 +1,10 @@
-import { ack, deadLetter, nack, type Telemetry, type Verdict } from '../core/delivery.ts';
+import { ack, type Context, deadLetter, nack, type Telemetry, type Verdict } from '../core/delivery.ts';
 import { attribute, type Message, type OutgoingMessage, type SequenceRef, traceIdOf } from '../core/message.ts';
 import { typeNameOf } from '../core/message-limits.ts';
 import { tombstoneLeft, tombstoneOf } from '../core/onward.ts';
 import { plainTypes } from '../core/publishing.ts';
 import { type Claim, type DedupRecord, duplicateKind, keptFingerprint } from './decide.ts';
-import type { Delivery } from './dedup.ts';
-import type { RunOutcome } from './run.ts';
+import type { DedupClaim, RunOutcome } from './run.ts';
 
 /** What the first run returned; not kept where it was over `maxResultBytes` or no JSON. */
 export type FirstResult = { readonly isKept: boolean; readonly value: unknown; readonly firstSeenAtMs: number };
@@ -13,6 +12,9 @@ export type FirstResult = { readonly isKept: boolean; readonly value: unknown; r
 export type Replay = (message: Message, first: FirstResult) => Promise<void>;
 
 type Pass = (tombstone: OutgoingMessage) => Promise<void>;
+
+/** One delivery with what it claims. */
+export type Delivery = DedupClaim & { readonly message: Message; readonly context: Context };
 
 export type OutcomeParts = {
   readonly consumer: string;

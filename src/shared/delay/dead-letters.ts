@@ -5,10 +5,10 @@ import { publishTombstone, tombstoneLeft } from '../core/onward.ts';
 import type { Log, Publisher, Stored } from '../core/ports.ts';
 import { released, withoutInstructions } from './attributes.ts';
 import { fired } from './decide.ts';
+import type { ReadTask, Released, ReleaseParts } from './dispatch.ts';
 import { getEntry, putEntry } from './entries.ts';
 import type { DelayRecord } from './ledger.ts';
 import { unpack } from './payloads.ts';
-import type { ReadTask, Released, ReleaseParts } from './release.ts';
 import { armNextHop, isTaskId, type LedgerRef } from './tasks.ts';
 
 type StoredParts = ReleaseParts & { readonly storeTimeoutMs: number };

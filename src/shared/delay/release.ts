@@ -1,54 +1,20 @@
-import { type DeadLetterReason, verdictOfError } from '../core/delivery.ts';
+import { verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
-import type { Calendar, DeadLetters, Meter, PayloadRef, RecordStore, Stored, Version } from '../core/ports.ts';
+import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { createRoom } from '../core/room.ts';
-import type { DedupRecord } from '../dedup/decide.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
 import { released } from './attributes.ts';
 import { deadLettered, lastAttempt } from './dead-letters.ts';
 import { awaitsTask, decideRelease, fired, freed, keyAtRelease, queueFor, recurring } from './decide.ts';
-import { armEntry, type DelayServices, getEntry, publishOwed, putEntry, rearm } from './entries.ts';
+import type { DispatchedTask, ReadTask, Released, ReleaseParts } from './dispatch.ts';
+import { armEntry, getEntry, publishOwed, putEntry, rearm } from './entries.ts';
 import { type DelayRecord, packedOf } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads, unpack } from './payloads.ts';
 import { armNextHop, type LedgerRef, readTask, releaseConsumer, type TaskBody } from './tasks.ts';
-
-export type ReleaseParts = DelayServices & {
-  readonly finalTopic: string;
-  /** Holds dedup keys, so that a task that is dispatched again publishes nothing. */
-  readonly store: RecordStore<DedupRecord>;
-  readonly calendar: Calendar;
-  readonly deadLetters: DeadLetters;
-  readonly meter?: Meter;
-  /** Told of each message that was published, and how late. */
-  readonly onPublished?: (latenessMs: number) => void;
-};
-
-/** A task as it was dispatched. */
-export type DispatchedTask = {
-  /** Short names. */
-  readonly id: string;
-  readonly queue: string;
-  /** The text that the task carries. */
-  readonly body: string;
-  /** From 1. */
-  readonly attempt: number;
-};
-
-/** A dispatched task, with what its text says. */
-export type ReadTask = Omit<DispatchedTask, 'body'> & { readonly text: string } & ReturnType<typeof readTask>;
-
-export type Released =
-  | { readonly kind: 'published'; readonly messageId: string }
-  | { readonly kind: 'hop'; readonly hop: number }
-  /** Nothing to publish: cancelled, published before, or another generation. */
-  | { readonly kind: 'ended' }
-  | { readonly kind: 'deadLettered'; readonly reason: DeadLetterReason }
-  /** Another dispatch releases the message. */
-  | { readonly kind: 'busy' };
 
 /** Dedup keys outlive their tasks, which may be dispatched again for 31 days. */
 const ttlSeconds = 32 * 86_400;

@@ -2,11 +2,24 @@ import { ack, type DeadLetter, failureBehind, nack, type Verdict } from '../core
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { keyOrIdOf } from '../core/message.ts';
 import { forwarded } from '../core/onward.ts';
-import { type Cursor, failed, released, stopped } from './cursor.ts';
+import { type Blocked, type Cursor, failed, released, stopped } from './cursor.ts';
 import { isUsedUp } from './decide.ts';
 import type { FifoLayer, Lane } from './options.ts';
-import type { HeadState, Passes, Stops } from './run.ts';
 import type { Item } from './waiting.ts';
+
+/** How often the message at the head has failed, and whether its stream is diverted. */
+export type HeadState = { readonly attempts: number; readonly blocked: Blocked | null };
+
+/** A sequence number that is done. */
+export type Passes = { readonly kind: 'passes'; readonly verdict: Verdict; readonly blocked: Blocked | null };
+
+/** A sequence number that is not done, so the run stops there. `parks`: the message is parked in the commit that stops the stream. */
+export type Stops = {
+  readonly kind: 'stops';
+  readonly verdict: Verdict;
+  readonly change: (cursor: Cursor) => Cursor;
+  readonly parks: boolean;
+};
 
 /** What becomes of a number that its handler did not do, or that is not to be run any more. Only failures use up its attempts, and no wait does. */
 export function createFailures({ clock, telemetry, deadLetters, maxAttempts, onPoison }: FifoLayer) {

@@ -5,9 +5,9 @@ import type { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
 import { writtenLater } from '../core/records.ts';
 import type { StreamDedup, StreamTurn } from '../dedup/dedup.ts';
-import { type Blocked, type Cursor, failed, keptFor, moved, released } from './cursor.ts';
+import { type Cursor, failed, keptFor, moved, released } from './cursor.ts';
 import { arrivalOf, isUsedUp, recentOf } from './decide.ts';
-import { createFailures } from './failures.ts';
+import { createFailures, type HeadState, type Passes, type Stops } from './failures.ts';
 import type { FifoLayer } from './options.ts';
 import { type Parked, type Place, parkedFor } from './store.ts';
 import { createFollowing, type Guard, type Item } from './waiting.ts';
@@ -31,20 +31,6 @@ export type RunEnd = { readonly last: Place; readonly guard: Guard; readonly cou
 
 /** Runs a stream for as long as the next number is known, and answers every delivery but the guard. */
 export type Run = (turn: Turn, guard: Guard) => Promise<RunEnd>;
-
-/** How often the number at the head has failed, and whether its stream goes to a lane. */
-export type HeadState = { readonly attempts: number; readonly blocked: Blocked | null };
-
-/** A number that is done. */
-export type Passes = { readonly kind: 'passes'; readonly verdict: Verdict; readonly blocked: Blocked | null };
-
-/** A number that is not done, so that its stream is given up there. `parks`: its message goes to the park, in the commit that stops the stream. */
-export type Stops = {
-  readonly kind: 'stops';
-  readonly verdict: Verdict;
-  readonly change: (cursor: Cursor) => Cursor;
-  readonly parks: boolean;
-};
 
 /** Numbers that follow each other and are committed together. */
 export type Group = HeadState & {

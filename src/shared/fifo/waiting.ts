@@ -2,10 +2,9 @@ import { type Aside, type Context, nack, type Verdict } from '../core/delivery.t
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
-import type { Clock } from '../core/ports.ts';
+import type { Clock, Log } from '../core/ports.ts';
 import { requestRunMs } from '../core/time.ts';
-import type { FifoLayer } from './options.ts';
-import type { Place } from './store.ts';
+import type { FifoStore, Place } from './store.ts';
 
 /**
  * The delivery on whose behalf a stream is run. It stays unacked until nothing of the stream is left to do: if this process dies, Pub/Sub delivers it
@@ -213,12 +212,14 @@ export function createLocalDeliveries(clock: Clock) {
 const readFirst = 4;
 const readAtOnce = 50;
 
+type FollowingParts = { readonly store: FifoStore; readonly deliveries: LocalDeliveries; readonly log: Log };
+
 /**
  * The numbers that follow one that runs. The park is read ahead while handlers run.
  * @param mayBeParked only then the park is read, until a number is not there: a stream that never waits costs no query, and what a run
  *   does not know of is found by the look after it
  */
-export function createFollowing({ store, deliveries, log }: FifoLayer, mayBeParked: boolean) {
+export function createFollowing({ store, deliveries, log }: FollowingParts, mayBeParked: boolean) {
   /** So many at the next read; none once a number was not there. */
   let wanted = mayBeParked ? readFirst : 0;
   let from = 0;

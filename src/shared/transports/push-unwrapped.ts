@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { instantMsOf, type Message } from '../core/message.ts';
-import type { PushHeaders } from './push.ts';
+
+export type PushHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 /** What Pub/Sub says of a message that it pushes without its wrapper (`docs/facts.md` A.9). */
 type Metadata = 'message-id' | 'publish-time' | 'subscription-name' | 'ordering-key' | 'delivery-attempt';

@@ -3,7 +3,7 @@ import { errorCodeOf, failureOf, malformed, ToolkitError, textOf } from '../core
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { instantMsOf, type Message, traceIdOf } from '../core/message.ts';
 import type { DeadLetters, Log, System } from '../core/ports.ts';
-import { isWithoutMetadata, unwrappedMessage } from './push-unwrapped.ts';
+import { isWithoutMetadata, type PushHeaders, unwrappedMessage } from './push-unwrapped.ts';
 
 export type PushAnswer = { readonly status: number; readonly text?: string };
 
@@ -113,8 +113,6 @@ export function envelopeOf(message: Message): object {
     ...(deliveryAttempt !== undefined && { deliveryAttempt }),
   };
 }
-
-export type PushHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 export type PushRequest = {
   /** As Node has them, or the `Headers` of the web. */

@@ -3,7 +3,6 @@ import type { Message } from '../../shared/core/message.ts';
 import { system } from '../../shared/core/time.ts';
 import { type Cursor, cursorKeyOf, freshCursor } from '../../shared/fifo/cursor.ts';
 import { type FifoStore, type Parked, type Place, parkedFor } from '../../shared/fifo/store.ts';
-import { testMessage } from '../doubles.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
 import { recordTests, refused, written } from './record-store.ts';
 
@@ -13,7 +12,15 @@ export const cursorOf = (rev: number, changes: Partial<Cursor> = {}): Cursor => 
   ...{ rev, last: 7, runId: `run-${rev}`, by: 8, started: 8, leaseMs: 500, attempts: 2 },
   ...changes,
 });
-const message = testMessage({ messageId: 'm', data: Buffer.from([0, 255, 128]), attributes: { 'ptk-key': 'k', at: 'noon' } });
+const message: Message = {
+  messageId: 'm',
+  data: Buffer.from([0, 255, 128]),
+  attributes: { 'ptk-key': 'k', at: 'noon' },
+  orderingKey: '',
+  publishTimeMs: Date.UTC(2026, 0, 1),
+  subscription: 'projects/test/subscriptions/test',
+  deliveryAttempt: undefined,
+};
 export const parkedAt = (place: Place, parkedAtMs = 1_000): Parked => parkedFor(place, message, 'early', parkedAtMs, 60_000);
 
 /**

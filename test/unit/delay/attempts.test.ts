@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Task } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import type { ReleaseParts } from '../../../src/shared/delay/release.ts';
+import type { ReleaseParts } from '../../../src/shared/delay/dispatch.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryDelayLedger } from '../../../src/testing/memory-delays.ts';
 import { gate, manualSystem } from '../../support/manual-system.ts';

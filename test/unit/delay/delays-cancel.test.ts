@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import type { ReleaseParts } from '../../../src/shared/delay/release.ts';
+import type { ReleaseParts } from '../../../src/shared/delay/dispatch.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { gate } from '../../support/manual-system.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';

@@ -2,7 +2,8 @@ import { expect, test } from 'vitest';
 import type { Task } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { createDelays, type Schedule } from '../../../src/shared/delay/client.ts';
-import { createRelease, type Released } from '../../../src/shared/delay/release.ts';
+import type { Released } from '../../../src/shared/delay/dispatch.ts';
+import { createRelease } from '../../../src/shared/delay/release.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 

@@ -2,7 +2,7 @@ import type { Server } from 'node:http';
 import { afterEach, describe, expect, test } from 'vitest';
 import { createApp } from '../../../appengine/app.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import type { DispatchedTask, Released } from '../../../src/shared/delay/release.ts';
+import type { DispatchedTask, Released } from '../../../src/shared/delay/dispatch.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { gate } from '../../support/manual-system.ts';
 
