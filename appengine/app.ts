@@ -3,31 +3,31 @@ import { createTaskCalls, type TaskCallsParts } from '../src/runtime/task-calls.
 import { textOf } from '../src/shared/core/errors.ts';
 
 export type AppParts = TaskCallsParts & {
-  /** Makes connections before the first task needs them. */
+  /** Opens connections before the first task needs them. */
   readonly warmUp?: () => Promise<unknown>;
-  /** Whether the stores answer; `/ready` tells. */
+  /** Whether the stores respond; reported by `/ready`. */
   readonly isReady?: () => Promise<boolean>;
 };
 
 /** Larger than any task. */
 const bodyLimit = '2mb';
 
-/** Releases tasks at `POST /tasks/release`, and answers probes. */
+/** Releases tasks at `POST /tasks/release` and serves health checks. */
 export function createApp({ warmUp, isReady, ...parts }: AppParts): Express & { drain(): void } {
   const { log } = parts;
   const app = express().disable('x-powered-by').disable('etag');
-  const answerOf = createTaskCalls(parts);
+  const handleTask = createTaskCalls(parts);
   let isDraining = false;
-  /** An array, since V8 keeps the deleted members of a long-lived Set until a major collection. */
-  const unanswered: Response[] = [];
+  /** An array, because V8 retains the deleted members of a long-lived Set until a major garbage collection. */
+  const inFlight: Response[] = [];
   app.use((_request, response, next) => {
     if (isDraining) response.set('connection', 'close');
-    unanswered.push(response);
-    response.once('close', () => unanswered.splice(unanswered.indexOf(response), 1));
+    inFlight.push(response);
+    response.once('close', () => inFlight.splice(inFlight.indexOf(response), 1));
     next();
   });
 
-  // Cloud Run keeps paths that end in z to itself.
+  // Cloud Run reserves paths that end in z, so each check also has a path that does not.
   app.get(['/', '/health', '/healthz', '/livez'], (_request, response) => void response.sendStatus(200));
   app.get(['/ready', '/readyz'], async (_request, response) => {
     response.sendStatus(!isReady || (await isReady()) ? 200 : 503);
@@ -37,15 +37,15 @@ export function createApp({ warmUp, isReady, ...parts }: AppParts): Express & { 
     response.sendStatus(200);
   });
   app.post('/tasks/release', express.text({ type: () => true, limit: bodyLimit }), async (request, response) => {
-    const { status, text } = await answerOf(request);
+    const { status, text } = await handleTask(request);
     if (text === undefined) response.sendStatus(status);
     else response.status(status).send(text);
   });
   return Object.assign(app, {
-    /** A kept connection would bring further tasks to an instance that is to end. */
+    /** Closes keep-alive connections, which would otherwise deliver more tasks to an instance that is shutting down. */
     drain() {
       isDraining = true;
-      for (const response of unanswered) if (!response.headersSent) response.set('connection', 'close');
+      for (const response of inFlight) if (!response.headersSent) response.set('connection', 'close');
     },
   });
 }

@@ -4,7 +4,7 @@ import { type Ask, createReadiness } from '../src/runtime/readiness.ts';
 import type { VerdictHandler } from '../src/shared/core/delivery.ts';
 import { system } from '../src/shared/core/time.ts';
 import { createPush, type PushAnswer, type PushRequest } from '../src/shared/transports/push.ts';
-import { bodyBytes, mostBodyBytes, packedBody, sentHeaders } from './body-bytes.ts';
+import { bodyBytes, maxBodyBytes, parseCompressed, sentHeaders } from './body-bytes.ts';
 
 export type HttpFunction = (request: Request, response: Response) => Promise<void>;
 
@@ -17,7 +17,7 @@ export function handlerFunction(base: Base, handle: VerdictHandler, asks: readon
   return pushFunction(push, commands, createReadiness(asks, system.clock, base.log));
 }
 
-const tooLarge: PushAnswer = { status: 413, text: `a body may have ${mostBodyBytes} bytes at most` };
+const tooLarge: PushAnswer = { status: 413, text: `a body may have ${maxBodyBytes} bytes at most` };
 const readyPaths = new Set(['/ready', '/readyz']);
 
 /**
@@ -43,7 +43,7 @@ export function pushFunction(
     }
     if (method === 'POST') {
       const [headers, rawBody] = [sentHeaders(request), await bodyBytes(request)];
-      const { status, text } = rawBody ? await push({ headers, body: packedBody(headers, rawBody), rawBody }) : tooLarge;
+      const { status, text } = rawBody ? await push({ headers, body: parseCompressed(headers, rawBody), rawBody }) : tooLarge;
       if (text === undefined) response.status(status).end();
       else response.status(status).send(text);
       return;

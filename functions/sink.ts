@@ -13,8 +13,8 @@ import { envelopeOf } from '../src/shared/transports/push.ts';
 const sinkTimeoutMs = 60_000;
 
 /**
- * The handler that `SINK` names.
- * @param folder the deployable's own; modules are relative to it
+ * Creates the handler that `SINK` names.
+ * @param folder the deployable's folder, against which module paths are resolved
  * @param keyForm the setting `SINK_IDEMPOTENCY_KEY`
  * @throws INVALID_SETTINGS
  */
@@ -39,25 +39,25 @@ function topicSink(publisher: Publisher, topic: string): Handler {
 
 const loopback = new Set(['localhost', '127.0.0.1', '[::1]']);
 
-/** What services take of an idempotency key at most; that of `pubsub-toolkit/express` is one of them. */
-const mostKeyChars = 255;
+/** The longest idempotency key that services commonly accept, including `pubsub-toolkit/express`. */
+const maxKeyLength = 255;
 
-/** Percent-encoding leaves nothing that a string of RFC 8941 must escape: in quotes it is one, and without them the same key. */
+/** Percent-encoding leaves nothing that an RFC 8941 string must escape, so the quoted form is a valid string and both forms carry the same key. */
 function idempotencyHeader(key: string, isQuoted: boolean): string {
   const encoded = encodeURIComponent(key);
-  const fitting = encoded.length > mostKeyChars ? `sha256:${hash(key)}` : encoded;
-  return isQuoted ? `"${fitting}"` : fitting;
+  const value = encoded.length > maxKeyLength ? `sha256:${hash(key)}` : encoded;
+  return isQuoted ? `"${value}"` : value;
 }
 
 /**
- * Answers of 4xx that say nothing for good about the message: who asks, where, when, and 409 that the first try under its idempotency key is still
- * under way, or that its place is taken for now.
+ * 4xx statuses that concern the caller, the address or the timing, not the message. 409 means that the first attempt with this idempotency key is still
+ * running, or that the resource is temporarily in use.
  */
-const mayPass: readonly number[] = [401, 403, 404, 408, 409, 421, 423, 425, 429];
+const retryableStatuses: readonly number[] = [401, 403, 404, 408, 409, 421, 423, 425, 429];
 
 /**
- * The push envelope as it came. 2xx: processed; a 4xx that is about the message, and does not say when to ask again, refuses it for good; any
- * other answer may pass.
+ * Posts the original push envelope. A 2xx means processed. A 4xx that concerns the message and has no `Retry-After` rejects the message permanently. Any other
+ * response is retried.
  */
 function httpSink(sink: string, isQuoted: boolean): Handler {
   const url = URL.canParse(sink) ? new URL(sink) : undefined;
@@ -82,8 +82,8 @@ function httpSink(sink: string, isQuoted: boolean): Handler {
     });
     await response.body?.cancel();
     if (response.ok) return;
-    const { status, headers: answered } = response;
-    const isRefused = status >= 400 && status < 500 && !mayPass.includes(status) && !answered.has('retry-after');
+    const { status, headers: responseHeaders } = response;
+    const isRefused = status >= 400 && status < 500 && !retryableStatuses.includes(status) && !responseHeaders.has('retry-after');
     throw new ToolkitError(isRefused ? 'REFUSED' : 'SERVICE_UNAVAILABLE', `the sink ${url.origin} answered ${status}`);
   };
 }
@@ -95,7 +95,7 @@ async function moduleSink<C extends Context>(path: string, folder: string): Prom
 }
 
 /**
- * The export `reconcile` of a module sink; undefined where there is none.
+ * The `reconcile` export of a module sink, if there is one.
  * @throws INVALID_SETTINGS
  */
 export async function sinkReconcile(sink: string, folder: string): Promise<Reconcile | undefined> {
@@ -112,6 +112,6 @@ async function loadModule(path: string, folder: string): Promise<{ readonly defa
   if (!existsSync(file) || !statSync(file).isFile())
     throw invalid(`SINK names the module ${path}, which is not in the deployable's folder`);
   const module = await import(pathToFileURL(file).href);
-  // TypeScript compiles the exports of a module to members of CommonJS's one export.
+  // A module that TypeScript compiled to CommonJS has its exports as properties of the default export.
   return Object(module.default).__esModule ? module.default : module;
 }

@@ -3,47 +3,46 @@ import type { Message } from '../shared/core/message.ts';
 import { bytesOf, checkedAttributes, typeNameOf } from '../shared/core/message-limits.ts';
 import { type Draft, type Json, jsonTextOf } from '../shared/core/publishing.ts';
 
-/** A message to publish. Its body is one of `json`, `text` and `data`. */
+/** A message to publish. Set exactly one of `json`, `text` and `data` as its body. */
 export type Outgoing = {
-  /** Names the message: published again under the same key, it is handled once. Needed in a transaction; made where there is none. */
+  /** The deduplication key: messages published with the same key are handled once. Required in a transaction; otherwise generated if absent. */
   readonly key?: string | undefined;
-  /** What must come in order has one stream: an account, an order. */
+  /** Messages with the same stream, such as an account or an order, are handled in order. */
   readonly stream?: string | undefined;
   readonly json?: Json | undefined;
   readonly text?: string | undefined;
   readonly data?: string | ArrayBufferView | ArrayBufferLike | undefined;
   readonly attributes?: Readonly<Record<string, string>> | undefined;
   readonly orderingKey?: string | undefined;
-  /** Later: a time from now, or an instant (a `Date`, RFC 3339, or ms since 1970). */
+  /** Delays delivery: by `delayMs` from now, or until `deliverAt` (a `Date`, an RFC 3339 string, or ms since 1970). */
   readonly delayMs?: number | undefined;
   readonly deliverAt?: Date | string | number | undefined;
-  /** Of a delayed message: by it the message is cancelled, moved, and replaced by the next one with the same id. */
+  /** Identifies a delayed message for cancelling and rescheduling. A later message with the same id replaces it. */
   readonly id?: string | undefined;
 };
 
-/** What became of a message that was published. */
+/** The result of publishing a message. */
 export type Published = {
   readonly key: string;
-  /** Absent where the relay publishes the message. */
+  /** Absent if the relay publishes the message. */
   readonly messageId?: string;
-  /** The message's number in its stream. */
+  /** The message's sequence number in its stream. */
   readonly sequence?: number;
   /** When a delayed message is due. */
   readonly dueAt?: Date;
 };
 
-/** What `JSON.parse` gives. */
 type Parsed = ReturnType<JSON['parse']>;
 
-/** A message as a handler gets it. */
+/** A message as a handler receives it. */
 export type Delivered = Message & {
-  /** The body as a value. @throws MALFORMED_MESSAGE, which makes the message a dead letter */
+  /** Parses the body as JSON. @throws MALFORMED_MESSAGE, which dead-letters the message */
   json<T = Parsed>(): T;
-  /** The body as text. @throws MALFORMED_MESSAGE where it is no UTF-8 */
+  /** Decodes the body as a string. @throws MALFORMED_MESSAGE if the body is not valid UTF-8 */
   text(): string;
 };
 
-const members: Readonly<Record<keyof Outgoing, true>> = {
+const knownProperties: Readonly<Record<keyof Outgoing, true>> = {
   key: true,
   stream: true,
   json: true,
@@ -57,14 +56,14 @@ const members: Readonly<Record<keyof Outgoing, true>> = {
 };
 
 /**
- * What is given to `publish`, as a draft that shares no memory with it. A member that was mistyped is an error: a message would go out at once that was to be delayed.
- * @throws MALFORMED_MESSAGE, which quotes nothing of the message
+ * Copies the argument of `publish` into a draft. Unknown properties are errors, because a misspelled `delayMs` would publish the message immediately.
+ * @throws MALFORMED_MESSAGE, which never quotes the message's content
  */
 export function draftOf(given: Outgoing): Draft {
   if (typeof given !== 'object' || given === null) throw malformed(`the message is of type ${typeNameOf(given)}; it must be an object`);
-  const unknown = Object.keys(given).find((name) => !Object.hasOwn(members, name));
+  const unknown = Object.keys(given).find((name) => !Object.hasOwn(knownProperties, name));
   if (unknown !== undefined)
-    throw malformed(`a message has no ${JSON.stringify(unknown.slice(0, 40))}; it has ${Object.keys(members).join(', ')}`);
+    throw malformed(`a message has no ${JSON.stringify(unknown.slice(0, 40))}; it has ${Object.keys(knownProperties).join(', ')}`);
   const { key, attributes, orderingKey, json, text, data } = given;
   const bodies = Object.entries({ json, text, data }).flatMap(([name, body]) => (body === undefined ? [] : [name]));
   if (bodies.length !== 1)
@@ -84,7 +83,7 @@ export function draftOf(given: Outgoing): Draft {
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
-function textIn({ data }: Message): string {
+function decodeBody({ data }: Message): string {
   try {
     return utf8.decode(data);
   } catch {
@@ -92,16 +91,16 @@ function textIn({ data }: Message): string {
   }
 }
 
-/** A message as handlers of `subscribe` get it. */
+/** Adds the body accessors that `subscribe` handlers use. */
 export const delivered = (message: Message): Delivered => ({
   ...message,
-  text: () => textIn(message),
+  text: () => decodeBody(message),
   json: () => {
-    const text = textIn(message);
+    const text = decodeBody(message);
     try {
       return JSON.parse(text);
     } catch {
-      // The text of `JSON.parse`'s own error quotes the body.
+      // The error from `JSON.parse` is not passed on, because it quotes the body.
       throw malformed(text.trim() === '' ? 'the body of the message is empty, and no JSON' : 'the body of the message is no JSON');
     }
   },

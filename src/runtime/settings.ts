@@ -2,7 +2,7 @@ import { invalid } from '../shared/core/errors.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
 
 export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine';
-/** What reads these settings: a deployable, a command for its operator, or `connect` of the library. */
+/** A reader of these settings: a deployable, a CLI command, or the library's `connect`. */
 export type Program = Deployable | 'redrive' | 'relay' | 'fifoCommand' | 'delayCommand' | 'connect';
 
 type Setting = {
@@ -10,23 +10,23 @@ type Setting = {
   /** Programs that do not start without it. */
   readonly requiredBy?: readonly Program[];
   readonly default?: string;
-  /** In any letter case. */
+  /** The allowed values, case-insensitive. */
   readonly oneOf?: readonly string[];
-  /** Values with a comma between them, and white space beside it or none. */
+  /** A comma-separated list; white space around the commas is ignored. */
   readonly isList?: true;
-  /** Begins with a choice, alone or before a colon: that is in any letter case too. */
+  /** Starts with a case-insensitive keyword, alone or followed by a colon. */
   readonly hasKind?: true;
-  /** Also the white space and quotes at its ends belong to it. */
+  /** Surrounding white space and quotes are part of the value. */
   readonly isVerbatim?: true;
   readonly pattern?: RegExp;
 };
 
-/** Short or full. */
+/** A short or full topic name. */
 const topic = String.raw`(projects\/[^/,]+\/topics\/)?[A-Za-z][\w.~+%-]{2,254}`;
 export const topicName = new RegExp(`^${topic}$`);
 const queue = String.raw`projects\/[^/,]+\/locations\/[^/,]+\/queues\/[A-Za-z0-9-]+`;
 
-/** Every text setting of the deployables (**wire**); numbers stand in the option tables of their features. */
+/** Every string setting of the deployables (**wire**). Numeric settings are in the option tables of their features. */
 export const settings = {
   GOOGLE_CLOUD_PROJECT: {
     about: 'Project of every resource.',
@@ -37,7 +37,7 @@ export const settings = {
   CONSUMER: {
     about: 'Name under which keys and positions are kept; never shared between consumers.',
     requiredBy: ['dedup', 'fifo', 'fifoCommand'],
-    // Keys and cursors that are there would be lost under a tidier name.
+    // Normalising the name would orphan existing keys and cursors.
     isVerbatim: true,
   },
   DEAD_LETTER_TOPIC: {
@@ -183,23 +183,23 @@ export const settings = {
   LOG_LEVEL: { about: 'Least severity that is logged.', default: 'info', oneOf: ['debug', 'info', 'warn', 'error'] },
 } as const satisfies Record<string, Setting>;
 
-/** What has no meaning where effect and record commit together. */
+/** Values that make no sense in inbox mode, where the effect and the record commit together. */
 const leaseModeOnly = { DEDUP_MISSING_KEY: 'run', DEDUP_ON_OUTAGE: 'open', DEDUP_EFFECTS: 'external' };
 
 export type SettingName = keyof typeof settings;
 export type Settings = { readonly [Name in SettingName]: string };
 
 /**
- * Reads and checks every setting at once; an optional one that is not set is empty.
- * @throws INVALID_SETTINGS naming the variable, what it holds and what it may hold
+ * Reads and validates all settings. An unset optional setting without a default is an empty string.
+ * @throws INVALID_SETTINGS naming the variable, its value and the allowed values
  */
 export function readSettings(program: Program, environment: Environment): Settings {
   const values: Record<string, string> = {};
   for (const [name, setting] of Object.entries<Setting>(settings)) {
     const given = environment[name] ?? '';
-    const value = saidBy(setting, given) || setting.default || '';
+    const value = normalise(setting, given) || setting.default || '';
     if (value === '' && setting.requiredBy?.includes(program)) throw invalid(`${name} is not set; ${program} needs it. ${setting.about}`);
-    if (!setting.isVerbatim && remark.test(value))
+    if (!setting.isVerbatim && trailingComment.test(value))
       throw invalid(
         `${name} is "${withoutSecret(value).replace(/#.*/s, '#…')}": what begins with # is a part of it here, and no remark; take it out`,
       );
@@ -229,31 +229,31 @@ export function readSettings(program: Program, environment: Environment): Settin
   return values as Settings;
 }
 
-/** Left by an env file that knows none behind a value; a `#` within quotes or brackets is one of a JSONPath. */
-const remark = /^[^\s'"[]*\s+#/;
+/** A trailing comment left by an env file parser that does not support them. A `#` after a quote or bracket belongs to a JSONPath. */
+const trailingComment = /^[^\s'"[]*\s+#/;
 
-/** Why the name of a consumer may be a mistake. It is taken as it is all the same, since the consumer's keys may stand under it. */
+/** A warning if the consumer name looks mistyped. The name is still used unchanged, because keys may already be stored under it. */
 export function doubtAbout({ CONSUMER }: Pick<Settings, 'CONSUMER'>): string | undefined {
   if (CONSUMER === bare(CONSUMER)) return undefined;
   return `CONSUMER is ${JSON.stringify(CONSUMER)}, white space and quotes included: its keys stand under that name, and are lost with another spelling`;
 }
 
-/** The value of a variable, without what a shell, an editor or YAML made of it. */
-function saidBy({ isVerbatim, isList, hasKind, oneOf }: Setting, given: string): string {
+/** Normalises a variable's value, undoing what a shell, an editor or YAML did to it. */
+function normalise({ isVerbatim, isList, hasKind, oneOf }: Setting, given: string): string {
   if (isVerbatim) return given;
   const value = bare(given);
   if (isList) return value.split(',').map(bare).join(',');
   if (hasKind) return value.replace(/^[a-z-]+(:\s*|$)/i, (kind) => kind.trim().toLowerCase());
   if (!oneOf) return value;
   const choice = value.toLowerCase();
-  return (oneOf.includes('on') && switches.get(choice)) || choice;
+  return (oneOf.includes('on') && booleanAliases.get(choice)) || choice;
 }
 
-/** YAML makes `true` of `on`. */
-const switches: ReadonlyMap<string, string> = new Map([
+/** YAML turns `on` into `true`. */
+const booleanAliases: ReadonlyMap<string, string> = new Map([
   ...['true', 'yes', '1'].map((word) => [word, 'on'] as const),
   ...['false', 'no', '0'].map((word) => [word, 'off'] as const),
 ]);
 
-/** A URL may hold a password or a token, and so may what was meant to be one. */
+/** Redacts the password or token that a URL may contain, even if the URL is malformed. */
 export const withoutSecret = (text: string): string => text.replace(/^.*@/s, '…@').replace(/(\?[^=]*=).*$/s, '$1…');

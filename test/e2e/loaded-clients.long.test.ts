@@ -138,7 +138,7 @@ test('the bundled library gets one token of a metadata server for all calls, whi
     import { defaultCredentials, restAt } from '../src/shared/google/rest.ts';
     preferBundledClients(import.meta.dirname + '/../dist/deploy/functions');
     const rest = restAt('http://${host}', defaultCredentials('scope'));
-    for (const { sent } of await Promise.all([1, 2].map(() => rest({ path: 'call', again: [] })))) console.log(sent);`,
+    for (const { sent } of await Promise.all([1, 2].map(() => rest({ path: 'call', retryOn: [] })))) console.log(sent);`,
   );
   const env = { HOME: folder, GOOGLE_CLOUD_PROJECT: projectId, GCE_METADATA_HOST: host, METADATA_SERVER_DETECTION: 'assume-present' };
   expect((await promisify(execFile)(process.execPath, [program], { env })).stdout).toBe('Bearer token-1\nBearer token-1\n');

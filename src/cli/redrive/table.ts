@@ -23,10 +23,8 @@ const listedWidths = [20, 14, 24, 5, 8, 32] as const;
 export const listHeader = row(listedWidths, ['message id', 'reason', 'source', 'age', 'attempts', 'key'], 'detail');
 
 /** One letter as it lies there. */
-export function listRowOf(
-  { deadLetter, reason, source, firstPublishedMs, attempts, key, evidence, detail }: DeadLetterInfo,
-  nowMs: number,
-): string {
+export function listRowOf(info: DeadLetterInfo, nowMs: number): string {
+  const { deadLetter, reason, source, firstPublishedMs, attempts, key, evidence, detail } = info;
   const age = firstPublishedMs === undefined ? '' : ageText(nowMs - firstPublishedMs);
   const about = evidence ? `known to consumer ${evidence.consumer}` : detail;
   return row(listedWidths, [deadLetter.messageId, reason, shortName(source), age, String(attempts ?? ''), key], printable(about));
@@ -38,17 +36,8 @@ export function jsonOf(info: DeadLetterInfo, nowMs: number, outcome?: string): s
   const known = evidence && { consumer: evidence.consumer, content: evidence.fingerprint, stored: evidence.stored };
   const ageMs = firstPublishedMs === undefined ? null : Math.max(nowMs - firstPublishedMs, 0);
   const firstPublishedAt = instant(firstPublishedMs) ?? null;
-  const fields = {
-    messageId: deadLetter.messageId,
-    reason,
-    source,
-    key,
-    firstPublishedAt,
-    ageMs,
-    attempts,
-    ...(known ?? { detail }),
-    outcome,
-  };
+  const { messageId } = deadLetter;
+  const fields = { messageId, reason, source, key, firstPublishedAt, ageMs, attempts, ...(known ?? { detail }), outcome };
   // What JSON leaves as it is may drive a terminal all the same.
   return JSON.stringify({ letter: fields }).replace(unprintable, (text) => (text === ' ' ? text : units(text).map(escaped).join('')));
 }

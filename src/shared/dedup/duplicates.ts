@@ -3,7 +3,7 @@ import { encodeName } from '../core/message.ts';
 import type { Log, Meter, System } from '../core/ports.ts';
 import { within } from '../core/time.ts';
 
-/** What one process has counted in an hour: `counts` by consumer and kind. It takes the place of what the same process wrote before. */
+/** One process's duplicate counts for an hour, by consumer and kind. Replaces what the same process wrote earlier for that hour. */
 export type DuplicatesHour = { readonly counter: string; readonly hourAtMs: number; readonly counts: Readonly<Record<string, number>> };
 export type KeepDuplicates = (hour: DuplicatesHour) => Promise<void>;
 
@@ -14,21 +14,20 @@ export type DuplicatesParts = {
   readonly meter?: Meter | undefined;
 };
 
-/** `close` writes what is not written yet, within a second. */
+/** `close` flushes unwritten counts, waiting at most a second. */
 export type StoredDuplicates = Meter & { close(): Promise<void> };
 
-/** A document is written so often at most. */
-const writeEveryMs = 10_000;
-const closeMs = 1_000;
+/** The minimum interval between two writes of a document. */
+const writeIntervalMs = 10_000;
+const closeTimeoutMs = 1_000;
 const hourMs = 3_600_000;
 
-/** How long the counts of an hour are kept. */
+/** How long hourly counts are retained. */
 export const duplicatesKeepMs = 8 * 24 * hourMs;
 export const hourNameOf = (hourAtMs: number): string => new Date(hourAtMs).toISOString().slice(0, 13);
 
 /**
- * A meter that also writes duplicates down, for the console. No message waits for that or fails by it, and a process that meets no duplicate writes
- * nothing.
+ * A meter that also stores duplicate counts for the console. The writes never delay or fail a message, and a process that sees no duplicates writes nothing.
  * @example
  * const meter = storedDuplicates({ keep: duplicatesInFirestore(() => db, ''), system, log, meter: otelMeter() });
  */
@@ -37,7 +36,7 @@ export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts):
   const counter = encodeName(system.randomId(), 'the counter');
   let hour: { readonly atMs: number; readonly counts: Record<string, number> } = { atMs: 0, counts: {} };
   let isWritten = true;
-  let isResting = false;
+  let isThrottled = false;
   let isClosed = false;
   let cancel = () => {};
 
@@ -49,14 +48,14 @@ export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts):
       log.warn({ reason: textOf(error) }, 'duplicates not written down; the next one tries again');
     }
   };
-  /** At once, since a function may be frozen when it has answered; then no more for a while. */
-  const writeAndRest = async (): Promise<void> => {
-    isResting = true;
+  /** Writes immediately, because a function may be frozen once it has responded, then throttles further writes. */
+  const writeAndThrottle = async (): Promise<void> => {
+    isThrottled = true;
     await write();
     if (isClosed) return;
-    cancel = clock.after(writeEveryMs, () => {
-      isResting = false;
-      if (!isWritten) void writeAndRest();
+    cancel = clock.after(writeIntervalMs, () => {
+      isThrottled = false;
+      if (!isWritten) void writeAndThrottle();
     });
   };
 
@@ -72,12 +71,12 @@ export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts):
       const label = `${encodeName(attributes.consumer ?? '-', 'the consumer')}~${attributes.kind}`;
       hour.counts[label] = (hour.counts[label] ?? 0) + 1;
       isWritten = false;
-      if (!isResting && !isClosed) void writeAndRest();
+      if (!isThrottled && !isClosed) void writeAndThrottle();
     },
     async close() {
       isClosed = true;
       cancel();
-      if (!isWritten) await within(clock, closeMs, 'STORE_UNAVAILABLE', 'the last write', write()).catch(() => {});
+      if (!isWritten) await within(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'the last write', write()).catch(() => {});
     },
   };
 }

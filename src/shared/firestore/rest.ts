@@ -14,21 +14,21 @@ type Value = {
   readonly arrayValue?: { readonly values?: readonly Value[] };
   readonly mapValue?: { readonly fields?: Fields };
 };
-type Read = {
+type BatchGetResponse = {
   readonly found?: { readonly fields?: Fields; readonly updateTime: string };
   readonly missing?: string;
   readonly readTime: string;
 };
-type Committed = { readonly writeResults: readonly [{ readonly updateTime: string }] };
+type CommitResponse = { readonly writeResults: readonly [{ readonly updateTime: string }] };
 
 export type RestDatabase = {
-  /** The same documents as `firestoreRecordStore` reads and writes. A version is the update time as Firestore spells it. */
+  /** Reads and writes the same documents as `firestoreRecordStore`. A version is the update time in Firestore's own format. */
   records<R extends Revised>(collection: string): RecordStore<R>;
-  /** Writes a document, whatever was there. */
+  /** Creates or overwrites a document. */
   set(path: string, fields: object): Promise<unknown>;
 };
 
-/** The two calls of Firestore that dedup makes, without Google's client. */
+/** The two Firestore calls that dedup needs, over REST instead of Google's client. */
 export function restDatabase(rest: Rest, projectId: string, databaseId: string, clock: Pick<Clock, 'nowMs'>): RestDatabase {
   const database = `projects/${projectId}/databases/${databaseId}`;
   const documents = `${database}/documents`;
@@ -36,29 +36,29 @@ export function restDatabase(rest: Rest, projectId: string, databaseId: string, 
 
   const write = async (path: string, fields: Fields, condition?: object): Promise<Version> => {
     const body = { writes: [{ update: { name: `${documents}/${path}`, fields }, ...condition }] };
-    const { writeResults } = await rest<Committed>({
+    const { writeResults } = await rest<CommitResponse>({
       path: `${documents}:commit`,
       headers,
       body,
-      again: ['RESOURCE_EXHAUSTED', 'UNAVAILABLE'],
+      retryOn: ['RESOURCE_EXHAUSTED', 'UNAVAILABLE'],
     });
     return writeResults[0].updateTime;
   };
 
-  /** A GET of the document would not tell the store's clock. */
-  const read = async (path: string): Promise<Read> => {
+  /** Uses batchGet because a plain GET does not return the server's read time. */
+  const read = async (path: string): Promise<BatchGetResponse> => {
     const body = { documents: [`${documents}/${path}`] };
-    const again = ['DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURCE_EXHAUSTED', 'UNAVAILABLE'];
-    const answers = await rest<readonly Read[]>({ path: `${documents}:batchGet`, headers, body, again });
-    const answer = answers.find(({ found, missing }) => found ?? missing);
-    if (!answer) throw new Error(`the answer says nothing of ${path}`);
-    return answer;
+    const retryOn = ['DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURCE_EXHAUSTED', 'UNAVAILABLE'];
+    const responses = await rest<readonly BatchGetResponse[]>({ path: `${documents}:batchGet`, headers, body, retryOn });
+    const response = responses.find(({ found, missing }) => found ?? missing);
+    if (!response) throw new Error(`the answer says nothing of ${path}`);
+    return response;
   };
 
   const get = async <R extends Revised>(path: string): Promise<Stored<R> | undefined> => {
     const { found, readTime } = await guarded(() => read(path));
     if (!found) return undefined;
-    const record = fromWire<R>(mapped(found.fields ?? {}, decoded), (value) => (value instanceof Date ? value.getTime() : undefined));
+    const record = fromWire<R>(mapValues(found.fields ?? {}, decode), (value) => (value instanceof Date ? value.getTime() : undefined));
     return checkedRecord(path, {
       record,
       version: found.updateTime,
@@ -68,12 +68,12 @@ export function restDatabase(rest: Rest, projectId: string, databaseId: string, 
   };
 
   return {
-    set: async (path, fields) => write(path, mapped(fields, encoded)),
+    set: async (path, fields) => write(path, mapValues(fields, encode)),
     records: (collection) => ({
       get: (key) => get(`${collection}/${key}`),
       async put(key, record, expected, keepMs) {
         const path = `${collection}/${key}`;
-        const fields = mapped(fieldsOf(record, clock, keepMs), encoded);
+        const fields = mapValues(fieldsOf(record, clock, keepMs), encode);
         const condition =
           expected === 'absent'
             ? { currentDocument: { exists: false } }
@@ -91,11 +91,11 @@ export function restDatabase(rest: Rest, projectId: string, databaseId: string, 
 
 const fieldPath = (name: string): string => (/^[a-z_]\w*$/i.test(name) ? name : `\`${name.replace(/[`\\]/g, '\\$&')}\``);
 
-const mapped = <From, To>(fields: object, map: (value: From) => To): Record<string, To> =>
+const mapValues = <From, To>(fields: object, map: (value: From) => To): Record<string, To> =>
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, map(value)]));
 
-/** A value of a kind that no record has, as another program may have put beside it: it is written back as it was read. */
-class Foreign {
+/** A value of a type that records never use, such as a field added by another program. It is written back unchanged. */
+class OpaqueValue {
   readonly value: Value;
   constructor(value: Value) {
     this.value = value;
@@ -103,24 +103,24 @@ class Foreign {
 }
 
 /** @throws REFUSED */
-function encoded(value: unknown): Value {
-  // An error's text may be cut within a character, and Google takes no JSON with half of one.
+function encode(value: unknown): Value {
+  // An error message may be truncated inside a surrogate pair, and Google rejects JSON with a lone surrogate.
   if (typeof value === 'string') return { stringValue: value.toWellFormed() };
   if (typeof value === 'boolean') return { booleanValue: value };
   if (typeof value === 'number') return Number.isSafeInteger(value) ? { integerValue: String(value) } : { doubleValue: String(value) };
   if (value === null) return { nullValue: null };
   if (value instanceof Date) return { timestampValue: value.toISOString() };
-  if (value instanceof Foreign) return value.value;
-  if (Array.isArray(value)) return { arrayValue: { values: value.map(encoded) } };
-  if (value?.constructor === Object) return { mapValue: { fields: mapped(value, encoded) } };
+  if (value instanceof OpaqueValue) return value.value;
+  if (Array.isArray(value)) return { arrayValue: { values: value.map(encode) } };
+  if (value?.constructor === Object) return { mapValue: { fields: mapValues(value, encode) } };
   throw new ToolkitError('REFUSED', `Firestore: a record cannot hold this ${typeof value}`);
 }
 
-function decoded(value: Value): unknown {
+function decode(value: Value): unknown {
   const number = value.integerValue ?? value.doubleValue;
   if (number !== undefined) return Number(number);
   if (value.timestampValue) return new Date(value.timestampValue);
-  if (value.arrayValue) return (value.arrayValue.values ?? []).map(decoded);
-  if (value.mapValue) return mapped(value.mapValue.fields ?? {}, decoded);
-  return value.stringValue ?? value.booleanValue ?? ('nullValue' in value ? null : new Foreign(value));
+  if (value.arrayValue) return (value.arrayValue.values ?? []).map(decode);
+  if (value.mapValue) return mapValues(value.mapValue.fields ?? {}, decode);
+  return value.stringValue ?? value.booleanValue ?? ('nullValue' in value ? null : new OpaqueValue(value));
 }

@@ -1,10 +1,10 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import { textOf } from '../core/errors.ts';
-import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../redrive/subscription.ts';
+import type { AckHandle, DeadLetterSubscription } from '../redrive/subscription.ts';
 
 const leaseSeconds = 60;
 /** A request holds at most 512 KiB of ack ids (`docs/facts.md` A.3), and each id takes about 200 bytes. */
-const maxIdsPerRequest = 1_000;
+const maxAckIds = 1_000;
 const deadlineExceeded = 4;
 
 type PullResponse = {
@@ -44,13 +44,11 @@ export function deadLetterSubscription(pubsub: PubSub, name: string, { waitMs = 
         if (error.code === deadlineExceeded) return {};
         throw new Error(`no dead letter can be pulled from ${subscription}: ${textOf(error)}`, { cause: error });
       });
-      const deadLetters = receivedMessages.map(
-        ({ ackId, message: { messageId, data, attributes, orderingKey, publishTime } }): DeadLetterMessage => {
-          const message = { data, attributes: { ...attributes }, ...(orderingKey && { orderingKey }) };
-          const publishTimeMs = Number(publishTime?.seconds ?? 0) * 1000 + Math.floor((publishTime?.nanos ?? 0) / 1_000_000);
-          return { ackId, messageId, message, ...(publishTimeMs > 0 && { publishTimeMs }) };
-        },
-      );
+      const deadLetters = receivedMessages.map(({ ackId, message: { messageId, data, attributes, orderingKey, publishTime } }) => {
+        const message = { data, attributes: { ...attributes }, ...(orderingKey && { orderingKey }) };
+        const publishTimeMs = Number(publishTime?.seconds ?? 0) * 1000 + Math.floor((publishTime?.nanos ?? 0) / 1_000_000);
+        return { ackId, messageId, message, ...(publishTimeMs > 0 && { publishTimeMs }) };
+      });
       if (deadLetters.length > 0) await setDeadline(deadLetters, leaseSeconds);
       return deadLetters;
     },
@@ -58,8 +56,7 @@ export function deadLetterSubscription(pubsub: PubSub, name: string, { waitMs = 
       await call('acknowledge', { ackIds: [ackId] });
     },
     async release(deadLetters) {
-      for (let from = 0; from < deadLetters.length; from += maxIdsPerRequest)
-        await setDeadline(deadLetters.slice(from, from + maxIdsPerRequest), 0);
+      for (let from = 0; from < deadLetters.length; from += maxAckIds) await setDeadline(deadLetters.slice(from, from + maxAckIds), 0);
     },
     async topicOf(source) {
       const { topic = '' } = await call<{ topic?: string }>('getSubscription', { subscription: source });

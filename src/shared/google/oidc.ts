@@ -3,19 +3,19 @@ import type { OAuth2Client } from 'google-auth-library';
 import { loadClient } from '../packages.ts';
 
 export type OidcParts = {
-  /** Whom the token must be for. */
+  /** The `aud` claim that the token must have. */
   readonly audience: string;
-  /** Whose token it must be. */
+  /** The email of the service account that the token must belong to. */
   readonly account: string;
-  /** Where an emulator shows its keys, as `http://127.0.0.1:8086/oauth2/v3/certs`; Google's own keys when absent. */
+  /** The URL of an emulator's signing keys, such as `http://127.0.0.1:8086/oauth2/v3/certs`. Defaults to Google's keys. */
   readonly certsUrl?: string | undefined;
 };
 
 const issuers = ['https://accounts.google.com', 'accounts.google.com'];
 
 /**
- * Checks an OIDC token as Cloud Tasks and Pub/Sub send it: signed by Google, not over, for this audience, of this account.
- * @returns a function that throws what is wrong
+ * Verifies OIDC tokens from Cloud Tasks and Pub/Sub: Google's signature, expiry, audience and service account.
+ * @returns a function that rejects with the reason if a token is invalid
  */
 export function oidcVerifier({ audience, account, certsUrl }: OidcParts): (token: string) => Promise<void> {
   let client: OAuth2Client | undefined;

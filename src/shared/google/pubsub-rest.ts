@@ -8,7 +8,7 @@ import type { Rest } from './rest.ts';
 /** JSON takes up to six times the bytes of a message, and Pub/Sub's limit for a request may count those. */
 const mostBytes = 1_000_000;
 
-const again = ['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURCE_EXHAUSTED', 'UNAVAILABLE', 'UNKNOWN'];
+const retryOn = ['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURCE_EXHAUSTED', 'UNAVAILABLE', 'UNKNOWN'];
 
 /**
  * Publishes without Google's client, with the checks and errors of `pubsubPublisher`.
@@ -17,7 +17,7 @@ const again = ['ABORTED', 'CANCELLED', 'DEADLINE_EXCEEDED', 'INTERNAL', 'RESOURC
 export function restPublisher(rest: Rest, projectId: string, byClient: Publisher): Publisher {
   const client = {
     publish: async ({ topic, messages }: { readonly topic: string; readonly messages: readonly OutgoingMessage[] }) =>
-      [await rest<{ messageIds?: string[] }>({ path: `${topic}:publish`, body: { messages: messages.map(inJson) }, again })] as const,
+      [await rest<{ messageIds?: string[] }>({ path: `${topic}:publish`, body: { messages: messages.map(inJson) }, retryOn })] as const,
   };
   const byRest = publisherOver(
     () => projectId,
@@ -35,7 +35,7 @@ const inJson = (message: OutgoingMessage) => ({ ...message, data: Buffer.from(me
 export const restSubscription = (rest: Rest, name: string): ReadSubscription => ({
   name,
   async getMetadata() {
-    const read = await rest<SubscriptionMetadata>({ path: name, again: ['ABORTED', 'UNAVAILABLE', 'UNKNOWN'] });
+    const read = await rest<SubscriptionMetadata>({ path: name, retryOn: ['ABORTED', 'UNAVAILABLE', 'UNKNOWN'] });
     return [{ ...withDurations(read), retryPolicy: read.retryPolicy && withDurations(read.retryPolicy) }];
   },
 });

@@ -3,16 +3,16 @@ import type { Unnumbered } from './decide.ts';
 import { halvesOf, isHopeless, publishRequest, requestsOf } from './publishing.ts';
 
 type Published = { readonly key: string; readonly messageId: string };
-type Waiting = PromiseWithResolvers<Published> & { readonly entry: Unnumbered };
+type Queued = PromiseWithResolvers<Published> & { readonly entry: Unnumbered };
 
 /**
- * Publishes messages without a stream. Those of one turn of the event loop share requests, as far as they fit. The service refuses a request whole and
- * does not say for which message, so of one that was refused each half is tried, down to the message that is meant.
+ * Publishes messages that have no stream, batching those of one event loop turn up to the request limits. Pub/Sub rejects a request as a whole without naming
+ * the bad message, so a rejected request is bisected until that message is isolated.
  */
 export function createBatches(publisher: Publisher): (message: Unnumbered) => Promise<Published> {
-  let waiting: Waiting[] = [];
+  let queue: Queued[] = [];
 
-  const publish = async (request: readonly Waiting[]): Promise<void> => {
+  const publish = async (request: readonly Queued[]): Promise<void> => {
     try {
       const messageIds = await publishRequest(publisher, request);
       request.forEach(({ entry: { key }, resolve }, index) => void resolve({ key, messageId: messageIds[index] ?? '' }));
@@ -23,14 +23,14 @@ export function createBatches(publisher: Publisher): (message: Unnumbered) => Pr
   };
 
   return async (entry) => {
-    const one = { ...Promise.withResolvers<Published>(), entry };
-    waiting.push(one);
-    if (waiting.length === 1)
+    const queued = { ...Promise.withResolvers<Published>(), entry };
+    queue.push(queued);
+    if (queue.length === 1)
       queueMicrotask(() => {
-        const all = waiting;
-        waiting = [];
-        for (const request of requestsOf(all)) void publish(request);
+        const batch = queue;
+        queue = [];
+        for (const request of requestsOf(batch)) void publish(request);
       });
-    return one.promise;
+    return queued.promise;
   };
 }

@@ -65,11 +65,8 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
 }
 
 /** The message as its consumer received it. The id differs if Pub/Sub's dead-letter policy forwarded it, which drops the original id. */
-export const asDelivered = (
-  { message: { data, attributes, orderingKey = '' } }: DeadLetterMessage,
-  subscription: string,
-  messageId: string,
-): Message => {
+export const asDelivered = ({ message }: DeadLetterMessage, subscription: string, messageId: string): Message => {
+  const { data, attributes, orderingKey = '' } = message;
   return { data, attributes, orderingKey, messageId, subscription, publishTimeMs: undefined, deliveryAttempt: undefined };
 };
 

@@ -7,10 +7,7 @@ import { type DeadLetterInfo, ownTopicOf, policy } from './parse.ts';
 const deadLetterAttributes = /^(ptk-dead-|CloudPubSubDeadLetter|ptk-delay-passes$|ptk-delay-from$)/;
 const sequenceAttributes: readonly string[] = [attribute.stream, attribute.sequence, attribute.epoch];
 
-/**
- * Restores the message as it was before dead-lettering. It keeps its original key and first publish time, so two redrives of a dead letter publish the same
- * message.
- */
+/** The message as it was before dead-lettering, with its original key and first publish time, so that two redrives publish the same message. */
 export function restoreMessage(info: DeadLetterInfo): OutgoingMessage {
   const { deadLetter, key, originId, firstPublishedMs } = info;
   const goesToTarget = ownTopicOf(info) !== undefined;
@@ -33,10 +30,8 @@ export function restoreMessage(info: DeadLetterInfo): OutgoingMessage {
 const redrivenAttribute = 'ptk-redriven';
 
 /** A delay counts from the first publication, and any later schedule or cancellation under the same delay id takes precedence. */
-function withOriginalSchedule(
-  attributes: Record<string, string>,
-  { deadLetter, source, firstPublishedMs }: DeadLetterInfo,
-): Record<string, string> {
+function withOriginalSchedule(attributes: Record<string, string>, info: DeadLetterInfo): Record<string, string> {
+  const { deadLetter, source, firstPublishedMs } = info;
   if (firstPublishedMs === undefined) return attributes;
   const { [attribute.delayMs]: _, ...others } = attributes;
   const dueAtMs = relativeDueAt(firstPublishedMs, attributes);

@@ -2,7 +2,7 @@ import type { SequenceRef } from '../core/message.ts';
 import { type DeadLetterInfo, parseDeadLetter } from './parse.ts';
 import type { AckHandle, DeadLetterSubscription } from './subscription.ts';
 
-/** A dead letter and the number of the pull request that returned it. */
+/** A dead letter and the number of the pull that returned it. */
 export type Pulled = { readonly info: DeadLetterInfo; readonly pull: number };
 
 /** Selects the dead letters to visit. */

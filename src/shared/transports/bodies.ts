@@ -2,31 +2,31 @@ import { subscribe } from 'node:diagnostics_channel';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createRoom, type Room } from '../core/room.ts';
 
-/** Two pushes of the largest message, in base64. Each takes several times its bytes: as body and text, decoded, and as it is sent on. */
-const mostBytes = 32_000_000;
+/** Two pushes of the largest message in base64. Each push uses several times its size in memory: as bytes, as a string, decoded, and when forwarded. */
+const maxBytes = 32_000_000;
 
-/** Holds the body of a request back until there is room for it: so long its bytes wait in the connection. */
-export function readInRoom(request: IncomingMessage, response: ServerResponse, room: Room): void {
-  let isIn = false;
+/** Pauses a request until its body fits the memory budget. Meanwhile the bytes stay in the connection. */
+export function readWhenAdmitted(request: IncomingMessage, response: ServerResponse, room: Room): void {
+  let isAdmitted = false;
   room.enter(Number(request.headers['content-length'] ?? 0), (leave) => {
-    isIn = true;
+    isAdmitted = true;
     if (request.isPaused()) request.resume();
     if (response.closed) leave();
     else response.once('close', leave);
   });
-  // Whoever listens for its data does not start a request that was paused.
-  if (!isIn) request.pause();
+  // Adding a `data` listener does not resume a request that was paused explicitly.
+  if (!isAdmitted) request.pause();
 }
 
 let isBounded = false;
 
-/** Bounds the bodies that this process has in hand at a time, whatever framework reads them. */
+/** Limits the total size of the request bodies that this process holds at a time, whichever framework reads them. */
 export function boundBodies(): void {
   if (isBounded) return;
   isBounded = true;
-  const room = createRoom(mostBytes);
+  const room = createRoom(maxBytes);
   subscribe('http.server.request.start', (event) => {
     const { request, response } = event as { readonly request: IncomingMessage; readonly response: ServerResponse };
-    readInRoom(request, response, room);
+    readWhenAdmitted(request, response, room);
   });
 }

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { afterEach, expect, test } from 'vitest';
 import { createRoom } from '../../../src/shared/core/room.ts';
-import { readInRoom } from '../../../src/shared/transports/bodies.ts';
+import { readWhenAdmitted } from '../../../src/shared/transports/bodies.ts';
 import { gate } from '../../support/manual-system.ts';
 
 const large = 'x'.repeat(600_000);
@@ -26,7 +26,7 @@ async function setUp() {
   });
   server = createServer((request, response) => {
     came.set(request.url ?? '', response);
-    readInRoom(request, response, room);
+    readWhenAdmitted(request, response, room);
     app(request, response);
   });
   const listening = server;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { noted, notingLongRuns } from '../../../src/shared/dedup/long-runs.ts';
+import { markIfLong, notingLongRuns } from '../../../src/shared/dedup/long-runs.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { dedupRecord } from '../../support/dedup-records.ts';
 
@@ -10,7 +10,7 @@ test.each([
   ['a run that has failed', { state: 'failed' }, 9_000, undefined],
 ] as const)('%s is noted as it should be', (_, changes, nowMs, renewedAtMs) => {
   const record = dedupRecord({ firstSeenAtMs: 10, leaseMs: 600, ...changes });
-  expect(noted(record, nowMs)).toEqual(renewedAtMs === undefined ? record : { ...record, renewedAtMs });
+  expect(markIfLong(record, nowMs)).toEqual(renewedAtMs === undefined ? record : { ...record, renewedAtMs });
 });
 
 test('a write that is sent again, as its answer was lost, is the same to the last field', async () => {
