@@ -10,7 +10,7 @@ import { type DelayRecord, ledgerKeyOf } from './ledger.ts';
 import { timedPayloads } from './payloads.ts';
 import type { ReleaseTarget } from './tasks.ts';
 
-/** Says that an entry was written in a transaction, and that its task is still to be made (**wire**). */
+/** Records that a ledger entry was written in a transaction and still needs its task (**wire**). */
 export type TaskMark = {
   readonly id: string;
   readonly entryKey: string;
@@ -19,30 +19,36 @@ export type TaskMark = {
   readonly release?: ReleaseTarget;
 };
 
-/** What stands under an id, and the store's clock. */
+/** The entry stored under an id, and the store's clock. */
 export type LookedUp = { readonly nowMs: number; readonly stored: Stored<DelayRecord> | undefined };
 
-/** The ledger in transactions of the user's own. */
+/** Access to the ledger inside the user's transactions. */
 export interface DelayTransactions<Transaction> {
   /** The store's wall clock, by which marks are due. */
   readonly nowMs: () => number;
-  /** Reads of the transaction, in the order of the keys. @throws what the transaction throws, RECORD_UNREADABLE */
+  /** Reads the entries in the transaction, in the order of the keys. @throws what the transaction throws, RECORD_UNREADABLE */
   lookWithin(transaction: Transaction, keys: readonly string[]): Promise<readonly LookedUp[]>;
-  /** Writes an entry in place of what stands there, and beside it a mark of its own, which is due at `dueAtMs`. */
-  setWithin(transaction: Transaction, record: DelayRecord, markId: string, dueAtMs: number, release?: ReleaseTarget): void;
-  /** Marks that are due, the longest due first. @throws STORE_UNAVAILABLE */
+  /** Creates or replaces an entry, and creates a mark for it that is due at `dueAtMs`. */
+  setWithin(
+    transaction: Transaction,
+    record: DelayRecord,
+    markId: string,
+    dueAtMs: number,
+    release?: ReleaseTarget,
+  ): void | PromiseLike<void>;
+  /** The marks that are due, earliest first. @throws STORE_UNAVAILABLE */
   marks(nowMs: number, limit: number): Promise<readonly TaskMark[]>;
-  /** Puts a mark off, with one attempt more. @returns whether this caller did; another one may have come first. @throws STORE_UNAVAILABLE */
+  /** Postpones a mark and counts an attempt. @returns false if another caller changed the mark first. @throws STORE_UNAVAILABLE */
   claim(mark: TaskMark, dueAtMs: number): Promise<boolean>;
-  /** Removes a mark; one that is not there is fine. @throws STORE_UNAVAILABLE */
+  /** Removes a mark, if it exists. @throws STORE_UNAVAILABLE */
   unmark(id: string): Promise<void>;
-  /** Tells, now and at each change, when the next mark is due, of those that are due at `fromMs` or later; returns the end. */
+  /** Reports the earliest due time at or after `fromMs`, now and at each change. @returns a function that stops watching */
   watch(fromMs: number, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void): () => void;
 }
 
 export type DelaysWithinParts<Transaction> = EntryParts & {
   readonly transactions: DelayTransactions<Transaction>;
-  /** What the tasks of this process call. */
+  /** The release service that this process's tasks call. */
   readonly release: ReleaseTarget;
   /** Creates tasks that call another process's release. */
   readonly schedulerFor: (release: ReleaseTarget) => Scheduler;
@@ -51,17 +57,17 @@ export type DelaysWithinParts<Transaction> = EntryParts & {
 /** An entry that was written in a transaction, which may not have committed. */
 export type WrittenEntry = { readonly record: DelayRecord; readonly markId: string };
 
-/** Who wrote an entry in a transaction of its own makes the task itself, and has so long before others do. */
+/** After a transaction of the toolkit's own, the publisher has this long to create the task before other processes try. */
 const ownMs = 5_000;
-/** Who claims a mark has so long; each further attempt waits twice as long, and no longer than the last of these. */
+/** How long a claim on a mark lasts. It doubles with each attempt, up to `longestClaimMs`. */
 const claimMs = 30_000;
 const longestClaimMs = 300_000;
 const marksAtOnce = 100;
 const pollMs = 10_000;
 
 /**
- * Delays messages in transactions of the user's own. The entry commits with the user's documents, so from the commit on it can be cancelled. Its task cannot
- * be made before, so a mark commits too: whoever runs `startTaskMaking` makes the task.
+ * Delays messages inside the user's transactions. The entry commits with the user's data and can be cancelled from then on. Its task cannot be
+ * created before the commit, so a mark commits too, and any process that runs `startTaskMaking` creates the task.
  */
 export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transaction>) {
   const { system, log, storeTimeoutMs } = given;
@@ -69,10 +75,10 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
   const transactions = timed(given.transactions, clock, storeTimeoutMs);
   const parts = { ...given, payloads: given.payloads && timedPayloads(given.payloads, system, storeTimeoutMs) };
 
-  /** Makes the task of an entry, unless it has ended, and removes the mark. @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE */
+  /** Creates the task of a pending entry, and removes the mark. @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE */
   const makeTask = async (record: DelayRecord, markId: string, scheduler = parts.scheduler): Promise<void> => {
     if (record.state === 'pending') await armEntry(scheduler, record);
-    // Whoever cancelled it, or replaced a number, may have died before the number went back.
+    // A process that cancelled or replaced the message may have crashed before it published the tombstone for the sequence number.
     await publishOwed(parts, record.owed);
     await transactions.unmark(markId);
   };
@@ -87,7 +93,7 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
     return true;
   };
 
-  /** @returns whether a task was made or a mark removed. @throws STORE_UNAVAILABLE */
+  /** @returns whether a task was created or a mark removed. @throws STORE_UNAVAILABLE */
   const makeTasksDue = async (atMs: number, signal?: AbortSignal): Promise<boolean> => {
     const marks = await transactions.marks(atMs, marksAtOnce);
     const made = marks.map(async (mark) => {
@@ -100,10 +106,10 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
     return (await Promise.all(made)).includes(true);
   };
 
-  /** When the latest mark is due that this process wrote in a user's transaction. */
+  /** The due time of the latest mark that this process wrote in a user's transaction. */
   let lastWrittenAtMs: number | undefined;
 
-  /** Never throws: what is left is done by the next process. */
+  /** Never throws: the next process handles the remaining marks. */
   const makeRemainingTasks = async (): Promise<void> => {
     try {
       while (lastWrittenAtMs !== undefined && (await makeTasksDue(lastWrittenAtMs)));
@@ -113,13 +119,13 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
   };
 
   return {
-    /** Reads of the transaction: they come before its first write. */
+    /** Reads in the transaction. On Firestore it must come before the first write. */
     look: (transaction: Transaction, ids: readonly string[]): Promise<readonly LookedUp[]> =>
       ids.length === 0 ? Promise.resolve([]) : given.transactions.lookWithin(transaction, ids.map(ledgerKeyOf)),
 
     /**
-     * Writes what is asked for in place of what stood under its id.
-     * @param isOwn the caller makes the task once the transaction has committed, by `makeTask`
+     * Writes the requested entry, replacing any earlier entry of its id.
+     * @param isOwn the caller calls `makeTask` after the commit
      * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
      */
     async write(
@@ -132,22 +138,19 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
       const decision = decideSchedule(stored, await wantedOf(parts, { ...request, instr, recurrence: null }, nowMs));
       const record = await withoutOlderOwed(parts, decision.record, stored?.record);
       const markId = system.randomId();
-      given.transactions.setWithin(transaction, record, markId, nowMs + (isOwn ? ownMs : 0), given.release);
+      await given.transactions.setWithin(transaction, record, markId, nowMs + (isOwn ? ownMs : 0), given.release);
       if (!isOwn) lastWrittenAtMs = Math.max(lastWrittenAtMs ?? 0, nowMs);
       return { record, markId };
     },
 
-    /** Never throws: what cannot be done now is done by `startTaskMaking`, here or elsewhere. */
+    /** Never throws: after a failure `startTaskMaking` retries, in this process or another. */
     async makeTask({ record, markId }: WrittenEntry): Promise<void> {
       await makeTask(record, markId).catch((error: unknown) =>
         log.warn({ delayId: record.id, reason: textOf(error) }, 'the task of a delayed message is not made yet; it will be tried again'),
       );
     },
 
-    /**
-     * Makes the tasks of entries that were written in transactions. Any number of processes may. `stop` first makes the tasks of the entries that
-     * this process wrote.
-     */
+    /** Creates the tasks of marked entries; any number of processes may run it. `stop` first creates those of the entries that this process wrote. */
     startTaskMaking(): RunningWork {
       const work = startDueWork({
         name: 'the making of tasks',

@@ -1,4 +1,4 @@
-import { type Handler, nack, telemetry, verdictOf, verdictOfError } from '../core/delivery.ts';
+import { type Handler, telemetry, verdictOf, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import type { LeaseLock } from '../core/lease.ts';
@@ -17,22 +17,23 @@ import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { type FifoHandler, fifoNeeds, fifoWith } from './fifo.ts';
 import type { FifoLayer, FifoParts } from './options.ts';
 import { type Commit, createPerform, createRunBy, type GroupEnd, lost, notParked, performGroup, planCommit } from './run.ts';
-import type { CursorWrite, FifoTransactions, Step, Steps } from './store.ts';
+import { performInSteps, type StepHandler } from './steps.ts';
+import type { CursorWrite, FifoTransactions, Steps } from './store.ts';
 
 export type InboxFifoParts<Transaction> = FifoParts &
   KeyRules & {
     readonly transactions: FifoTransactions<Transaction>;
-    /** For a message without a stream. */
+    /** Handles messages without a stream. */
     readonly inbox: InboxStore<Transaction>;
-    /** Only for handlers that send. */
+    /** Required only if handlers call `send`. */
     readonly outbox?: Outbox<Transaction>;
     readonly dedup?: Partial<Options<typeof dedupOptions>>;
   };
 
 /**
- * In order and once: what a handler writes, its message's record and the stream's position are one commit, for up to `commitEvery` numbers that follow
- * each other. A process that dies at any instant leaves all of it or nothing, so the effect of each number is there exactly once; the handler's code
- * may run more than once. It reads before it writes, as in `createInbox`; a message without a stream goes through that.
+ * Ordered, exactly-once effects: a handler's writes, the message's dedup record and the stream's cursor commit together, for up to `commitEvery`
+ * consecutive messages. A crash leaves all of it or nothing; the handler's code may run more than once. Handlers read before they write, as in
+ * `createInbox`, which also handles messages without a stream.
  *
  * ```ts
  * const transactions = firestoreFifoTransactions(db, system.clock);
@@ -47,13 +48,13 @@ export function createInboxFifo<Transaction>(
   checkParts('createInboxFifo', parts, { ...fifoNeeds, inbox: 'inbox' });
   const { consumer, outbox } = parts;
   const { maxResultBytes, ...options } = readOptions(dedupOptions, parts.dedup);
-  // The runs of a number are counted by its stream.
+  // The cursor counts attempts, so the dedup record does not.
   const claimOf = createClaims(parts, { ...options, maxAttempts: 0 });
   const outcomeParts: OutcomeParts = { consumer, telemetry: telemetry(parts), maxResultBytes };
   const withRun = fifoWith(parts);
   const alone = createInbox({ ...parts, store: parts.inbox, options: parts.dedup ?? {} });
 
-  /** None for a message without a key: that is told when its turn has come. */
+  /** Empty for a message without a key: that error is reported when the message has its turn. */
   const recordIdsOf = (message: Message, round: number | undefined): string[] => {
     try {
       return [recordIdOf(consumerScope(consumer), hash(dedupKeyOf(message, parts.keyOf)), round)];
@@ -64,58 +65,51 @@ export function createInboxFifo<Transaction>(
 
   const once =
     (handle: Handler<InboxContext<Transaction>>): Once<Transaction> =>
-    (step, failed, following, standIn) =>
-    async (message, context) => {
+    (following, standIn) =>
+    async (inStep, message, context) => {
       const { documentId, keyHash, claim } = claimOf(claimedBy(message, parts), context.round);
-      const marker = await step.marker(documentId, () => following().flatMap((one) => recordIdsOf(one, context.round)));
-      const decision = decideInbox(marker, claim);
-      if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
-      // Of this very run it cannot be: that would have moved the cursor too.
-      if (decision.kind === 'committed') throw new Error(`the record ${documentId} is of this run, and the cursor is not`);
-      if (decision.kind !== 'run') return verdictOfOutcome(outcomeParts, decision, { documentId, keyHash, claim, message, context });
-      const idempotencyKey = effectKeyOf(decision.write);
-      const { send, write } = sendingOf({ consumer, ...(outbox && { outbox }) }, step.transaction, idempotencyKey);
-      const own = { ...context, idempotencyKey, transaction: step.transaction, send };
-      try {
-        const verdict = verdictOf(await handle(message, own));
+      let hasRun = false;
+      const run = inStep(async (step, keep) => {
+        const marker = await step.marker(documentId, () => following().flatMap((one) => recordIdsOf(one, context.round)));
+        const decision = decideInbox(marker, claim);
+        if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
+        // A commit of this run would have moved the cursor too.
+        if (decision.kind === 'committed') throw new Error(`the record ${documentId} is of this run, and the cursor is not`);
+        if (decision.kind !== 'run') return verdictOfOutcome(outcomeParts, decision, { documentId, keyHash, claim, message, context });
+        const idempotencyKey = effectKeyOf(decision.write);
+        const { send, write } = sendingOf({ consumer, ...(outbox && { outbox }) }, step.transaction, idempotencyKey);
+        hasRun = true;
+        const verdict = verdictOf(await handle(message, { ...context, idempotencyKey, transaction: step.transaction, send }));
         if (verdict.kind !== 'ack') return verdict;
         await write();
-        if (standIn && !marker && isNumberedOnce(message, claim.key)) standIn();
-        else step.mark(documentId, decision.write, claim.ttlMs);
-        if (!step.isStale()) step.keep();
+        const needsNoMarker = standIn && !marker && isNumberedOnce(message, claim.key);
+        if (!needsNoMarker) await step.mark(documentId, decision.write, claim.ttlMs);
+        await keep();
+        if (needsNoMarker) standIn();
         return verdict;
-      } catch (error) {
-        const attempt = decideAttempt(marker, claim, { ...keptFailureOf(error), failedAtMs: parts.system.clock.nowMs() });
-        if (attempt.kind === 'count') failed.mark(documentId, attempt.write, claim.ttlMs);
-        if (!step.isStale()) failed.keep();
-        throw error;
-      }
+      });
+      return run.catch((error: unknown) => {
+        if (!hasRun) throw error;
+        return inStep(async (step, keep) => {
+          // Read again: the rollback may have released the marker's lock.
+          const marker = await step.marker(documentId);
+          const attempt = decideAttempt(marker, claim, { ...keptFailureOf(error), failedAtMs: parts.system.clock.nowMs() });
+          if (attempt.kind === 'count') await step.mark(documentId, attempt.write, claim.ttlMs);
+          await keep();
+          throw error;
+        });
+      });
     };
 
   return (handle) => withRun((layer) => createRunBy(layer, createInboxCommit(layer, parts.transactions, once(handle))), alone(handle));
 }
 
-/** The user's handler for one number, which runs unless its message is done already. It keeps `step` where it has succeeded, and else `failed`. */
-type Once<Transaction> = (
-  step: Step<Transaction>,
-  failed: Step<Transaction>,
-  following: () => readonly Message[],
-  standIn: StandIn | undefined,
-) => Handler;
-
-/** What a handler says by what was not so is void: neither its failure nor its dead letter counts. */
-const unlessStale =
-  <Transaction>(step: Step<Transaction>, handle: Handler): Handler =>
-  async (message, context) => {
-    const [end] = await Promise.allSettled([handle(message, context)]);
-    if (step.isStale()) return nack('inProgress');
-    if (end.status === 'rejected') throw end.reason;
-    return end.value;
-  };
+/** Runs the user's handler in a step, unless the message is a duplicate. A failure is recorded in a second step. */
+type Once<Transaction> = (following: () => readonly Message[], standIn: StandIn | undefined) => StepHandler<Transaction>;
 
 /**
- * One transaction for each group: what its handlers write, the records of their messages and the cursor are committed together or not at all. It is
- * tried again where another transaction won. The answer of a commit may be lost, so the cursor is read after it: it says whether this one is there.
+ * Commits each group in one transaction: the handlers' writes, their dedup records and the cursor. It retries if another transaction won. The
+ * response to a commit may be lost, so the cursor is read afterwards to find out whether the commit was applied.
  */
 function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTransactions<Transaction>, once: Once<Transaction>): Commit {
   const perform = createPerform(layer);
@@ -130,13 +124,11 @@ function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTran
       const work = async (steps: Steps<Transaction>): Promise<CursorWrite> => {
         let begun = 0;
         const performed = await performGroup(group, async (item, head) => {
-          const step = steps.begin();
-          // As many as have run, four times over: where each handler reads what the one before wrote, groups end early and little is read in vain.
+          // Prefetch four markers for each message run so far. If handlers read each other's writes, groups end early and few reads are wasted.
           const length = Math.min(4 * begun, group.size - ++begun);
           const following = () => Array.from({ length }, (_, n) => group.peek({ ...item.place, seq: item.place.seq + 1 + n }) ?? []).flat();
-          const handler = unlessStale(step, once(step, steps.begin(), following, group.turnOf(item)?.standIn));
-          const end = await perform(handler, item, head, group.begin(item));
-          return step.isStale() ? undefined : end;
+          const handler = once(following, group.turnOf(item)?.standIn);
+          return performInSteps(steps, handler, (handle) => perform(handle, item, head, group.begin(item)));
         });
         const { end, change, unpark, park } = await planCommit(layer, group, performed);
         const lock = await lease.lock();
@@ -153,7 +145,7 @@ function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTran
         continue;
       }
       const { end, cursor, lock } = written;
-      // The stream is free, so the next run may have written the cursor already.
+      // The commit released the stream, so the next run may have overwritten the cursor already.
       if (answer === 'committed' && !end.isHeld) {
         lock.release({ record: cursor, version: lock.version });
         return end;
@@ -174,9 +166,9 @@ function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTran
         return end;
       }
       if (found?.record.runId !== lock.record.runId) throw lost();
-      // Where a renewal that landed late has refused the commit, no write of a handler is to blame: it is tried again.
+      // If the version has changed, a late lease renewal failed the commit. No handler is at fault, so the group is retried.
       if (failure && found.version === lock.version) {
-        // Firestore does not say which number's write it refused: they are tried again one by one.
+        // Firestore does not say which message's write it refused, so the messages are retried one at a time.
         if (end.passed.length > 1 && verdictOfError(failure.error).reason === 'failed') return undefined;
         throw failure.error;
       }

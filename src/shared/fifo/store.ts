@@ -3,18 +3,18 @@ import type { RecordStore, Stored, Version } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { Cursor } from './cursor.ts';
 
-/** A number of one consumer's stream. */
+/** A sequence number in one consumer's stream. */
 export type Place = { readonly consumer: string; readonly stream: string; readonly epoch: number; readonly seq: number };
 
 export type ParkReason = 'early' | 'busy' | 'blocked' | 'epoch' | 'start';
 
-/** A message that waits for its turn, acked (**wire**). */
+/** An acked message that is stored until its turn (**wire**). */
 export type Parked = Place & {
-  /** Format. */
+  /** Format version. */
   readonly v?: 1;
   readonly reason: ParkReason;
   readonly parkedAtMs: number;
-  /** When a sweep looks whether it was forgotten. */
+  /** When a sweep checks whether the message was left behind. */
   readonly dueAtMs: number;
   readonly message: Message;
 };
@@ -25,38 +25,38 @@ export type Seen = {
   readonly parkedVersion?: Version | undefined;
 };
 
-/** Cursors, and beside them the messages that wait for their turn. */
+/** Stream cursors and parked messages. */
 export interface FifoStore extends RecordStore<Cursor> {
   /**
-   * Stores a message until its turn; one that is there stays as it is.
-   * @returns what was there
+   * Stores a message until its turn. A message that is already parked at the place is kept.
+   * @returns the message that was already parked
    * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE
    */
   park(parked: Parked): Promise<Message | undefined>;
-  /** Removes a message whose number is done; one that is not there is fine. With `seen` only if nobody has written or parked it since. */
+  /** Removes a parked message, if there is one. With `seen`, only if it has not been written or parked again since that version. */
   unpark(place: Place, seen?: Version): Promise<void>;
-  /** One snapshot: the cursor, and what is parked at the place, with its version for `unpark`. */
+  /** Reads the cursor and the message parked at the place in one snapshot, with the message's version for `unpark`. */
   look(cursorKey: string, place: Place): Promise<Seen>;
-  /** What is parked from a place on, without a gap, in order of number; of one epoch, at most `limit`. */
+  /** Up to `limit` parked messages of one epoch with consecutive sequence numbers, starting at the place. */
   ahead(place: Place, limit: number): Promise<readonly Message[]>;
-  /** The store of cursors; each `put` also applies these changes to the parked messages, in the same commit. */
+  /** The cursor store, in which each `put` also applies these changes to the parked messages in the same commit. */
   beside(change: { readonly unpark: readonly Place[]; readonly park?: Parked }): RecordStore<Cursor>;
   /**
-   * The streams that a sweep is to look at, after the one given, each by its lowest parked message where that is due: however many a stream has, it
-   * hides no other and costs no more reads. Where none is given, all, from whichever on: sweeps that are cut off and remember nothing so reach each.
+   * The lowest parked message of each stream after `after`, if that message is due. A stream's backlog hides no other stream and costs no extra
+   * reads. Without `after` it lists all streams from an arbitrary start, so that interrupted sweeps that keep no state still reach every stream.
    */
   due(consumer: string, nowMs: number, after?: string): AsyncIterable<Place & Pick<Parked, 'dueAtMs' | 'v'>>;
-  /** The lowest parked number of a stream. */
+  /** The lowest parked sequence number of a stream. */
   lowest(consumer: string, stream: string): Promise<(Place & Pick<Parked, 'parkedAtMs'>) | undefined>;
-  /** Looked at: due again later. */
+  /** Sets when a sweep next checks the parked message. */
   postpone(place: Place, dueAtMs: number): Promise<void>;
   /** How many messages of a stream are parked. */
   waiting(consumer: string, stream: string): Promise<number>;
-  /** The streams of a consumer that stand still, or go to a lane. */
+  /** The streams of a consumer that are blocked or diverted. */
   blockedStreams(consumer: string): Promise<readonly { readonly stream: string; readonly cursor: Stored<Cursor> }[]>;
 }
 
-/** @param sweepAfterMs from now, when a sweep looks whether it was forgotten */
+/** @param sweepAfterMs how long until a sweep checks whether the message was left behind */
 export const parkedFor = (place: Place, message: Message, reason: ParkReason, nowMs: number, sweepAfterMs: number): Parked => ({
   ...place,
   v: 1,
@@ -66,40 +66,41 @@ export const parkedFor = (place: Place, message: Message, reason: ParkReason, no
   dueAtMs: nowMs + sweepAfterMs,
 });
 
-/** What a transaction leaves: where the cursor goes, and what leaves the park or comes to it. */
+/** The last writes of a transaction: the new cursor, and the messages to unpark and to park. */
 export type CursorWrite = {
   readonly cursor: Cursor;
-  /** The version that the cursor still has to have. */
+  /** The version that the cursor must still have. */
   readonly expected: Version;
   readonly unpark: readonly Place[];
   readonly park?: Parked;
 };
 
-/**
- * One transaction in which the handlers of several numbers read and write, one step each. What a step writes is kept until the end of
- * all, so the next one may still read.
- */
+/** One transaction for the handlers of consecutive messages, divided into steps. Firestore buffers a step's writes; SQL uses a savepoint. */
 export type Steps<Transaction> = {
-  /** For the next number's handler; nothing of it is written unless the step is kept. */
+  /** Opens a step. The toolkit opens one at a time, awaits `marker` first, and ends the step with `keep` or `discard`. */
   begin(): Step<Transaction>;
 };
 
+/** `mark`, `keep` and `discard` may return a promise, which callers must await. */
 export type Step<Transaction> = {
   readonly transaction: Transaction;
-  /** The dedup record of a message, read in the transaction. Later steps are likely to ask for `following`, which may be read with it. */
+  /** Reads a message's dedup record in the transaction. Later steps will probably ask for `following`, so a store may prefetch those. */
   marker(documentId: string, following?: () => readonly string[]): Promise<Stored<DedupRecord> | undefined>;
   mark(documentId: string, record: DedupRecord, keepMs: number): void;
-  /** It has read what an earlier step is to write, or a read was broken off: it went by what is not so, and belongs into the next transaction. */
+  /** True if a read missed an earlier step's write, or was aborted. The step is then discarded and repeated in the next transaction. */
   isStale(): boolean;
+  /** Makes the step's writes part of the commit. If it throws, `discard` follows. */
   keep(): void;
+  /** Rolls the step back. Not needed where writes are buffered until `keep`. @throws STORE_UNAVAILABLE, which fails the transaction */
+  discard?(): void;
 };
 
-/** Cursors and the user's own documents in one transaction. */
+/** Writes cursors and the user's own data in one transaction. */
 export interface FifoTransactions<Transaction> {
   /**
-   * One try of one transaction: does the work, writes what the kept steps wrote and then the cursor, and commits. The cursor is not read in it: a process that dies would leave it locked for a minute.
-   * @returns `contended` when another transaction won, or a read was broken off: nothing was written
-   * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work, or of a write that was refused
+   * One attempt: runs the work, then commits the kept steps and the cursor. It does not read the cursor, which a crash would leave locked for a minute.
+   * @returns `contended` if another transaction won or a read was aborted; nothing was written
+   * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work, or of a refused write
    */
   transact(cursorKey: string, work: (steps: Steps<Transaction>) => Promise<CursorWrite>): Promise<'committed' | 'contended'>;
 }

@@ -144,12 +144,12 @@ export function refuseTooLarge(message: Unnumbered['message']): void {
     throw new ToolkitError('MESSAGE_TOO_LARGE', `the message takes ${bytes} bytes; an outbox entry holds at most ${messageBytes}`);
 }
 
-/** A stream's counter as it was read, how often the transaction had written it by then, and the messages that need a number. */
+/** A stream's counter as it was read, its `counterWrites` when the read began, and the messages that need a sequence number. */
 type Collected = { readonly state: CounterState; readonly writesBefore: number; readonly fresh: Map<string, Unnumbered> };
 
 /**
- * How often each transaction has written each stream's counter. A transaction does not read its own writes, so two calls that both read a counter
- * before either has written it would assign the same sequence numbers. Counts, not flags: the client reuses the object when it retries.
+ * For each transaction and stream, a count that grows when a write of the counter begins and again when it ends, so it is odd during a write. Two
+ * calls that read a counter before either write has ended would assign the same sequence numbers. Never reset: clients reuse the transaction object.
  */
 const counterWrites = new WeakMap<object, Map<string, number>>();
 
@@ -160,8 +160,8 @@ function counterWritesOf(transaction: unknown): Map<string, number> {
 }
 
 /**
- * What one transaction sends. `add` looks up numbers and keys, and `write` writes all entries, since a transaction reads nothing after its first write.
- * @returns `write` tells every numbered entry by its id, also those that were there before and are left as they are
+ * What one transaction sends. `add` reads counters and keys, and `write` writes all entries, because Firestore allows no read after a write.
+ * @returns `write` returns every numbered entry by its id, including those that existed already and are left unchanged
  */
 export function collectedIn<Transaction>(transaction: Transaction, { streams, system }: OutboxParts<Transaction>, sender = '') {
   const { clock } = inTimeOf(streams, system);
@@ -186,6 +186,17 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
     }
   };
 
+  const append = async (stream: string, { state, writesBefore, fresh }: Collected) => {
+    const numbering = planNumbers(state, [...fresh.values()], { nowMs: clock.nowMs(), handoffMs: 0 });
+    for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
+    writes.set(stream, writesBefore + 1);
+    try {
+      await streams.appendWithin(transaction, stream, { ...numbering, entries: numbering.entries.map(withoutDelayedBody) });
+    } finally {
+      writes.set(stream, writesBefore + 2);
+    }
+  };
+
   return {
     async add(group: readonly Unnumbered[]): Promise<void> {
       const looking: Promise<void>[] = [];
@@ -200,24 +211,24 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
     async write(): Promise<ReadonlyMap<string, Entry>> {
       // A message whose `add` was not awaited is part of the transaction too.
       await Promise.all(looks);
-      for (const [stream, { writesBefore, fresh }] of byStream)
-        if (fresh.size > 0 && (writes.get(stream) ?? 0) !== writesBefore)
+      const changed = [...byStream].filter(([, { fresh }]) => fresh.size > 0);
+      for (const [stream, { state, writesBefore, fresh }] of changed) {
+        if (writesBefore % 2 === 1 || (writes.get(stream) ?? 0) !== writesBefore)
           throw new Error(
             `two concurrent calls in one transaction publish to stream ${JSON.stringify(stream.slice(0, 100))}: pass all its messages to one call, as a list`,
           );
-      for (const [stream, { state, writesBefore, fresh }] of byStream) {
         const group = [...fresh.values()];
-        if (group.length === 0) continue;
         for (const one of group) {
           const conflict = streamConflict(state, group, one);
           if (conflict !== undefined) throw malformed(conflict);
         }
-        const numbering = planNumbers(state, group, { nowMs: clock.nowMs(), handoffMs: 0 });
-        streams.appendWithin(transaction, stream, { ...numbering, entries: numbering.entries.map(withoutDelayedBody) });
-        writes.set(stream, writesBefore + 1);
-        for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
       }
-      for (const [id, entry] of unordered) streams.setWithin(transaction, id, entry);
+      // All writes start in the tick of the checks, so a commit cannot split a call that was not awaited. All end before the caller can roll back.
+      const results = await Promise.allSettled([
+        ...changed.map(([stream, collected]) => append(stream, collected)),
+        ...[...unordered].map(async ([id, entry]) => streams.setWithin(transaction, id, entry)),
+      ]);
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
       return entries;
     },
   };

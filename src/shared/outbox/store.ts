@@ -36,9 +36,12 @@ export interface StreamStore<Transaction = unknown> {
   append(stream: string, numbering: Numbering): Promise<{ counter: Counter; version: Version } | undefined>;
   /** `look` as a read of the transaction. @throws what the transaction throws, RECORD_UNREADABLE */
   lookWithin(transaction: Transaction, stream: string, group: readonly Pick<Unnumbered, 'key'>[]): ReturnType<StreamStore['look']>;
-  /** `append` as writes of the transaction, after which it reads no more. Entries are due from the commit on. */
+  /**
+   * `append` as writes of the transaction. Entries are due from the commit on. It may return a promise, which callers must await. Calls for
+   * several streams may overlap, as may those of `lookWithin` and `setWithin`.
+   */
   appendWithin(transaction: Transaction, stream: string, numbering: Numbering): void;
-  /** Writes an entry without a stream in the transaction, over one of the same id; due from the commit on. */
+  /** Writes an entry without a stream in the transaction, replacing any of the same id; due from the commit on. It may return a promise too. */
   setWithin(transaction: Transaction, id: string, entry: Entry): void;
   /** Writes marks without a condition but their own. The body goes unless it is to be kept, and the number stays for `keepMs`. */
   markPublished(marks: readonly Mark[], keepMs: number): Promise<void>;

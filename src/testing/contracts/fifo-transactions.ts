@@ -48,7 +48,7 @@ export function fifoTransactionsContract<Transaction>(
       const one = steps.begin();
       await one.marker(id);
       await under.write(one.transaction, id);
-      one.mark(id, dedupRecordOf(id, 1), keepMs);
+      await one.mark(id, dedupRecordOf(id, 1), keepMs);
       return one;
     };
     const parked = async (seq: number) => (await under.store.look(key, { ...place, seq })).parked !== undefined;
@@ -66,7 +66,7 @@ export function fifoTransactionsContract<Transaction>(
     const transacted = await transactions.transact(key, async (steps) => {
       for (const id of ids) {
         const one = await step(steps, id);
-        if (!id.endsWith('left')) one.keep();
+        await (id.endsWith('left') ? one.discard?.() : one.keep());
       }
       return done;
     });
@@ -77,7 +77,11 @@ export function fifoTransactionsContract<Transaction>(
     assert.deepEqual([await parked(8), await parked(9)], [false, true]);
     const marks: (string | undefined)[] = [];
     await transactions.transact(key, async (steps) => {
-      for (const id of ids) marks.push((await steps.begin().marker(id))?.record.runId);
+      for (const id of ids) {
+        const one = steps.begin();
+        marks.push((await one.marker(id))?.record.runId);
+        await one.discard?.();
+      }
       return { cursor: cursorOf(3), expected: version, unpark: [] };
     });
     assert.deepEqual(marks, [ids[0], ids[1], undefined]);
@@ -87,7 +91,7 @@ export function fifoTransactionsContract<Transaction>(
     const { transactions, store, consumer, key, done, step, assertUntouched } = await begin();
     const id = `${consumer}~late`;
     const transacting = transactions.transact(key, async (steps) => {
-      (await step(steps, id)).keep();
+      await (await step(steps, id)).keep();
       const other = written(await store.put(cursorKeyOf(consumer, 'other'), cursorOf(1), 'absent', 'forever'));
       return { ...done, expected: other };
     });
@@ -99,7 +103,7 @@ export function fifoTransactionsContract<Transaction>(
     const { transactions, consumer, key, step, assertUntouched } = await begin();
     const [id, error] = [`${consumer}~failing`, new Error('the work fails')];
     const transacting = transactions.transact(key, async (steps) => {
-      (await step(steps, id)).keep();
+      await (await step(steps, id)).keep();
       throw error;
     });
     await assert.rejects(transacting, (thrown) => thrown === error);
@@ -112,10 +116,11 @@ export function fifoTransactionsContract<Transaction>(
     await transactions.transact(key, async (steps) => {
       const first = await step(steps, id);
       assert.equal(first.isStale(), false);
-      first.keep();
+      await first.keep();
       const second = steps.begin();
       const marker = await second.marker(id);
-      assert.ok(marker?.record.runId === id || second.isStale(), 'it goes by what is no more, and does not tell so');
+      assert.ok(marker?.record.runId === id || second.isStale(), 'the step missed an earlier write and is not stale');
+      await second.discard?.();
       return done;
     });
   });

@@ -56,7 +56,7 @@ export function streamStoreContract<Transaction>(
   const unordered = async (keys: readonly string[]) => {
     const { streams, transact } = await open();
     await transact(async (transaction) => {
-      for (const key of keys) streams.setWithin(transaction, unorderedIdOf({ topic: 't', key }, 'a'), unorderedOf(key));
+      for (const key of keys) await streams.setWithin(transaction, unorderedIdOf({ topic: 't', key }, 'a'), unorderedOf(key));
     });
     for (const pending of await streams.dueUnordered(endOfTimeMs, 10))
       await streams.note(pending, { attempts: 0, nextAttemptAtMs: 1_000 * (1 + keys.indexOf(pending.entry.key)) });
@@ -183,7 +183,7 @@ export function streamStoreContract<Transaction>(
         const { state, entries } = await streams.lookWithin(transaction, 's', [{ key: 'a' }]);
         assert.ok('absentAtMs' in state, 'a transaction that failed has left its counter');
         assert.deepEqual(entries, [undefined]);
-        streams.appendWithin(transaction, 's', numberingOf(['a'], 1, 'absent'));
+        await streams.appendWithin(transaction, 's', numberingOf(['a'], 1, 'absent'));
         if (isFailing) throw new Error('the work fails');
       });
     await assert.rejects(add(true), /the work fails/);

@@ -1,0 +1,76 @@
+import { expect, test } from 'vitest';
+import type { Entry } from '../../../src/shared/outbox/decide.ts';
+import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
+import { gate, manualSystem } from '../../support/manual-system.ts';
+import { type SqlTransaction, sqlDatabase, sqlStreams } from '../../support/sql-like.ts';
+
+const draft = (key: string, stream?: string) => ({ topic: 't', key, data: 'x', ...(stream && { stream }) });
+
+function setUp(streams = sqlStreams) {
+  const db = sqlDatabase();
+  const entries = () => db.rows<Entry>('entry/').map(({ key, seq }) => `${key}:${seq}`);
+  return { db, entries, outbox: createOutbox<SqlTransaction>({ streams, system: manualSystem() }) };
+}
+
+test('add resolves once its asynchronous writes are in the transaction', async () => {
+  const { db, outbox, entries } = setUp();
+  await db.transaction((transaction) => outbox.add(transaction, [draft('a', 's'), draft('b', 's'), draft('c')]));
+  expect(entries().sort()).toEqual(['a:1', 'b:2', 'c:0']);
+});
+
+test('consecutive calls for one stream continue its numbering', async () => {
+  const { db, outbox, entries } = setUp();
+  await db.transaction(async (transaction) => {
+    for (const key of ['a', 'b', 'c']) await outbox.add(transaction, draft(key, 's'));
+  });
+  expect(entries()).toEqual(['a:1', 'b:2', 'c:3']);
+});
+
+test('concurrent calls for one stream are refused', async () => {
+  const { db, outbox } = setUp();
+  const concurrent = db.transaction((transaction) => Promise.all(['a', 'b'].map((key) => outbox.add(transaction, draft(key, 's')))));
+  await expect(concurrent).rejects.toThrow('two concurrent calls');
+});
+
+test.each(['before', 'after'])('a call that reads a counter during a write is refused, if it writes %s that write ends', async (when) => {
+  const { db, outbox, entries } = setUp();
+  const [started, landed] = [gate(), gate()];
+  db.hooks.before = () => {
+    db.hooks.before = () => {};
+    started.open();
+    return landed.opened;
+  };
+  await db.transaction(async (transaction) => {
+    const first = outbox.add(transaction, draft('a', 's'));
+    await started.opened;
+    const second = outbox.within(transaction, 'sender');
+    await second.send(draft('b', 's'));
+    if (when === 'after') await Promise.all([landed.open(), first]);
+    await expect(second.write()).rejects.toThrow('two concurrent calls');
+    await Promise.all([landed.open(), first]);
+  });
+  expect(entries()).toEqual(['a:1']);
+});
+
+test('a failed write fails the call after the other writes have ended, and does not block the stream', async () => {
+  const { db, outbox, entries } = setUp();
+  await db.transaction(async (transaction) => {
+    db.hooks.before = (statement) => statement === 'counter/s' && Promise.reject(new Error('refused'));
+    await expect(outbox.add(transaction, [draft('a', 's'), draft('b', 't'), draft('c', 't')])).rejects.toThrow('refused');
+    db.hooks.before = () => {};
+    await outbox.add(transaction, [draft('d', 's'), draft('e', 't')]);
+  });
+  expect(entries().sort()).toEqual(['b:1', 'c:2', 'd:1', 'e:3']);
+});
+
+test('a buffering store gets all writes of a call in one tick, so a commit cannot split a call that is not awaited', async () => {
+  let writes = 0;
+  const seenNextTick: number[] = [];
+  const buffer = () => {
+    writes += 1;
+    queueMicrotask(() => seenNextTick.push(writes));
+  };
+  const { db, outbox } = setUp({ ...sqlStreams, appendWithin: buffer, setWithin: buffer });
+  await db.transaction((transaction) => outbox.add(transaction, [draft('a', 's'), draft('b', 't'), draft('c'), draft('d')]));
+  expect(seenNextTick).toEqual([4, 4, 4, 4]);
+});
