@@ -1,5 +1,5 @@
-import { parseArgs } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
+import type { Invocation } from '../src/cli/common/invocation.ts';
 import { type FaultRule, seededRandom } from '../src/emulator/core/faults.ts';
 import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { pubsubPublisher } from '../src/shared/google/pubsub.ts';
@@ -17,8 +17,8 @@ const pollMs = 200;
 const scheduleEveryMs = 2_000;
 
 /** Resolves to the exit code: 0 when nothing was lost, doubled, out of order or early. */
-export async function runDemo(args: string[]): Promise<number> {
-  const { keep, ...options } = { ...readArgs(args), official: readOfficial(process.env.EMULATORS) };
+export async function runDemo({ flags }: Invocation<'demo'>): Promise<number> {
+  const { keep, ...options } = { ...readFlags(flags), official: readOfficial(process.env.EMULATORS) };
   // A signal alone would end this process without its exit hook, and leave the others behind; npm hands on a second one.
   process.on('SIGINT', () => process.exit(130)).on('SIGTERM', () => process.exit(143));
   const startedAtMs = performance.now();
@@ -167,17 +167,8 @@ function readOfficial(emulators = 'embedded'): boolean {
   return emulators === 'official';
 }
 
-function readArgs(args: string[]) {
-  const { values } = parseArgs({
-    args,
-    options: {
-      seed: { type: 'string', default: '1' },
-      chaos: { type: 'string', default: '0.5' },
-      rounds: { type: 'string', default: '1' },
-      keep: { type: 'boolean', default: false },
-      without: { type: 'string' },
-    },
-  });
+function readFlags(flags: Invocation<'demo'>['flags']) {
+  const values = { ...flags, seed: flags.seed ?? '1', chaos: flags.chaos ?? '0.5', rounds: flags.rounds ?? '1' };
   const number = (name: 'seed' | 'chaos' | 'rounds', min: number, max: number, whole: boolean) => {
     const value = Number(values[name]);
     if (!(value >= min && value <= max) || (whole && !Number.isInteger(value)))

@@ -1,10 +1,11 @@
 import { script } from '@bomb.sh/tab';
 import { UsageError } from './common/failure.ts';
+import type { Invocation } from './common/invocation.ts';
 
 const shells = ['bash', 'zsh', 'fish', 'powershell'];
 
-/** Prints the script by which a shell asks this command, at each press of the tab key, what may come next. */
-export function runCompletion([shell = '']: readonly string[]): void {
+/** Prints the shell's completion script, which calls `pubsub-toolkit complete` at each press of the tab key. */
+export function runCompletion({ operands: [shell = ''] }: Invocation<'completion'>): void {
   if (!shells.includes(shell)) throw new UsageError(`"${shell}" is no shell that it knows; it must be one of ${shells.join(', ')}`);
   script(shell, 'pubsub-toolkit', 'pubsub-toolkit');
 }

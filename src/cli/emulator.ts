@@ -1,61 +1,66 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
 import { startEmulator } from '../console/emulator.ts';
 import { checkRules, type FaultRule } from '../emulator/core/faults.ts';
 import { manualTime } from '../emulator/core/time.ts';
 import { checkIndexes } from '../emulator/firestore/index-definitions.ts';
 import { savedJson } from '../emulator/saved-json.ts';
 import type { EmulatorOptions } from '../emulator/server.ts';
-import { bare } from '../shared/core/options.ts';
-import { emulatorEnvFlags, emulatorFlags } from './common/definitions.ts';
+import { bare, type Environment } from '../shared/core/options.ts';
 import { UsageError } from './common/failure.ts';
+import type { Invocation } from './common/invocation.ts';
 import { quoted } from './common/quoted.ts';
 import { returnMemoryWhenIdle } from './idle-memory.ts';
 
-/** Beside the data: how to reach the emulator that uses it. */
+type Variables = Readonly<Record<string, string>>;
+
+/** A file in the data folder with the addresses of the emulator that uses the folder. */
 const addressFile = 'env.json';
 
 /** Runs the emulator until SIGTERM, SIGINT or `POST /shutdown`; prints how to reach it once it is ready. */
-export async function runEmulator(args: string[]): Promise<void> {
-  if (args[0] === 'env') return printEnvironment(args.slice(1));
-  const { values } = parseArgs({ args, options: emulatorFlags });
-  const seed = values.seed === undefined ? Math.floor(Math.random() * 2 ** 32) : whole('--seed', values.seed, 2 ** 32 - 1);
-  const dataDir = values['data-dir'];
-  const appEngineUrl = values['app-engine-url'];
+export async function runEmulator(
+  { verb, operands, flags }: Invocation<'emulator'>,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<void> {
+  if (operands.length > 0) throw new UsageError(`Unexpected argument '${operands[0]}'. This command does not take positional arguments`);
+  if (verb === 'env') return print(exportsOf(variablesOf(flags), environment));
+  const seed = flags.seed === undefined ? Math.floor(Math.random() * 2 ** 32) : whole('--seed', flags.seed, 2 ** 32 - 1);
+  const dataDir = flags['data-dir'];
+  const appEngineUrl = flags['app-engine-url'];
   const options: EmulatorOptions = {
-    host: bare(values.host),
+    host: bare(flags.host),
     ports: {
-      pubsub: whole('--pubsub-port', values['pubsub-port'], 65_535),
-      firestore: whole('--firestore-port', values['firestore-port'], 65_535),
-      tasks: whole('--tasks-port', values['tasks-port'], 65_535),
+      pubsub: whole('--pubsub-port', flags['pubsub-port'], 65_535),
+      firestore: whole('--firestore-port', flags['firestore-port'], 65_535),
+      tasks: whole('--tasks-port', flags['tasks-port'], 65_535),
     },
-    faults: { seed, rules: values.faults === undefined ? [] : readRules(values.faults) },
-    pubsub: { ordering: oneOf('--ordering', values.ordering, ['batch', 'strict']) },
-    ...(oneOf('--time', values.time, ['real', 'manual']) === 'manual' && { time: manualTime(Date.now()) }),
-    ...(values['firestore-indexes'] !== undefined && {
-      firestore: { indexes: checkIndexes(readJson('--firestore-indexes', values['firestore-indexes'])) },
+    faults: { seed, rules: flags.faults === undefined ? [] : readRules(flags.faults) },
+    pubsub: { ordering: oneOf('--ordering', flags.ordering, ['batch', 'strict']) },
+    ...(oneOf('--time', flags.time, ['real', 'manual']) === 'manual' && { time: manualTime(Date.now()) }),
+    ...(flags['firestore-indexes'] !== undefined && {
+      firestore: { indexes: checkIndexes(readJson('--firestore-indexes', flags['firestore-indexes'])) },
     }),
     ...(appEngineUrl !== undefined && { appEngineUrl }),
     ...(dataDir !== undefined && { dataDir }),
-    ...(values['allow-host'] && { allowedHosts: values['allow-host'] }),
+    allowedHosts: flags['allow-host'],
   };
   const emulator = await startEmulator(options);
-  // What goes wrong in it is told by `closed`.
+  // `closed` reports a failure to close.
   const stop = () => void emulator.close().catch(() => {});
   process.once('SIGTERM', stop);
   process.once('SIGINT', stop);
   if (dataDir !== undefined) writeFileSync(join(dataDir, addressFile), JSON.stringify(emulator.env));
-  if (values.json) {
+  if (flags.json) {
     const { pubsub, firestore, tasks, appEngine } = emulator;
     const addresses = { pubsub: pubsub.address, firestore: firestore.address, tasks: tasks.address };
     console.error(`faults: seed ${seed}`);
-    console.log(JSON.stringify({ ...addresses, ...(appEngine && { appEngine: appEngine.url }) }));
+    print(JSON.stringify({ ...addresses, ...(appEngine && { appEngine: appEngine.url }) }));
   } else {
-    printExports(emulator.env);
-    console.log(`# web console: http://${emulator.pubsub.address}/console/`);
-    console.log(`# faults: seed ${seed}; http://${emulator.tasks.address}/faults`);
-    if (emulator.appEngine) console.log(`# the App Engine app, as outsiders reach it: ${emulator.appEngine.url}`);
+    print(exportsOf(emulator.env, environment));
+    print(`# web console: http://${emulator.pubsub.address}/console/`);
+    print(`# faults: seed ${seed}; http://${emulator.tasks.address}/faults`);
+    if (emulator.appEngine) print(`# the App Engine app, as outsiders reach it: ${emulator.appEngine.url}`);
   }
   returnMemoryWhenIdle();
   await emulator.closed;
@@ -63,29 +68,28 @@ export async function runEmulator(args: string[]): Promise<void> {
 }
 
 /** The variables of the emulator on the given ports, or of the one that uses the data folder; as `gcloud beta emulators … env-init`. */
-function printEnvironment(args: string[]): void {
-  const { values } = parseArgs({ args, options: emulatorEnvFlags });
-  const folder = values['data-dir'];
+function variablesOf(flags: Invocation<'emulator'>['flags']): Variables {
+  const folder = flags['data-dir'];
   if (folder === undefined) {
-    printExports({
-      PUBSUB_EMULATOR_HOST: `127.0.0.1:${whole('--pubsub-port', values['pubsub-port'], 65_535)}`,
-      FIRESTORE_EMULATOR_HOST: `127.0.0.1:${whole('--firestore-port', values['firestore-port'], 65_535)}`,
-      CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${whole('--tasks-port', values['tasks-port'], 65_535)}`,
+    return {
+      PUBSUB_EMULATOR_HOST: `127.0.0.1:${whole('--pubsub-port', flags['pubsub-port'], 65_535)}`,
+      FIRESTORE_EMULATOR_HOST: `127.0.0.1:${whole('--firestore-port', flags['firestore-port'], 65_535)}`,
+      CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${whole('--tasks-port', flags['tasks-port'], 65_535)}`,
       METADATA_SERVER_DETECTION: 'none',
-    });
-    return;
+    };
   }
   const file = join(folder, addressFile);
   if (!existsSync(file)) throw new UsageError(`no emulator has used the data folder ${folder}`);
-  printExports(readJson('--data-dir', file) as Record<string, string>);
+  return readJson('--data-dir', file) as Variables;
 }
 
-/** The project is the emulator's to give where the shell has none: it takes any. */
+/** Exported if the shell sets no project; the emulator accepts any project id. */
 const defaultProject = 'local';
 
-function printExports(env: Readonly<Record<string, string>>): void {
-  const project = bare(process.env.GOOGLE_CLOUD_PROJECT ?? '') || defaultProject;
-  for (const [name, value] of Object.entries({ ...env, GOOGLE_CLOUD_PROJECT: project })) console.log(`export ${name}=${quoted(value)}`);
+function exportsOf(variables: Variables, environment: Environment): string {
+  const project = bare(environment.GOOGLE_CLOUD_PROJECT ?? '') || defaultProject;
+  const all = Object.entries({ ...variables, GOOGLE_CLOUD_PROJECT: project });
+  return all.map(([name, value]) => `export ${name}=${quoted(value)}`).join('\n');
 }
 
 function readRules(file: string): readonly FaultRule[] {

@@ -1,4 +1,3 @@
-import { parseArgs } from 'node:util';
 import { PubSub } from '@google-cloud/pubsub';
 import { bringer } from '../runtime/bring.ts';
 import { connectFirestore, pubsubEmulatorIn } from '../runtime/clients.ts';
@@ -12,19 +11,16 @@ import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
 import { keepalive } from '../shared/google/grpc.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
-import { fifoFlags as flags } from './common/definitions.ts';
 import { UsageError } from './common/failure.ts';
+import type { Invocation } from './common/invocation.ts';
 
-type Values = ReturnType<typeof parseArgs<{ options: typeof flags }>>['values'];
-
-/** Shows and changes where a consumer stands in its streams; resolves to the exit code, which is 1 where a command was refused. */
-export async function runFifo(args: string[], environment: Environment = process.env, print = console.log): Promise<number> {
-  const { values, positionals } = parseArgs({ args, options: flags, allowPositionals: true });
-  const [verb = '', stream = '', ...more] = positionals;
-  const act = checkedVerb(verb, stream, more, values);
-  const topic = values['dead-letter-topic'] ?? bare(environment.DEAD_LETTER_TOPIC ?? '');
+/** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
+export async function runFifo(invocation: Invocation<'fifo'>, environment: Environment, print: (line: string) => void): Promise<number> {
+  const { flags } = invocation;
+  const act = checkedVerb(invocation);
+  const topic = flags['dead-letter-topic'] ?? bare(environment.DEAD_LETTER_TOPIC ?? '');
   if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is no name of a topic`);
-  const settings = readSettings('fifoCommand', { ...environment, ...(values.consumer !== undefined && { CONSUMER: values.consumer }) });
+  const settings = readSettings('fifoCommand', { ...environment, ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }) });
   const db = await connectFirestore(settings, { environment });
   const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive, ...pubsubEmulatorIn(environment) });
   try {
@@ -35,16 +31,16 @@ export async function runFifo(args: string[], environment: Environment = process
     const bring = bringer({ pubsub, publisher });
     const answer = await act(createFifoCommands({ consumer: settings.CONSUMER, store, system, log, deadLetters, bring }));
     if ('kind' in answer && answer.kind === 'refused') {
-      print(values.json ? JSON.stringify({ fifo: { refused: answer.reason } }) : `refused: ${answer.reason}`);
+      print(flags.json ? JSON.stringify({ fifo: { refused: answer.reason } }) : `refused: ${answer.reason}`);
       return 1;
     }
     const streams = Array.isArray(answer)
       ? answer
       : ['kind' in answer ? (answer as Extract<CommandOutcome, { kind: 'done' }>).status : answer];
     const inLane = 'kind' in answer && 'inLane' in answer ? answer.inLane : undefined;
-    if (values.json) print(JSON.stringify({ fifo: { streams, ...(inLane && { inLane }) } }));
+    if (flags.json) print(JSON.stringify({ fifo: { streams, ...(inLane && { inLane }) } }));
     else for (const line of linesOf(streams as readonly StreamStatus[])) print(line);
-    if (inLane && !values.json) print(`numbers ${inLane.from} to ${inLane.to} went to ${inLane.topic}, and are not handled here`);
+    if (inLane && !flags.json) print(`numbers ${inLane.from} to ${inLane.to} went to ${inLane.topic}, and are not handled here`);
     return 0;
   } finally {
     await Promise.all([db.terminate(), pubsub.close()]);
@@ -53,15 +49,14 @@ export async function runFifo(args: string[], environment: Environment = process
 
 type Answer = StreamStatus | CommandOutcome | readonly StreamStatus[];
 
-function checkedVerb(verb: string, stream: string, more: readonly string[], values: Values): (commands: FifoCommands) => Promise<Answer> {
-  if (more.length > 0) throw new UsageError(`"${more[0]}" is one word too many; a command takes one stream`);
+function checkedVerb({ verb, operands, flags }: Invocation<'fifo'>): (commands: FifoCommands) => Promise<Answer> {
+  const [stream = '', extra] = operands;
+  if (extra !== undefined) throw new UsageError(`"${extra}" is one word too many; a command takes one stream`);
   if (verb === 'blocked') return (commands) => commands.blocked();
-  const verbs = ['status', 'skip', 'resume', 'reset', 'replay'];
-  if (!verbs.includes(verb)) throw new UsageError(`"${verb}" is no command; it must be one of blocked, ${verbs.join(', ')}`);
   if (stream === '') throw new UsageError(`${verb} needs a stream`);
-  const how = { force: values.force };
+  const how = { force: flags.force };
   const number = (flag: 'number' | 'from' | 'to' | 'epoch', least: number): number | undefined => {
-    const text = values[flag];
+    const text = flags[flag];
     if (text === undefined) return undefined;
     const value = /^(0|[1-9]\d{0,15})$/.test(text) ? Number(text) : Number.NaN;
     if (!Number.isSafeInteger(value) || value < least)

@@ -1,4 +1,3 @@
-import { parseArgs } from 'node:util';
 import { connectFirestore, connectPublisher } from '../runtime/clients.ts';
 import { lineLog } from '../runtime/log.ts';
 import { readSettings } from '../runtime/settings.ts';
@@ -9,7 +8,7 @@ import { firestoreStreamStore } from '../shared/firestore/streams.ts';
 import type { RelayLease } from '../shared/outbox/decide.ts';
 import { outboxOptions } from '../shared/outbox/options.ts';
 import { createRelay, type RelayPass, startRelay } from '../shared/outbox/relay.ts';
-import { relayFlags as flags } from './common/definitions.ts';
+import type { Invocation } from './common/invocation.ts';
 
 /** The client opens a listen a moment after it was asked to. Where it is closed before that, it throws an error that no caller can catch. */
 const listenOpensMs = 50;
@@ -20,8 +19,11 @@ const listenOpensMs = 50;
  *
  * @returns the exit code: 1 where `--once` left something that it could not publish
  */
-export async function runRelay(args: string[], environment: Environment = process.env, print = console.log): Promise<number> {
-  const { once, json } = parseArgs({ args, options: flags }).values;
+export async function runRelay(
+  { flags: { once, json } }: Invocation<'relay'>,
+  environment: Environment,
+  print: (line: string) => void,
+): Promise<number> {
   const settings = readSettings('relay', environment);
   const options = readOptions(outboxOptions, {}, environment);
   const log = lineLog((line) => process.stderr.write(line), 'warn', settings.GOOGLE_CLOUD_PROJECT);

@@ -6,9 +6,8 @@ import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freePort, untilAnswers } from '../../demo/processes.ts';
-import { runDelay } from '../../src/cli/delay/command.ts';
-import { runDoctor } from '../../src/cli/doctor/command.ts';
 import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
+import { runCli } from '../../src/cli/program.ts';
 import { type ManualTime, manualTime } from '../../src/emulator/core/time.ts';
 import { calendar } from '../../src/shared/calendar.ts';
 import { createDelays } from '../../src/shared/delay/client.ts';
@@ -65,7 +64,7 @@ afterAll(async () => {
 /** The command in this process, which is quicker: its exit code, and each line. */
 async function printed(args: readonly string[], more: Record<string, string> = {}) {
   const lines: string[] = [];
-  const code = await runDelay([...args], { ...env, ...more }, (line: string) => void lines.push(line));
+  const code = await runCli(['delay', ...args], { ...env, ...more }, (line: string) => void lines.push(line));
   return [code, ...lines] as const;
 }
 
@@ -188,7 +187,7 @@ describe('pubsub-toolkit delay', () => {
     await time.advance(12 * minute);
     const overdue = async () => {
       const lines: string[] = [];
-      await runDoctor(['--json'], env, (line: string) => void lines.push(line));
+      await runCli(['doctor', '--json'], env, (line: string) => void lines.push(line));
       const { findings }: Diagnosis = JSON.parse(lines.join()).doctor;
       return findings.flatMap(({ what, command }) => (what === 'delayed messages' ? [command] : []));
     };

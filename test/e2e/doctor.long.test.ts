@@ -11,8 +11,8 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { runDoctor } from '../../src/cli/doctor/command.ts';
 import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
+import { runCli } from '../../src/cli/program.ts';
 import type { Emulator } from '../../src/emulator/server.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
@@ -70,7 +70,7 @@ async function shell(line: string, more: Record<string, string> = {}) {
 /** The command in this process, which is quicker. */
 async function doctor(more: Record<string, string>, ...args: string[]): Promise<Diagnosis & { readonly code: number }> {
   const lines: string[] = [];
-  const code = await runDoctor(['--json', ...args], { ...env, ...more }, (line: string) => void lines.push(line));
+  const code = await runCli(['doctor', '--json', ...args], { ...env, ...more }, (line: string) => void lines.push(line));
   return { code, ...JSON.parse(lines.join()).doctor };
 }
 

@@ -1,7 +1,7 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { runFifo } from '../../src/cli/fifo.ts';
+import { runCli } from '../../src/cli/program.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
@@ -35,7 +35,7 @@ const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c' };
 async function told(...args: string[]): Promise<readonly [number, string]> {
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);
-  return runFifo(args, { ...emulator.env, ...environment }, print).then(
+  return runCli(['fifo', ...args], { ...emulator.env, ...environment }, print).then(
     (code) => [code, lines.join('\n')],
     (error: unknown) => [1, textOf(error)],
   );
@@ -86,8 +86,9 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
 });
 
 test.each([
-  [['status'], 'status needs a stream'],
-  [['halt', 's'], '"halt" is no command; it must be one of blocked, status, skip, resume, reset, replay'],
+  [['status'], "missing required argument 'stream'"],
+  [['status', ''], 'status needs a stream'],
+  [['halt', 's'], "unknown command 'halt'"],
   [['skip', 's'], 'skip needs --number'],
   [['skip', 's', '--number', '007'], '--number is "007"; it must be a whole number from 1'],
   [['replay', 's', '--from', '1e3'], '--from is "1e3"; it must be a whole number from 1'],

@@ -1,7 +1,7 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { runRedrive } from '../../src/cli/redrive/command.ts';
+import { runCli } from '../../src/cli/program.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
@@ -32,8 +32,8 @@ afterAll(async () => {
 /** What the command prints: it ends after the letter that there is, and does not wait for more. */
 async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
-  await runRedrive(
-    ['--subscription', 'dead', '--limit', '1', ...args],
+  await runCli(
+    ['redrive', '--subscription', 'dead', '--limit', '1', ...args],
     { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId },
     (line: string) => void lines.push(line),
   );

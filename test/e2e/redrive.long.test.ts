@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { runRedrive } from '../../src/cli/redrive/command.ts';
+import { runCli } from '../../src/cli/program.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
@@ -41,7 +41,7 @@ const command = (...args: string[]) => runCommand(['redrive', ...args], { ...emu
 /** The command in this process; resolves to what it prints. */
 async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
-  await runRedrive(args, { ...emulator.env, ...environment }, (line: string) => void lines.push(line));
+  await runCli(['redrive', ...args], { ...emulator.env, ...environment }, (line: string) => void lines.push(line));
   return lines;
 }
 
@@ -130,7 +130,7 @@ test.each<[string[], RegExp]>([
   [['--subscription', 'x', '--as', 'keep-old', '--topic', 'a b'], /^--topic is "a b", which is no name of a topic$/],
   [['--subscription', 'x', '--as', 'keep-old', '--store', 'sql'], /^STORE is "sql"; it must be one of firestore, redis, two-tier$/],
   [['--subscription', 'x', '--as', 'keep-old', '--store', 'redis'], /^REDIS_URL is not set; STORE=redis needs it$/],
-  [['--subscription', 'x', '--as', 'keep-old', '--all'], /^Unknown option '--all'/],
+  [['--subscription', 'x', '--as', 'keep-old', '--all'], /^unknown option '--all'/],
 ])('redrive %j is refused with one sentence', async (args, sentence) => {
   await expect(asked(...args)).rejects.toThrow(sentence);
 });

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { runRelay } from '../../src/cli/relay.ts';
+import { runCli } from '../../src/cli/program.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
@@ -95,9 +95,9 @@ describe('pubsub-toolkit relay', () => {
   test.each([
     [[], { GOOGLE_CLOUD_PROJECT: '' }, 'GOOGLE_CLOUD_PROJECT is not set; relay needs it'],
     [[], { OUTBOX_RELAY_POLL_MS: '5' }, 'OUTBOX_RELAY_POLL_MS is "5"; it must be a whole number from 100 to 600000'],
-    [['--twice'], {}, "Unknown option '--twice'"],
+    [['--twice'], {}, "unknown option '--twice'"],
   ])('%j with %j does not start: %s', async (args, env, why) => {
     const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...env };
-    await expect(runRelay([...args], environment, () => {})).rejects.toThrow(why);
+    await expect(runCli(['relay', ...args], environment, () => {})).rejects.toThrow(why);
   });
 });

@@ -1,38 +1,38 @@
-/** A flag as `parseArgs` takes it, and what help and completion say of it. */
+/** A flag's type, and its description for help and completion. */
 export type Flag = {
   readonly type: 'string' | 'boolean';
   readonly multiple?: boolean;
-  readonly default?: string | boolean | string[];
-  /** Stands for the value in help. */
+  readonly default?: string;
+  /** The value's placeholder in help. */
   readonly value?: string;
-  /** The value of a flag that may stand without one. */
+  /** Makes the value optional: the value of the flag when it is given alone. */
   readonly bare?: string;
   readonly about: string;
-  /** What completion offers; the command itself says what it takes. */
+  /** Offered by completion; the command validates the value itself. */
   readonly choices?: readonly string[];
 };
 export type Flags = Readonly<Record<string, Flag>>;
 
-/** The words of a command. */
 export type CommandDefinition = {
   readonly about: string;
-  /** Words that are no flags, as help shows them: `<stream>`. */
-  readonly words?: string;
+  /** Positional arguments in Commander's notation, such as `<stream>`. */
+  readonly operands?: string;
   readonly flags: Flags;
-  /** Flags that are taken too and mean nothing here: help leaves them out. */
-  readonly idle?: readonly string[];
+  /** Flags that are accepted but have no effect here; help omits them. */
+  readonly hidden?: readonly string[];
   readonly notes?: string;
-  /** Each with what it does. */
-  readonly examples: readonly (readonly [line: string, does: string])[];
+  readonly examples: readonly (readonly [line: string, effect: string])[];
   readonly verbs?: Readonly<Record<string, CommandDefinition>>;
-  /** It does nothing without one of them; its flags are those that may stand in front of them. */
+  /** A verb is required; `flags` then lists the flags of all verbs. */
   readonly needsVerb?: true;
-  /** What is told of a command that takes its time; one without it runs until it is stopped, or is done at once. */
-  readonly doing?: string;
+  /** A value may start with a single dash without `=`, as in `--rate -5`. */
+  readonly allowsDashValues?: true;
+  /** The progress text of a slow command. Absent for servers and for commands that finish at once. */
+  readonly activity?: string;
 };
 
-const json = { type: 'boolean', default: false, about: 'one line of JSON, and a failure as {"error":{"code","message"}}' } as const;
-const several = { type: 'string', multiple: true, default: [] as string[] } as const;
+const json = { type: 'boolean', about: 'one line of JSON, and a failure as {"error":{"code","message"}}' } as const;
+const repeatable = { type: 'string', multiple: true } as const;
 
 const portFlags = {
   'pubsub-port': { type: 'string', default: '8085', value: 'N', about: 'port of Pub/Sub; 0 takes any free one' },
@@ -78,14 +78,14 @@ export const emulatorFlags = {
   json: { ...json, about: 'the addresses as one line of JSON' },
 } as const satisfies Flags;
 
-export const emulatorEnvFlags = {
+const emulatorEnvFlags = {
   ...portFlags,
   'data-dir': { ...dataDir, about: 'the variables of the emulator that uses this folder' },
 } as const satisfies Flags;
 
-export const redriveFlags = {
+const redriveFlags = {
   subscription: { type: 'string', value: 'NAME', about: 'the subscription of the dead letters; needed' },
-  list: { type: 'boolean', default: false, about: 'shows them, and decides nothing' },
+  list: { type: 'boolean', about: 'shows them, and decides nothing' },
   as: {
     type: 'string',
     value: 'HOW',
@@ -93,10 +93,10 @@ export const redriveFlags = {
       'accept-new sends their messages again, each to run once: in its stream where it had a number, and in place of what is done under its key. keep-old drops letters about keys: what is done stands',
     choices: ['accept-new', 'keep-old'],
   },
-  reason: { ...several, value: 'R', about: 'only letters with this reason; may be repeated' },
-  source: { ...several, value: 'SUBSCRIPTION', about: 'only letters that come from it; may be repeated' },
-  key: { ...several, value: 'KEY', about: 'only letters with this key; may be repeated' },
-  'message-id': { ...several, value: 'ID', about: 'of a letter, or of the message that it first was; may be repeated' },
+  reason: { ...repeatable, value: 'R', about: 'only letters with this reason; may be repeated' },
+  source: { ...repeatable, value: 'SUBSCRIPTION', about: 'only letters that come from it; may be repeated' },
+  key: { ...repeatable, value: 'KEY', about: 'only letters with this key; may be repeated' },
+  'message-id': { ...repeatable, value: 'ID', about: 'of a letter, or of the message that it first was; may be repeated' },
   'older-than': { type: 'string', value: 'AGE', about: 'since the message was first published, such as 90s, 15m, 2h or 3d' },
   limit: { type: 'string', value: 'N', about: 'how many at most' },
   topic: {
@@ -106,11 +106,11 @@ export const redriveFlags = {
   },
   consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose attempts begin anew, where the letter does not say' },
   store: { type: 'string', value: 'STORE', about: 'or STORE: where the keys are', choices: ['firestore', 'redis', 'two-tier'] },
-  'dry-run': { type: 'boolean', default: false, about: 'prints what would become of each, and changes nothing' },
+  'dry-run': { type: 'boolean', about: 'prints what would become of each, and changes nothing' },
   json: { ...json, about: 'a line of JSON for each letter' },
 } as const satisfies Flags;
 
-export const fifoFlags = {
+const fifoFlags = {
   consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose position in the stream' },
   number: { type: 'string', value: 'N', about: 'the next number, which is passed over; needed' },
   from: { type: 'string', value: 'N', about: 'the first number that is handled again; needed' },
@@ -119,19 +119,18 @@ export const fifoFlags = {
   'dead-letter-topic': { type: 'string', value: 'TOPIC', about: 'or DEAD_LETTER_TOPIC: where the message goes, if it is parked' },
   force: {
     type: 'boolean',
-    default: false,
     about: 'takes the stream from the process that holds it, whose effect may have happened',
   },
   json,
 } as const satisfies Flags;
 
-export const delayFlags = {
+const delayFlags = {
   rate: { type: 'string', value: 'R', about: 'messages a second; needed' },
   queues: { type: 'string', value: 'N', about: 'how many there are' },
   hours: { type: 'string', value: 'N', about: 'how far lateness is looked back, in hours (24)' },
   state: { type: 'string', value: 'STATE', about: 'of the entries (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
   at: { type: 'string', value: 'INSTANT', about: 'by RFC 3339, such as 2026-01-31T09:30:00Z; needed' },
-  json: { type: 'boolean', about: json.about },
+  json,
 } as const satisfies Flags;
 
 export const stores = ['firestore', 'redis', 'two-tier', 'inbox'] as const;
@@ -171,18 +170,18 @@ export const planFlags = {
   early: { type: 'string', value: 'SHARE', about: 'messages that overtake one of their stream (0%)' },
   together: { type: 'string', value: 'SHARE', about: 'messages that come in bursts of their stream (0%)' },
   prices: { type: 'string', value: 'FILE', about: 'JSON that replaces some or all of the list prices' },
-  'show-prices': { type: 'boolean', default: false, about: 'prints the prices as such a file, and no plan' },
+  'show-prices': { type: 'boolean', about: 'prints the prices as such a file, and no plan' },
   json,
 } as const satisfies Flags;
 
-export const relayFlags = {
-  once: { type: 'boolean', default: false, about: 'one pass; exit code 1 where something could not be published' },
+const relayFlags = {
+  once: { type: 'boolean', about: 'one pass; exit code 1 where something could not be published' },
   json: { ...json, about: 'one line of JSON for each pass that did something' },
 } as const satisfies Flags;
 
-export const doctorFlags = {
+const doctorFlags = {
   subscription: {
-    ...several,
+    ...repeatable,
     value: 'NAME',
     about: 'or SUBSCRIPTION: which is looked at; may be repeated. On an emulator all are, where none is named',
   },
@@ -190,7 +189,7 @@ export const doctorFlags = {
   json,
 } as const satisfies Flags;
 
-export const consoleFlags = {
+const consoleFlags = {
   port: { type: 'string', default: '8090', value: 'N', about: '0 takes any free one' },
   host: {
     type: 'string',
@@ -199,9 +198,9 @@ export const consoleFlags = {
     about: 'where it listens; any but loopback needs --allow-host, and --read-only or --iap-audience',
   },
   'allow-host': { type: 'string', multiple: true, value: 'NAME', about: 'a name by which browsers reach it; may be repeated' },
-  'read-only': { type: 'boolean', default: false, about: 'takes all buttons away, also on an emulator' },
-  'allow-actions': { type: 'boolean', default: false, about: 'buttons on Google Cloud too, where it only reads by default' },
-  'no-payloads': { type: 'boolean', default: false, about: 'never shows what is in a message' },
+  'read-only': { type: 'boolean', about: 'takes all buttons away, also on an emulator' },
+  'allow-actions': { type: 'boolean', about: 'buttons on Google Cloud too, where it only reads by default' },
+  'no-payloads': { type: 'boolean', about: 'never shows what is in a message' },
   'iap-audience': {
     type: 'string',
     value: 'AUDIENCE',
@@ -210,8 +209,7 @@ export const consoleFlags = {
   json: { ...json, about: 'the address as one line of JSON' },
 } as const satisfies Flags;
 
-/** Of the flags those that are named. */
-const some = (flags: Flags, ...names: readonly string[]): Flags =>
+const pick = (flags: Flags, ...names: readonly string[]): Flags =>
   Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
 
 const reached = (...names: readonly string[]): string => `Reached by ${names.join(', ')}.`;
@@ -221,17 +219,17 @@ const fifoVerb = (
   about: string,
   own: readonly string[],
   examples: CommandDefinition['examples'],
-  words = '<stream>',
+  operands = '<stream>',
 ): CommandDefinition => {
   const shown = ['consumer', ...own, 'json'];
   return {
     about,
-    words,
+    operands,
     flags: fifoFlags,
-    idle: Object.keys(fifoFlags).filter((name) => !shown.includes(name)),
+    hidden: Object.keys(fifoFlags).filter((name) => !shown.includes(name)),
     notes: `${reached(...database)} Exit code 1: refused, and nothing was changed unless the reason says so.${own.length > 0 ? ' What waits runs with the next sweep, due at once.' : ''}`,
     examples,
-    doing: 'asking Firestore',
+    activity: 'asking Firestore',
   };
 };
 
@@ -240,19 +238,19 @@ const delayVerb = (
   own: readonly string[],
   examples: CommandDefinition['examples'],
   notes: string,
-  words = '',
+  operands = '',
 ): CommandDefinition => ({
   about,
-  words,
-  flags: some(delayFlags, ...own, 'json'),
+  operands,
+  flags: pick(delayFlags, ...own, 'json'),
   notes,
   examples,
-  doing: 'asking Firestore and Cloud Tasks',
+  activity: 'asking Firestore and Cloud Tasks',
 });
 const delayReached = `${reached(...database, 'TASK_QUEUES')}`;
 const delayMakes = `${delayReached} It makes tasks, and so needs RELEASE_SERVICE (default: the default service) or RELEASE_URL.`;
 
-/** Every command, as it is told to people and shells. */
+/** Every command, for parsing, help and completion. */
 export const commands = {
   doctor: {
     about: 'looks at what the toolkit runs on, and says what mends each thing that is wrong',
@@ -264,7 +262,7 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run.`,
       ['pubsub-toolkit doctor --consumer billing --subscription orders', 'a consumer and its subscription'],
       ["pubsub-toolkit doctor --json | jq -r '.doctor.findings[].command'", 'the commands alone'],
     ],
-    doing: 'looking',
+    activity: 'looking',
   },
   emulator: {
     about: 'runs Pub/Sub, Firestore and Cloud Tasks on loopback until SIGTERM',
@@ -316,7 +314,7 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run.`,
       ['pubsub-toolkit redrive --subscription letters --as accept-new --dry-run', 'what would become of each'],
       ['pubsub-toolkit redrive --subscription letters --as accept-new --reason attempts --older-than 15m', 'sends those again'],
     ],
-    doing: 'looking for dead letters',
+    activity: 'looking for dead letters',
   },
   fifo: {
     about: 'shows and changes where a consumer stands in its streams',
@@ -422,6 +420,7 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run.`,
   plan: {
     about: 'what a month costs, which limits are near, and which way of use is cheapest',
     flags: planFlags,
+    allowsDashValues: true,
     notes:
       'Asks no service: an estimate from counted operations and list prices. Exit code 1: a hard limit is exceeded; 2: it could not run.',
     examples: [
@@ -441,7 +440,7 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run.`,
   },
   completion: {
     about: 'prints the script by which a shell completes the words of this command',
-    words: '<shell>',
+    operands: '<shell>',
     flags: {},
     notes: 'The shell is bash, zsh, fish or powershell. The script calls pubsub-toolkit by its name, so that must be found on the PATH.',
     examples: [
@@ -452,3 +451,8 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run.`,
 } as const satisfies Readonly<Record<string, CommandDefinition>>;
 
 export type CommandName = keyof typeof commands;
+
+export function definitionOf(name: string, verb?: string): CommandDefinition | undefined {
+  const command: CommandDefinition | undefined = Object.hasOwn(commands, name) ? commands[name as CommandName] : undefined;
+  return verb === undefined ? command : command?.verbs?.[verb];
+}

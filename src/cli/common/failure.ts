@@ -25,7 +25,7 @@ export function failureOf(error: unknown): Failure {
 
 function codeOf(error: unknown): string {
   const { code, cause } = Object(error) as { readonly code?: unknown; readonly cause?: unknown };
-  if (code === 'USAGE' || /^(commander\.|ERR_PARSE_ARGS_)/.test(String(code))) return 'USAGE';
+  if (code === 'USAGE') return 'USAGE';
   const known = errorCodeOf(error) ?? (typeof code === 'number' ? grpcNames[code] : undefined);
   return known ?? (cause === undefined ? 'FAILED' : codeOf(cause));
 }

@@ -9,6 +9,7 @@ import { system } from '../../shared/core/time.ts';
 import { createDelays } from '../../shared/delay/client.ts';
 import { createRepair } from '../../shared/delay/repair.ts';
 import { createDelayStatus, isOnTime } from '../../shared/delay/status.ts';
+import type { Invocation } from '../common/invocation.ts';
 import { type ConnectedCommand, delayCommandOf } from './input.ts';
 import {
   lineOfCancelled,
@@ -22,23 +23,23 @@ import {
 } from './lines.ts';
 import { planQueues } from './plan.ts';
 
-/** What is told: an object for programs, and the same in lines for people. */
-type Tell = (answer: object, lines: readonly string[]) => void;
+/** Prints a result: the object with `--json`, otherwise the lines. */
+type Report = (answer: object, lines: readonly string[]) => void;
 
 /**
  * Shows and changes what is delayed.
  * @returns the exit code: 1 where something is wrong (a queue stands still, an entry is overdue, a repair failed or has to be asked again, too few
  * queues were given) or the command was refused
  */
-export async function runDelay(args: string[], environment: Environment = process.env, print = console.log): Promise<number> {
-  const command = delayCommandOf(args);
-  const tell: Tell = (answer, lines) => {
+export async function runDelay(invocation: Invocation<'delay'>, environment: Environment, print: (line: string) => void): Promise<number> {
+  const command = delayCommandOf(invocation);
+  const report: Report = (answer, lines) => {
     if (command.json) print(JSON.stringify({ delay: answer }));
     else for (const line of lines) print(line);
   };
   if (command.verb === 'plan') {
     const plan = planQueues(command.perSecond, command.queues);
-    tell(plan, linesOfPlan(plan));
+    report(plan, linesOfPlan(plan));
     return plan.isEnough ? 0 : 1;
   }
   const settings = readSettings('delayCommand', environment);
@@ -47,7 +48,7 @@ export async function runDelay(args: string[], environment: Environment = proces
   const { pubsub, publisher } = await connectPublisher(settings, environment);
   try {
     const log = lineLog((line) => process.stderr.write(line), 'warn', settings.GOOGLE_CLOUD_PROJECT);
-    return await done(command, { ...parts, publisher, calendar, system, log }, tell);
+    return await execute(command, { ...parts, publisher, calendar, system, log }, report);
   } finally {
     await Promise.all([parts.close(), pubsub.close()]);
   }
@@ -65,31 +66,31 @@ function requireRelease(verb: string, { RELEASE_SERVICE, RELEASE_URL }: Settings
 
 type Parts = Parameters<typeof createDelays>[0] & Parameters<typeof createDelayStatus>[0] & Parameters<typeof createRepair>[0];
 
-async function done(command: ConnectedCommand, parts: Parts, tell: Tell): Promise<number> {
+async function execute(command: ConnectedCommand, parts: Parts, report: Report): Promise<number> {
   const delays = createDelays(parts);
   const refused = (id: string, outcome: keyof typeof refusals, line = refusals[outcome](id)) => {
-    tell({ outcome }, [line]);
+    report({ outcome }, [line]);
     return 1;
   };
   switch (command.verb) {
     case 'status': {
       const status = await createDelayStatus(parts)(command.hours);
-      tell(status, linesOfStatus(status));
+      report(status, linesOfStatus(status));
       return isOnTime(status) ? 0 : 1;
     }
     case 'repair': {
       const repaired = await createRepair(parts)();
-      tell(repaired, linesOfRepair(repaired));
+      report(repaired, linesOfRepair(repaired));
       return repaired.failed + repaired.tooNew > 0 ? 1 : 0;
     }
     case 'list': {
-      for await (const delayed of delays.list(command.state)) tell(delayed, [lineOfDelayed(delayed)]);
+      for await (const delayed of delays.list(command.state)) report(delayed, [lineOfDelayed(delayed)]);
       return 0;
     }
     case 'get': {
       const delayed = await delays.get(command.id);
       if (!delayed) return refused(command.id, 'unknown');
-      tell(delayed, [lineOfDelayed(delayed)]);
+      report(delayed, [lineOfDelayed(delayed)]);
       return 0;
     }
     case 'cancel': {
@@ -97,13 +98,13 @@ async function done(command: ConnectedCommand, parts: Parts, tell: Tell): Promis
       const wasKnown = (await delays.get(command.id)) !== undefined;
       const { outcome } = await delays.cancel(command.id);
       if (outcome === 'tooLate') return refused(command.id, outcome, lineOfTooLate(command.id));
-      tell({ outcome, wasKnown }, [lineOfCancelled(command.id, wasKnown)]);
+      report({ outcome, wasKnown }, [lineOfCancelled(command.id, wasKnown)]);
       return 0;
     }
     case 'reschedule': {
       const end = await delays.reschedule(command.id, command.at);
       if (end.outcome !== 'rescheduled') return refused(command.id, end.outcome);
-      tell(end, [lineOfRescheduled(command.id, end.dueAtMs, end.generation)]);
+      report(end, [lineOfRescheduled(command.id, end.dueAtMs, end.generation)]);
       return 0;
     }
   }

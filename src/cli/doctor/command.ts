@@ -1,24 +1,23 @@
-import { parseArgs, styleText } from 'node:util';
+import { styleText } from 'node:util';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { bare } from '../../shared/core/options.ts';
-import { doctorFlags } from '../common/definitions.ts';
+import type { Invocation } from '../common/invocation.ts';
 import { ownPackage } from '../common/package-folder.ts';
 import { type Diagnosis, diagnose } from './decide.ts';
 import { gatherFacts } from './gather.ts';
 import { soundSettings } from './sound-settings.ts';
 
 /**
- * Looks at what the toolkit runs on, and tells for each thing that is wrong the command that mends it.
- * @returns the exit code: 1 where something is wrong
+ * Checks the toolkit's settings and cloud resources, and prints each finding with the command that fixes it.
+ * @returns the exit code: 1 if there is a finding
  */
 export async function runDoctor(
-  args: string[],
-  environment: Environment = process.env,
-  print = console.log,
-  say: (step: string) => void = () => {},
+  { flags: { subscription, consumer, json } }: Invocation<'doctor'>,
+  environment: Environment,
+  print: (line: string) => void,
+  say: (step: string) => void,
 ): Promise<number> {
-  const { subscription, consumer, json } = parseArgs({ args, options: doctorFlags }).values;
   const sound = soundSettings({ ...environment, ...(consumer !== undefined && { CONSUMER: consumer }) });
   const subscriptions = [...subscription, bare(environment.SUBSCRIPTION ?? '')].filter((name) => name !== '');
   const asked = { sound, subscriptions: [...new Set(subscriptions)], own: ownPackage(), folder: process.cwd(), say };

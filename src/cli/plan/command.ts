@@ -2,18 +2,18 @@ import { readFileSync } from 'node:fs';
 import { savedJson } from '../../emulator/saved-json.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { UsageError } from '../common/failure.ts';
+import type { Invocation } from '../common/invocation.ts';
 import { planMonth } from './decide.ts';
-import { flagsOf, needOf } from './input.ts';
+import { needOf } from './input.ts';
 import { linesOf } from './lines.ts';
 import { listPrices, type Prices, pricesOf } from './prices.ts';
 import { recorded } from './recorded.ts';
 
 /**
- * Tells what a month costs, which limits are near, and which way of use is cheapest.
- * @returns the exit code: 1 where the way exceeds a hard limit
+ * Prints the monthly cost, the limits that are near, and the cheapest setup.
+ * @returns the exit code: 1 if the setup exceeds a hard limit
  */
-export function runPlan(args: readonly string[], print: (line: string) => void): number {
-  const flags = flagsOf(args);
+export function runPlan({ flags }: Invocation<'plan'>, print: (line: string) => void): number {
   const prices = flags.prices === undefined ? listPrices : pricesIn(flags.prices);
   if (flags['show-prices']) {
     print(JSON.stringify(prices, undefined, flags.json ? 0 : 2));

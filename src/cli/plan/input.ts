@@ -1,8 +1,8 @@
-import { parseArgs } from 'node:util';
 import { mostMessageBytes } from '../../shared/core/message-limits.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
-import { delays, type Flags, orders, planFlags, stores } from '../common/definitions.ts';
+import { delays, orders, planFlags, stores } from '../common/definitions.ts';
 import { UsageError } from '../common/failure.ts';
+import type { Invocation } from '../common/invocation.ts';
 import { bytesOf, countOf, dayMs, isAmbiguous, millisecondsOf, perSecondOf, shareOf } from './quantities.ts';
 import type { Load } from './usage.ts';
 import { type CountedWay, countedIn, type Way } from './ways.ts';
@@ -32,19 +32,7 @@ const quantities = {
   together: share,
 } as const satisfies Record<string, readonly [read: (text: string) => number, least: number, most: number, wanted: string]>;
 
-/** `parseArgs` knows no flag whose value may be left out, and takes `-5` for a flag. */
-export function flagsOf(args: readonly string[]) {
-  const left = [...args];
-  const joined: string[] = [];
-  for (let word = left.shift(); word !== undefined; word = left.shift()) {
-    const flag = word.startsWith('--') ? (planFlags as Flags)[word.slice(2)] : undefined;
-    const value = flag?.type === 'string' && left[0]?.startsWith('--') === false ? left.shift() : flag?.bare;
-    joined.push(value === undefined ? word : `${word}=${value}`);
-  }
-  return parseArgs({ args: joined, options: planFlags }).values;
-}
-
-type Values = ReturnType<typeof flagsOf>;
+type Values = Invocation<'plan'>['flags'];
 
 /** The way and the load that the flags describe; throws a sentence that names the flag and what it may be. */
 export function needOf(given: Values, table: readonly CountedWay[]): { readonly way: Way; readonly load: Load } {

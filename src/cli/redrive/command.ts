@@ -13,14 +13,15 @@ import { pubsubPublisher } from '../../shared/google/pubsub.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import { type RedriveCounts, redrive } from '../../shared/redrive/redrive.ts';
 import { forEachDeadLetter, type Selection } from '../../shared/redrive/scan.ts';
+import type { Invocation } from '../common/invocation.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
 
 type Print = (line: string) => void;
 
 /** Shows dead letters, or decides them; prints a line for each, and the counts as one line of JSON. */
-export async function runRedrive(args: string[], environment: Environment = process.env, print: Print = console.log): Promise<void> {
-  const command = redriveCommandOf(args);
+export async function runRedrive(invocation: Invocation<'redrive'>, environment: Environment, print: Print): Promise<void> {
+  const command = redriveCommandOf(invocation);
   const settings = readSettings('redrive', { ...environment, ...command.settings });
   const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive, ...pubsubEmulatorIn(environment) });
   const { messageIds, limit, choice } = command;
@@ -41,7 +42,7 @@ export async function runRedrive(args: string[], environment: Environment = proc
 }
 
 async function list({ json }: RedriveCommand, asked: Selection, print: Print): Promise<RedriveCounts> {
-  const show = telling(print, json ? undefined : listHeader);
+  const show = withHeader(print, json ? undefined : listHeader);
   const left = await forEachDeadLetter(asked, async ({ info }) => {
     const nowMs = system.clock.nowMs();
     show(json ? jsonOf(info, nowMs) : listRowOf(info, nowMs));
@@ -62,7 +63,7 @@ async function decide({ as, topic, dryRun, json }: Decided, asked: Selection, { 
     return opening;
   };
   const { store, close } = await openDedupStore(settings, log, undefined, environment);
-  const show = telling(print, json ? undefined : header);
+  const show = withHeader(print, json ? undefined : header);
   const report = (info: DeadLetterInfo, fate: string) => show(json ? jsonOf(info, system.clock.nowMs(), fate) : rowOf(info, fate));
   try {
     return await redrive({
@@ -82,8 +83,8 @@ async function decide({ as, topic, dryRun, json }: Decided, asked: Selection, { 
   }
 }
 
-/** The title comes with the first line. */
-function telling(print: Print, title: string | undefined): Print {
+/** Prints the header before the first row, and not at all without rows. */
+function withHeader(print: Print, title: string | undefined): Print {
   let isFirst = title !== undefined;
   return (line) => {
     if (isFirst) print(title ?? '');

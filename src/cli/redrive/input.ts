@@ -1,10 +1,9 @@
-import { parseArgs } from 'node:util';
 import { topicName } from '../../runtime/settings.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import { isReason, type Reason, reasons } from '../../shared/redrive/reasons.ts';
-import { redriveFlags as flags } from '../common/definitions.ts';
 import { UsageError } from '../common/failure.ts';
+import type { Invocation } from '../common/invocation.ts';
 
 export type RedriveCommand = {
   readonly subscription: string;
@@ -30,24 +29,23 @@ export type Choice = {
   readonly leastAgeMs: number;
 };
 
-/** What the words of the command ask for; throws a sentence that names the word and what it may be. */
-export function redriveCommandOf(args: string[]): RedriveCommand {
-  const { values } = parseArgs({ args, options: flags });
-  const { subscription, topic, list, store, consumer } = values;
+/** Validates the flags; throws an error that names the invalid flag and the allowed values. */
+export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveCommand {
+  const { subscription, topic, list, store, consumer } = flags;
   if (!subscription) throw new UsageError('--subscription is missing; it names the subscription of the dead letters');
-  if (list && values.as !== undefined)
+  if (list && flags.as !== undefined)
     throw new UsageError('--list decides nothing, so it goes without --as; --dry-run shows what --as would do');
-  const as = list ? undefined : checkedAs(values.as);
-  const limit = checkedLimit(values.limit);
+  const as = list ? undefined : checkedAs(flags.as);
+  const limit = checkedLimit(flags.limit);
   if (topic !== undefined && !topicName.test(topic)) throw new UsageError(`--topic is "${topic}", which is no name of a topic`);
   return {
-    ...{ subscription, as, topic, limit, json: values.json, dryRun: values['dry-run'] },
-    messageIds: new Set(values['message-id']),
+    ...{ subscription, as, topic, limit, json: flags.json, dryRun: flags['dry-run'] },
+    messageIds: new Set(flags['message-id']),
     choice: {
-      reasons: values.reason.map(checkedReason),
-      sources: values.source,
-      keys: values.key,
-      leastAgeMs: checkedAge(values['older-than']),
+      reasons: flags.reason.map(checkedReason),
+      sources: flags.source,
+      keys: flags.key,
+      leastAgeMs: checkedAge(flags['older-than']),
     },
     settings: { ...(store !== undefined && { STORE: store }), ...(consumer !== undefined && { CONSUMER: consumer }) },
   };

@@ -2,6 +2,7 @@ import { redriveCommandOf } from '../../../src/cli/redrive/input.ts';
 import { lineLog } from '../../../src/runtime/log.ts';
 import { readSettings } from '../../../src/runtime/settings.ts';
 import { textOf as errorText } from '../../../src/shared/core/errors.ts';
+import { invocationOf } from '../../support/invocation.ts';
 import { alignersOf, type Comparison, comparisonsIn, metrics, monitored } from './metrics.ts';
 import { blockOf, type Fields, type Rule, textOf, type World } from './world.ts';
 
@@ -121,7 +122,7 @@ function commandFaults(text: string): readonly string[] {
   const environment = { ...told, ...('REDIS_URL' in told && { REDIS_URL: 'rediss://10.0.0.1' }) };
   return [...text.matchAll(/pubsub-toolkit redrive([^`\n]*)/g)].flatMap(([command, args = '']) => {
     try {
-      redriveCommandOf(args.split(' ').filter(Boolean));
+      redriveCommandOf(invocationOf('redrive', args.split(' ').filter(Boolean)));
       readSettings('redrive', environment);
       return [];
     } catch (error) {

@@ -3,24 +3,25 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { deployed } from '../../../src/cli/plan/bill.ts';
-import { runPlan } from '../../../src/cli/plan/command.ts';
 import { type MonthPlan, planMonth } from '../../../src/cli/plan/decide.ts';
-import { flagsOf, needOf } from '../../../src/cli/plan/input.ts';
+import { needOf } from '../../../src/cli/plan/input.ts';
 import { listPrices } from '../../../src/cli/plan/prices.ts';
 import { recorded } from '../../../src/cli/plan/recorded.ts';
 import { usageOf } from '../../../src/cli/plan/usage.ts';
 import { type CountedWay, type Counts, countedIn, measures, total } from '../../../src/cli/plan/ways.ts';
+import { runCli } from '../../../src/cli/program.ts';
+import { invocationOf } from '../../support/invocation.ts';
 
-const need = (...args: string[]) => needOf(flagsOf(['--rate', '1', ...args]), recorded);
+const need = (...args: string[]) => needOf(invocationOf('plan', ['--rate', '1', ...args]).flags, recorded);
 
 function plan(line: string, table = recorded): MonthPlan {
   const { way, load } = need(...line.split(' '));
   return planMonth(table, way, load, listPrices);
 }
 
-function run(...args: string[]) {
+async function run(...args: string[]) {
   const lines: string[] = [];
-  return { code: runPlan(args, (line) => lines.push(line)), text: lines.join('\n') };
+  return { code: await runCli(['plan', ...args], {}, (line) => lines.push(line)), text: lines.join('\n') };
 }
 
 const amountOf = (line: string, name: string) => plan(line).items.find(({ item }) => item === name)?.amount ?? 0;
@@ -90,8 +91,8 @@ describe('flags', () => {
     expect(() => plan(line)).toThrow(why);
   });
 
-  test('the rate is needed', () => {
-    expect(() => run('--order')).toThrow('it needs --rate');
+  test('the rate is needed', async () => {
+    await expect(run('--order')).rejects.toThrow('it needs --rate');
   });
 });
 
@@ -191,9 +192,12 @@ describe('limits', () => {
     expect(plan(line).limits.find(({ limit }) => limit === name)?.state).toBe(state);
   });
 
-  test('a hard one ends the command with 1, and is told with its remedy', () => {
-    expect(run('--rate', '1', '--order', '--size', '2MB')).toEqual({ code: 1, text: expect.stringContaining('store the body elsewhere') });
-    expect(run('--rate', '2000', '--delay')).toEqual({ code: 0, text: expect.stringContaining('use 5 queues') });
+  test('a hard one ends the command with 1, and is told with its remedy', async () => {
+    expect(await run('--rate', '1', '--order', '--size', '2MB')).toEqual({
+      code: 1,
+      text: expect.stringContaining('store the body elsewhere'),
+    });
+    expect(await run('--rate', '2000', '--delay')).toEqual({ code: 0, text: expect.stringContaining('use 5 queues') });
   });
 });
 
@@ -217,18 +221,18 @@ describe('the cheapest way', () => {
 describe('a file of prices', () => {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-prices-'));
   afterAll(() => rmSync(folder, { recursive: true }));
-  const withPrices = (saved: string | Buffer): MonthPlan => {
+  const withPrices = async (saved: string | Buffer): Promise<MonthPlan> => {
     const file = join(folder, 'prices.json');
     writeFileSync(file, saved);
-    return JSON.parse(run('--rate', '1', '--json', '--prices', file).text).plan;
+    return JSON.parse((await run('--rate', '1', '--json', '--prices', file)).text).plan;
   };
 
-  test('is what --show-prices prints', () => {
-    expect(withPrices(run('--show-prices').text)).toEqual(plan('--rate 1'));
+  test('is what --show-prices prints', async () => {
+    expect(await withPrices((await run('--show-prices')).text)).toEqual(plan('--rate 1'));
   });
 
-  test('replaces those that it names, however it was saved', () => {
-    const own = withPrices(Buffer.from('\ufeff{\r\n// ours\r\n"Writes_per_100k": "0,18",\r\n}', 'utf16le'));
+  test('replaces those that it names, however it was saved', async () => {
+    const own = await withPrices(Buffer.from('\ufeff{\r\n// ours\r\n"Writes_per_100k": "0,18",\r\n}', 'utf16le'));
     expect(own.prices).toEqual({ ...listPrices, writesPer100k: 0.18 });
     expect(own.cost).toBeGreaterThan(plan('--rate 1').cost);
   });
@@ -241,7 +245,7 @@ describe('a file of prices', () => {
     ['{"writesPer100k":""}', 'writesPer100k is ""'],
     ['{"pubsubPerTib":"6,000"}', 'pubsubPerTib is "6,000"'],
     ['{"currency":"EUR","pubsubPerTib":37}', 'it lacks readsPer100k'],
-  ])('%s is refused', (saved, why) => {
-    expect(() => withPrices(saved)).toThrow(why);
+  ])('%s is refused', async (saved, why) => {
+    await expect(withPrices(saved)).rejects.toThrow(why);
   });
 });

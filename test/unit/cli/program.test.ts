@@ -2,42 +2,32 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { type CommandDefinition, commands } from '../../../src/cli/common/definitions.ts';
 import { failureOf, UsageError } from '../../../src/cli/common/failure.ts';
-import { programOf, verbFirst } from '../../../src/cli/program.ts';
+import { parseCommandLine, verbFirst } from '../../../src/cli/parser.ts';
 import { malformed, ToolkitError } from '../../../src/shared/core/errors.ts';
 
 /** Every command and verb, by its words. */
-const all = Object.entries<CommandDefinition>(commands).flatMap(([name, plan]) => [
-  [name, plan] as const,
-  ...Object.entries(plan.verbs ?? {}).map(([verb, its]) => [`${name} ${verb}`, its] as const),
+const all = Object.entries<CommandDefinition>(commands).flatMap(([name, command]) => [
+  [name, command] as const,
+  ...Object.entries(command.verbs ?? {}).map(([verb, its]) => [`${name} ${verb}`, its] as const),
 ]);
 
-/** What Commander makes of the words: the command that would run, or why none does. */
-async function parsed(line: string): Promise<string> {
-  let ran = '';
-  const program = programOf(async (command) => {
-    ran = command;
-  }).configureOutput({ writeOut: () => {}, writeErr: () => {} });
-  return program.parseAsync(verbFirst(line.split(' ')), { from: 'user' }).then(
-    () => ran,
-    (error: Error) => error.message,
-  );
-}
+const parse = (line: string) => parseCommandLine(line.split(' '), () => {});
 
 describe('help', () => {
-  test.each(all)('of %s has an example that the command takes', async (name, { examples }) => {
+  test.each(all)('of %s has an example that the command takes', (name, { examples }) => {
     expect(examples.length).toBeGreaterThan(0);
     for (const [line] of examples) {
       const words = /pubsub-toolkit ([^|"()>]+)/.exec(line)?.[1]?.trim() ?? '';
-      expect(await parsed(words)).toBe(name.split(' ')[0]);
+      expect(parse(words)?.name).toBe(name.split(' ')[0]);
     }
   });
 
-  test.each(all)('of %s names only flags that there are', (_, { flags, idle = [] }) => {
-    expect(idle.filter((name) => !Object.hasOwn(flags, name))).toEqual([]);
+  test.each(all)('of %s names only flags that there are', (_, { flags, hidden = [] }) => {
+    expect(hidden.filter((name) => !Object.hasOwn(flags, name))).toEqual([]);
   });
 });
 
-describe('words', () => {
+describe('arguments', () => {
   test.each([
     ['fifo --json status s', ['fifo', 'status', '--json', 's']],
     ['fifo --consumer status blocked', ['fifo', 'blocked', '--consumer', 'status']],
@@ -54,23 +44,41 @@ describe('words', () => {
     ['fifo blocked s', 'fifo'],
     ['fifo status s --from 1 --consumer c --json', 'fifo'],
     ['delay plan --rate 5 --queues=1', 'delay'],
-  ])('%s is taken as it always was', async (line, name) => {
-    expect(await parsed(line)).toBe(name);
+  ])('%s is taken as it always was', (line, name) => {
+    expect(parse(line)?.name).toBe(name);
   });
 
   test.each([
-    ['emulater', "unknown command 'emulater'\n(Did you mean emulator?)"],
-    ['fifo skipp s', "unknown command 'skipp'\n(Did you mean skip?)"],
-    ['redrive --subscripton s', "unknown option '--subscripton'\n(Did you mean --subscription?)"],
-  ])('%s: what may have been meant is named', async (line, why) => {
-    expect(await parsed(line)).toContain(why);
+    ['emulater', "unknown command 'emulater'; did you mean emulator?"],
+    ['fifo skipp s', "unknown command 'skipp'; did you mean skip?"],
+    ['redrive --subscripton s', "unknown option '--subscripton'; did you mean --subscription?"],
+  ])('%s: what may have been meant is named', (line, why) => {
+    expect(() => parse(line)).toThrow(why);
+  });
+
+  test.each([
+    ['redrive --key a --key=-b', { key: ['a', '-b'], source: [], 'dry-run': false, topic: undefined }],
+    ['console --port 1 --port=2', { port: '2', host: '127.0.0.1', 'no-payloads': false }],
+    ['console --no-payloads', { 'no-payloads': true }],
+    ['plan --order --delay 5s --rate -5', { order: 'outbox', delay: '5s', rate: '-5' }],
+    ['fifo --consumer c status --json -- --to', { consumer: 'c', json: true, to: undefined }],
+  ])('%s gives the command its flags', (line, flags) => {
+    expect(parse(line)?.flags).toMatchObject(flags);
+  });
+
+  test.each([
+    'redrive --as accept-new --consumer --dry-run',
+    'plan --prices --json',
+    'fifo status s --consumer -c',
+    'doctor --consumer --',
+  ])('%s is rejected, since a value is missing', (line) => {
+    expect(() => parse(line)).toThrow('argument is ambiguous');
   });
 });
 
 describe('a failure', () => {
   test.each([
     [new UsageError('--limit is "x"'), 'USAGE'],
-    [Object.assign(new Error('unknown'), { code: 'ERR_PARSE_ARGS_UNKNOWN_OPTION' }), 'USAGE'],
     [new ToolkitError('INVALID_SETTINGS', 'A is not set'), 'INVALID_SETTINGS'],
     [Object.assign(new Error('5 NOT_FOUND: no topic'), { code: 5 }), 'NOT_FOUND'],
     [new Error('not pulled', { cause: Object.assign(new Error('7'), { code: 7 }) }), 'PERMISSION_DENIED'],

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { runConsole } from '../../../src/cli/console.ts';
+import { runCli } from '../../../src/cli/program.ts';
 
 test.each([
   ['--host 0.0.0.0', '--allow-host must say by which name'],
@@ -10,5 +10,5 @@ test.each([
   ['--port 70000', 'a number from 0 to 65535'],
   ['--port http', 'a number from 0 to 65535'],
 ])('%s is refused before anything listens', async (line, why) => {
-  await expect(runConsole(line.split(' '), {})).rejects.toThrow(why);
+  await expect(runCli(['console', ...line.split(' ')], {}, () => {})).rejects.toThrow(why);
 });

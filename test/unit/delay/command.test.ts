@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { runDelay } from '../../../src/cli/delay/command.ts';
 import { delayCommandOf } from '../../../src/cli/delay/input.ts';
 import { lineOfCancelled, lineOfDelayed, lineOfTooLate, linesOfRepair, linesOfStatus, refusals } from '../../../src/cli/delay/lines.ts';
+import { runCli } from '../../../src/cli/program.ts';
 import type { Delayed } from '../../../src/shared/delay/client.ts';
 import type { DelayStatus } from '../../../src/shared/delay/status.ts';
+import { invocationOf } from '../../support/invocation.ts';
 
 const project = { GOOGLE_CLOUD_PROJECT: 'p' };
 const queue = 'projects/p/locations/l/queues/q';
@@ -11,29 +12,29 @@ const queue = 'projects/p/locations/l/queues/q';
 /** What the command prints, and its exit code. */
 async function run(...args: string[]): Promise<[number, ...string[]]> {
   const lines: string[] = [];
-  const code = await runDelay(args, {}, (line: string) => void lines.push(line));
+  const code = await runCli(['delay', ...args], {}, (line: string) => void lines.push(line));
   return [code, ...lines];
 }
 
 describe('pubsub-toolkit delay, before it asks any service', () => {
   test.each<[string[], string]>([
-    [[], '"" is no command; it must be one of status, plan, repair, get, list, cancel, reschedule'],
-    [['toString'], '"toString" is no command; it must be one of'],
+    [[], 'it needs one of status, repair, list, get, cancel, reschedule, plan'],
+    [['toString'], "unknown command 'toString'"],
     [['status', 'order-17'], '"order-17" is one word too many; status takes none'],
     [['status', '--hours', '0'], '--hours is "0"; it must be a whole number from 1 to 168'],
     [['status', '--hours', '169'], '--hours is "169"; it must be a whole number from 1 to 168'],
     [['status', '--hours', '1.5'], '--hours is "1.5"; it must be'],
     [['status', '--hours', ''], '--hours is ""; it must be'],
-    [['status', '--at', 'noon'], 'status takes no --at; it takes --hours, --json'],
-    [['repair', '--state', 'fired'], 'repair takes no --state; it takes --json'],
-    [['repair', '--force'], "Unknown option '--force'"],
+    [['status', '--at', 'noon'], "unknown option '--at'"],
+    [['repair', '--state', 'fired'], "unknown option '--state'"],
+    [['repair', '--force'], "unknown option '--force'"],
     [['plan'], 'plan needs --rate, in messages a second'],
     [['plan', '--rate', 'many'], '--rate is "many"; it must be a whole number from 1 to 1000000'],
     [['plan', '--rate', '0'], '--rate is "0"; it must be'],
     [['plan', '--rate', '1000001'], '--rate is "1000001"; it must be'],
     [['plan', '--rate', '1e3'], '--rate is "1e3"; it must be'],
     [['plan', '--rate', '500', '--queues', '10001'], '--queues is "10001"; it must be a whole number from 1 to 10000'],
-    [['get'], 'get needs a delay id'],
+    [['get'], "missing required argument 'id'"],
     [['get', ''], 'the delay id is empty'],
     [['get', 'x'.repeat(1_025)], 'the delay id takes 1025 bytes; at most 1024 are allowed'],
     [['cancel', 'a', 'b'], '"b" is one word too many; cancel takes one delay id'],
@@ -44,7 +45,7 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
     [['reschedule', 'a', '--at', '1767225600000'], 'at is "1767225600000"; it must be an RFC 3339 instant'],
     [['reschedule', 'a', '--at', '2026-02-30T00:00:00Z'], 'at is "2026-02-30T00:00:00Z"; it must be'],
   ])('%j is refused: %s', async (args, sentence) => {
-    await expect(runDelay(args, project)).rejects.toThrow(sentence);
+    await expect(runCli(['delay', ...args], project, () => {})).rejects.toThrow(sentence);
   });
 
   test.each<[Record<string, string>, string]>([
@@ -53,25 +54,30 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
     [{ ...project, TASK_QUEUES: 'q' }, 'TASK_QUEUES is "q", which is not of its form'],
     [{ ...project, TASK_QUEUES: queue, DELAY_STORE_TIMEOUT_MS: '1' }, 'DELAY_STORE_TIMEOUT_MS is "1"; it must be a whole number from 100'],
   ])('status with %j is refused: %s', async (environment, sentence) => {
-    await expect(runDelay(['status'], environment)).rejects.toThrow(sentence);
+    await expect(runCli(['delay', 'status'], environment, () => {})).rejects.toThrow(sentence);
   });
 
   test.each([[['repair']], [['reschedule', 'a', '--at', '2027-01-01T00:00:00Z']]])(
     '%j makes tasks, and is refused where nobody says whom they call',
     async (args) => {
-      await expect(runDelay(args, { ...project, TASK_QUEUES: queue })).rejects.toThrow(
+      await expect(runCli(['delay', ...args], { ...project, TASK_QUEUES: queue }, () => {})).rejects.toThrow(
         `${args[0]} makes tasks, and neither RELEASE_SERVICE nor RELEASE_URL says whom they call; set what the delay function has, or RELEASE_SERVICE=default`,
       );
     },
   );
 
   test('the highest numbers, and a time that is over, are taken', () => {
-    expect(delayCommandOf(['status', '--hours', '168'])).toEqual({ verb: 'status', hours: 168, json: false });
-    expect(delayCommandOf(['status', '--json'])).toEqual({ verb: 'status', hours: 24, json: true });
+    expect(delayCommandOf(invocationOf('delay', ['status', '--hours', '168']))).toEqual({ verb: 'status', hours: 168, json: false });
+    expect(delayCommandOf(invocationOf('delay', ['status', '--json']))).toEqual({ verb: 'status', hours: 24, json: true });
     const most = { verb: 'plan', perSecond: 1_000_000, queues: 10_000, json: false };
-    expect(delayCommandOf(['plan', '--rate', '1000000', '--queues', '10000'])).toEqual(most);
+    expect(delayCommandOf(invocationOf('delay', ['plan', '--rate', '1000000', '--queues', '10000']))).toEqual(most);
     const at = '2020-01-01T00:00:00Z';
-    expect(delayCommandOf(['reschedule', '--at', at, '--', '-17'])).toEqual({ verb: 'reschedule', id: '-17', at, json: false });
+    expect(delayCommandOf(invocationOf('delay', ['reschedule', '--at', at, '--', '-17']))).toEqual({
+      verb: 'reschedule',
+      id: '-17',
+      at,
+      json: false,
+    });
   });
 
   test('plan needs no settings, and says what a rate asks for', async () => {

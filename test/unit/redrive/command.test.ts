@@ -3,6 +3,7 @@ import { isChosen, redriveCommandOf } from '../../../src/cli/redrive/input.ts';
 import { jsonOf, listHeader, listRowOf } from '../../../src/cli/redrive/table.ts';
 import { parseDeadLetter } from '../../../src/shared/redrive/parse.ts';
 import { givenUp } from '../../support/given-up.ts';
+import { invocationOf } from '../../support/invocation.ts';
 
 const publishedMs = Date.UTC(2026, 0, 1);
 const minute = 60_000;
@@ -72,7 +73,7 @@ describe('redrive', () => {
     [['--older-than', '601s'], false],
     [['--key', 'k', '--reason', 'skipped'], false],
   ])('%j chooses a letter of ten minutes: %s', (flags, chosen) => {
-    const { choice } = redriveCommandOf(['--subscription', 'dead', '--list', ...flags]);
+    const { choice } = redriveCommandOf(invocationOf('redrive', ['--subscription', 'dead', '--list', ...flags]));
     expect(isChosen(choice, found, publishedMs + 10 * minute)).toBe(chosen);
   });
 
@@ -81,6 +82,6 @@ describe('redrive', () => {
     [['--list', '--reason', 'skip'], /^--reason is "skip"; it must be one of malformed, conflict, .*, deliveries, unknown$/],
     [['--list', '--older-than', '2 days'], /^--older-than is "2 days"; it must be a number of s, m, h or d, such as 90s or 2d$/],
   ])('%j is refused with one sentence', (flags, sentence) => {
-    expect(() => redriveCommandOf(['--subscription', 'dead', ...flags])).toThrow(sentence);
+    expect(() => redriveCommandOf(invocationOf('redrive', ['--subscription', 'dead', ...flags]))).toThrow(sentence);
   });
 });

@@ -1,0 +1,16 @@
+import type { CommandName, commands, Flag, Flags } from './definitions.ts';
+
+type FlagValue<F extends Flag> = F extends { type: 'boolean' }
+  ? boolean
+  : F extends { multiple: true }
+    ? readonly string[]
+    : string | (F extends { default: string } ? never : undefined);
+type FlagValues<F extends Flags> = { readonly [Name in keyof F]: FlagValue<F[Name]> };
+
+/** A parsed command line, typed from the command's definition. */
+export type Invocation<Name extends CommandName> = {
+  readonly name: Name;
+  readonly verb: (typeof commands)[Name] extends { verbs: infer Verbs; needsVerb: true } ? keyof Verbs : string | undefined;
+  readonly operands: readonly string[];
+  readonly flags: FlagValues<(typeof commands)[Name]['flags']>;
+};

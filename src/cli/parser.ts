@@ -1,0 +1,123 @@
+import { Command, CommanderError, Option } from 'commander';
+import { type CommandDefinition, type CommandName, commands, definitionOf, type Flag } from './common/definitions.ts';
+import { UsageError } from './common/failure.ts';
+import type { Invocation } from './common/invocation.ts';
+import { ownPackage } from './common/package-folder.ts';
+
+const helpColumns = 80;
+
+/**
+ * Parses a command line. Returns undefined if it asked for help, the version or completions, which are then printed.
+ * @param extend adds further commands to the program
+ * @throws UsageError
+ */
+export function parseCommandLine(argv: readonly string[], print: (text: string) => void, extend?: (program: Command) => unknown) {
+  const args = verbFirst(argv);
+  let invocation: Invocation<CommandName> | undefined;
+  const program = createProgram(print, (name, verb, command) => {
+    rejectFlagAsValue(args, commands[name]);
+    const flags = Object.entries<Flag>(commands[name].flags).map(([flag, definition]) => [flag, flagValue(command, flag, definition)]);
+    invocation = { name, verb, operands: command.args, flags: Object.fromEntries(flags) };
+  });
+  extend?.(program);
+  try {
+    program.parse(args.length === 0 ? ['--help'] : args, { from: 'user' });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    // Commander also throws, with exit code 0, after it has printed help or the version.
+    if (error.exitCode !== 0) throw new UsageError(usageMessage(error, args[0] ?? ''));
+  }
+  return invocation;
+}
+
+/** Moves the verb to where Commander expects it: users may write it after flags (`fifo --json status s`) or after `help`. */
+export function verbFirst([name = '', ...args]: readonly string[]): string[] {
+  if (name === '') return args;
+  if (name === 'help' && args.length > 0) return verbFirst([...args, '--help']);
+  const definition = definitionOf(name);
+  const index = definition?.verbs ? args.findIndex((arg, at) => !/^-./.test(arg) && !needsValue(args[at - 1], definition)) : -1;
+  return index === -1 ? [name, ...args] : [name, ...args.slice(index, index + 1), ...args.toSpliced(index, 1)];
+}
+
+function needsValue(arg: string | undefined, { flags }: CommandDefinition): boolean {
+  const flag = arg?.startsWith('--') ? flags[arg.slice(2)] : undefined;
+  return flag?.type === 'string' && flag.bare === undefined;
+}
+
+/** Commander takes any argument as a flag's value, so `redrive --consumer --dry-run` would run for real. */
+function rejectFlagAsValue(args: readonly string[], definition: CommandDefinition): void {
+  const flagLike = definition.allowsDashValues ? /^--/ : /^-./s;
+  const options = args.slice(0, args.includes('--') ? args.indexOf('--') : undefined);
+  const flag = options.find((arg, at) => needsValue(arg, definition) && flagLike.test(args[at + 1] ?? ''));
+  if (flag === undefined) return;
+  throw new UsageError(`Option '${flag}' argument is ambiguous.
+Did you forget to specify the option argument for '${flag}'?
+To specify an option argument starting with a dash use '${flag}=-XYZ'.`);
+}
+
+/** Commander's value for a flag. An absent flag is false if boolean, and an empty list if repeatable. */
+function flagValue(command: Command, name: string, flag: Flag): unknown {
+  const value = command.getOptionValue(optionOf(name, flag).attributeName()) ?? flag.default;
+  if (flag.type === 'boolean') return value === true;
+  if (flag.multiple) return value ?? [];
+  return value === true ? flag.bare : value;
+}
+
+function createProgram(print: (text: string) => void, onParsed: (name: CommandName, verb: string | undefined, command: Command) => void) {
+  const program = new Command('pubsub-toolkit')
+    .description('Google Cloud Pub/Sub delivered once, later and in order')
+    .version(ownPackage().manifest.version, '-v, --version', 'the version of this package')
+    .helpOption('-h, --help', 'shows this')
+    .helpCommand('help [command]', 'what a command does, with its flags and examples')
+    .enablePositionalOptions()
+    .exitOverride()
+    .configureOutput({ writeOut: (text) => print(text.replace(/\n$/, '')), writeErr: () => {} });
+  addExamples(program, [
+    ['pubsub-toolkit emulator', 'everything on this machine; then, in another shell:'],
+    ['eval "$(pubsub-toolkit emulator env)" && pubsub-toolkit doctor', 'says what is missing, and what mends it'],
+  ]);
+  for (const [name, definition] of Object.entries(commands) as [CommandName, CommandDefinition][]) {
+    const command = define(program.command(name), definition);
+    for (const [verb, verbDefinition] of Object.entries(definition.verbs ?? {})) {
+      // Verbs check their own operands: `fifo blocked` ignores one, and the others name the extra one.
+      const subcommand = define(command.command(verb), verbDefinition).allowExcessArguments();
+      subcommand.action(() => onParsed(name, verb, subcommand));
+    }
+    // For a command without an action, Commander suggests the closest verb.
+    if (!definition.needsVerb) command.action(() => onParsed(name, undefined, command));
+  }
+  return program;
+}
+
+function define(command: Command, { about, operands, flags, hidden = [], notes, examples, needsVerb }: CommandDefinition): Command {
+  command.description(about);
+  if (operands) command.arguments(operands);
+  for (const [name, flag] of Object.entries(flags)) command.addOption(optionOf(name, flag).hideHelp(needsVerb || hidden.includes(name)));
+  if (notes) command.addHelpText('after', `\n${command.createHelp().boxWrap(notes, helpColumns)}`);
+  return addExamples(command, examples);
+}
+
+function addExamples(command: Command, examples: CommandDefinition['examples']): Command {
+  const lines = examples.map(([line, effect]) => `  ${line}\n      ${effect}`);
+  return command.addHelpText('after', `\nExamples:\n${lines.join('\n')}`);
+}
+
+function optionOf(name: string, { type, value, bare, about, choices, multiple, default: fallback }: Flag): Option {
+  const placeholder = bare === undefined ? `<${value}>` : `[${value}]`;
+  const option = new Option(type === 'boolean' ? `--${name}` : `--${name} ${placeholder}`, about).default(fallback);
+  // `--no-payloads` is a flag of its own, not the negation of `--payloads`.
+  option.negate = false;
+  // `choices()` would reject spellings that the command accepts, such as upper case.
+  if (choices) option.argChoices = [...choices];
+  return multiple ? option.argParser((next, previous: string[] = []) => [...previous, next]) : option;
+}
+
+/** Commander's error as one sentence. */
+function usageMessage({ code, message }: CommanderError, name: string): string {
+  const verbs = Object.keys(definitionOf(name)?.verbs ?? {}).join(', ');
+  if (code === 'commander.help') return `it needs one of ${verbs}; --help tells what each does`;
+  if (code === 'commander.excessArguments' && verbs !== '') return `the only word that it takes is ${verbs}`;
+  const [problem = '', suggestion] = message.replace(/^error: /, '').split('\n');
+  if (suggestion !== undefined) return `${problem}; ${suggestion.replace(/^\(D(.*)\)$/, 'd$1')}`;
+  return code === 'commander.unknownCommand' ? `${problem}; --help tells what there is` : problem;
+}
