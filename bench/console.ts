@@ -4,6 +4,7 @@ import { parseArgs } from 'node:util';
 import type { Sources } from '../src/console/reads/sources.ts';
 import { system } from '../src/shared/core/time.ts';
 import { firestoreClient } from '../src/shared/firestore/client.ts';
+import { firestoreStore } from '../src/shared/firestore/store.ts';
 import { fill, pages } from '../test/support/full-console.ts';
 import { startOurs } from './emulator/servers.ts';
 import { type Benchmark, type Figures, measureParts, median, type Target } from './measure/figures.ts';
@@ -62,7 +63,7 @@ export const benchmark: Benchmark = async (args) => {
     GOOGLE_CLOUD_PROJECT: 'console',
   });
   const db = firestoreClient({ projectId: 'console' });
-  const sources: Sources = { db, prefix: '', clock: system.clock };
+  const sources: Sources = { store: firestoreStore(db, system.clock), clock: system.clock };
   const size = { streams: Number(values.streams), parked: Number(values.parked), delayed: Number(values.delayed) };
   try {
     const started = await startConsole();

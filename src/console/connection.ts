@@ -11,10 +11,11 @@ import type { Environment } from '../shared/core/options.ts';
 import type { Log, Scheduler, System } from '../shared/core/ports.ts';
 import { system as machine } from '../shared/core/time.ts';
 import { createDelays } from '../shared/delay/client.ts';
-import { firestoreDelayLedger } from '../shared/firestore/delays.ts';
-import { firestorePayloadStore } from '../shared/firestore/payloads.ts';
+import { firestoreStore } from '../shared/firestore/store.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { cloudTasksScheduler } from '../shared/google/tasks.ts';
+import { duplicatesInRedis } from '../shared/redis/duplicates.ts';
+import { redisRecordStore } from '../shared/redis/records.ts';
 import type { Connection } from './view/view.ts';
 
 export type ConnectionParts = {
@@ -49,17 +50,21 @@ export async function openConnection({ environment, log, emulator }: ConnectionP
   const queues = queuesIn(settings, isEmulated && emulators.tasks !== undefined);
   const publisher = pubsubPublisher(pubsub);
   const scheduler = queues.length > 0 ? schedulerOf(settings, emulators.tasks, system) : undefined;
+  const store = firestoreStore(db, system.clock, prefix);
+  const redis = STORE === 'redis' && (await connectRedis(settings, log));
   return {
     place: { kind: isEmulated ? 'emulator' : 'project', project, database, prefix },
     sources: {
-      db,
-      prefix,
+      store,
       clock: system.clock,
-      ...(STORE === 'redis' && { redis: await connectRedis(settings, log) }),
+      ...(redis && {
+        redis: { records: redisRecordStore(redis, `${prefix}ptk:dedup:`), duplicatesIn: duplicatesInRedis(redis, prefix).read },
+      }),
       ...(CONSUMER !== '' && { consumers: [CONSUMER] }),
       // That of an emulator is made with the first delayed message.
       ...(scheduler && TASK_QUEUES !== '' && { queues: { names: queues, stateOf: scheduler.stateOf } }),
     },
+    openDatabase: async () => db,
     delays:
       scheduler &&
       createDelays({
@@ -68,8 +73,8 @@ export async function openConnection({ environment, log, emulator }: ConnectionP
         targets: 'any',
         scheduler,
         queues,
-        ledger: firestoreDelayLedger(db, system.clock, prefix),
-        payloads: firestorePayloadStore(db, system.clock, prefix),
+        ledger: store.delays,
+        payloads: store.payloads,
         calendar,
         system,
         log,

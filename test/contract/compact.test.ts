@@ -4,6 +4,7 @@ import { readMessage } from '../../src/console/reads/message.ts';
 import { readNow } from '../../src/console/reads/now.ts';
 import { readOutbox } from '../../src/console/reads/outbox.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
+import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { firestoreDatabases } from '../support/databases.ts';
@@ -118,7 +119,7 @@ test('the console shows a message that lies in a counter as not published, with 
   const { abandoned, db } = setUp();
   await abandoned(draft('k1'));
   await manual.time.advance(handoffMs + 60_000);
-  const sources = { db, prefix: '', clock: manual.clock };
+  const sources = { store: firestoreStore(db, manual.clock), clock: manual.clock };
   const { rows } = await readOutbox(sources);
   expect(rows).toMatchObject([{ stream: 's', seq: 1, key: 'k1', topic: 't' }]);
   expect((await readNow(sources)).unpublished.rows).toEqual(rows);

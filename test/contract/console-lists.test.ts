@@ -5,10 +5,7 @@ import { readOnce } from '../../src/console/reads/once.ts';
 import { readOutbox } from '../../src/console/reads/outbox.ts';
 import type { Page } from '../../src/console/reads/sources.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
-import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { notingLongRuns } from '../../src/shared/dedup/long-runs.ts';
-import { firestoreLatenessStore } from '../../src/shared/firestore/delays.ts';
-import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
 import { consoleWorlds, minute } from '../support/emulator-console.ts';
 import { draft, upTo } from '../support/emulator-sequencing.ts';
@@ -44,7 +41,7 @@ describe('delayed messages', () => {
     expect(new Set(rows.map(({ id }) => id))).toEqual(new Set(upTo(120).map((n) => `d${n}`)));
     const due = rows.map(({ dueAtMs }) => dueAtMs);
     expect(due).toEqual(due.toSorted((one, other) => one - other));
-    expect(rows[0]).toMatchObject({ target: expect.stringContaining('t'), generation: 1, queue: 'q', recurrence: undefined });
+    expect(rows[0]).toMatchObject({ target: expect.stringContaining('t'), generation: 1, queue: 'q', recurrence: null });
     expect(JSON.stringify(pages)).not.toContain('s3cret');
   });
 
@@ -115,7 +112,8 @@ describe('the outbox', () => {
     );
     expect(pages.map(({ length }) => length)).toEqual([50, 50, 20]);
     expect(new Set(pages.flat().map(({ seq }) => seq)).size).toBe(120);
-    expect(pages[0]?.[0]).toMatchObject({ stream: '@0.0', seq: 3, attempts: 3, dueAtMs: undefined });
+    expect(pages[0]?.[0]).toMatchObject({ stream: '@0.0', seq: 3, attempts: 3 });
+    expect(pages[0]?.[0]?.nextAttemptAtMs).toBeUndefined();
   });
 });
 
@@ -147,7 +145,7 @@ describe('now', () => {
     });
     await deliver(...keys, 's7-4', 's7-4');
     const failure = { name: 'TypeError', code: '', place: expect.stringContaining('console-lists.test.ts:') };
-    const named = { consumer: 'billing', stream: 's7', seq: 4, reason: 'attempts', sinceMs: time.nowMs(), lane: undefined, failure };
+    const named = { consumer: 'billing', stream: 's7', seq: 4, reason: 'attempts', sinceMs: time.nowMs(), failure };
     expect((await read(readNow)).stopped).toEqual({ rows: [named], isMore: false });
     await time.advance(hour);
     expect(await read(readNow)).toMatchObject({ stopped: { rows: [named] }, waiting: { rows: [] }, unswept: ['billing'] });
@@ -167,8 +165,8 @@ describe('now', () => {
   });
 
   test('runs do not end whose process has died, or works on for more than 10 minutes', async () => {
-    const { db, read } = open();
-    const store = notingLongRuns(firestoreRecordStore<DedupRecord>(db, time, 'ptk-dedup'), time);
+    const { sources, read } = open();
+    const store = notingLongRuns(sources.store.records, time);
     const run = async (key: string, forMs: number) => {
       const sinceMs = time.nowMs() - forMs;
       await store.put(`billing~${key}`, dedupRecord({ key, leaseMs: minute, firstSeenAtMs: sinceMs }), 'absent', 'forever');
@@ -187,13 +185,13 @@ describe('now', () => {
   });
 
   test('a stream that waits for a number, a message that is overdue, queues, and how late messages were', async () => {
-    const { db, sequencer, consumer, delays, sources } = open();
+    const { sequencer, consumer, delays, sources } = open();
     const { publish, flush } = sequencer();
     for (const key of ['a', 'b']) await publish(draft(key));
     await flush();
     await consumer('billing').deliver('b');
     await delays().schedule({ key: 'k', data: '' }, { id: 'call-17', inMs: minute });
-    await firestoreLatenessStore(db).put({ counter: 'c', hourAtMs: Math.floor(time.nowMs() / hour) * hour, counts: { 20: 99, 500: 1 } });
+    await sources.store.lateness.put({ counter: 'c', hourAtMs: Math.floor(time.nowMs() / hour) * hour, counts: { 20: 99, 500: 1 } });
     await time.advance(10 * minute);
     const queues = { names: ['q1', 'q2'], stateOf: async (queue: string) => (queue === 'q1' ? 'running' : 'paused') } as const;
     expect(await readNow({ ...sources, queues })).toMatchObject({

@@ -4,9 +4,7 @@ import { readBody } from '../../src/console/reads/body.ts';
 import { readMessage } from '../../src/console/reads/message.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
-import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
-import { redisRecordStore } from '../../src/shared/redis/records.ts';
-import { consoleWorlds, minute, shippedIndexes } from '../support/emulator-console.ts';
+import { consoleWorlds, minute, redisSources, shippedIndexes } from '../support/emulator-console.ts';
 import { draft } from '../support/emulator-sequencing.ts';
 import { newKeyPrefix } from '../support/unique-names.ts';
 
@@ -187,12 +185,13 @@ describe('the life of a message', () => {
   });
 
   test('one whose record is in Redis is found there, and what its run returned', async () => {
-    const redis = await createClient({ url: inject('redisUrl') }).connect();
-    onTestFinished(() => redis.destroy());
+    const client = await createClient({ url: inject('redisUrl') }).connect();
+    onTestFinished(() => client.destroy());
+    const redis = redisSources(client);
     const { consumer, sources } = await published('in-redis', 'fails');
     // The console's one prefix applies to Firestore too, so the consumer's name keeps this test's Redis keys apart.
     const name = `${newKeyPrefix()}redis.console`;
-    const dedup = { store: redisRecordStore<DedupRecord>(redis, 'ptk:dedup:'), replay: async () => {} };
+    const dedup = { store: redis.records, replay: async () => {} };
     await consumer(name, async () => 's3cret', { dedup }).deliver('in-redis');
     await consumer(name, failing, { dedup }).deliver('fails');
     const [life] = (await readMessage({ ...sources, redis }, 'in-redis')).lives;

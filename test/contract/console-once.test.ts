@@ -8,15 +8,14 @@ import { malformed } from '../../src/shared/core/errors.ts';
 import { hash, type Message } from '../../src/shared/core/message.ts';
 import type { Log, Meter, System } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
-import { storedDuplicates } from '../../src/shared/dedup/duplicates.ts';
-import { duplicatesInFirestore } from '../../src/shared/firestore/duplicates.ts';
-import { fieldsOf } from '../../src/shared/firestore/records.ts';
+import { type KeepDuplicates, storedDuplicates } from '../../src/shared/dedup/duplicates.ts';
+import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { memoryRecordStore, silentLog } from '../../src/testing/doubles.ts';
 import { countingTimers } from '../support/clocks.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
-import { consoleWorlds, minute } from '../support/emulator-console.ts';
+import { consoleWorlds, minute, redisSources } from '../support/emulator-console.ts';
 import { draft, upTo } from '../support/emulator-sequencing.ts';
 import { gate } from '../support/manual-system.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
@@ -73,10 +72,11 @@ describe('duplicates', () => {
   const counting = (db: () => Firestore, log: Log = silentLog) => {
     const clock = countingTimers(time);
     const system: System = { clock, randomId: () => `process-${++processes}`, random: () => 0 };
+    const keep: KeepDuplicates = async (hour) => firestoreStore(db(), time).duplicates(hour);
     const meter = keptMeter();
     /** Resolves once its write is answered and the 10 s until the next one have begun. */
     const resting = () => expect.poll(clock.pendingTimers).toBe(1);
-    return Object.assign(storedDuplicates({ keep: duplicatesInFirestore(db, ''), system, log, meter }), { meter, resting });
+    return Object.assign(storedDuplicates({ keep, system, log, meter }), { meter, resting });
   };
   const duplicate = ['ptk.dedup.duplicates', { consumer: 'my.app', kind: 'hop' }] as const;
 
@@ -185,9 +185,9 @@ describe('where the keys are in Redis alone', () => {
       await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry')).toBe(1);
       await ptk.close();
     }
-    const db = (await connectedAnew()).firestore;
+    const store = firestoreStore((await connectedAnew()).firestore, machine.clock);
     const rows = async () => {
-      const { duplicates } = await readOnce({ db, prefix: '', clock: machine.clock, redis });
+      const { duplicates } = await readOnce({ store, clock: machine.clock, redis: redisSources(redis) });
       return duplicates.rows.filter((row) => row.consumer === consumer);
     };
     await expect.poll(async () => (await rows()).reduce((sum, { counts }) => sum + (counts.publisher_retry ?? 0), 0)).toBe(2);
@@ -209,7 +209,7 @@ describe('a connection', () => {
     const ptk = await connectedAnew();
     const end = gate();
     const record = dedupRecord({ state: 'failed', firstSeenAtMs: machine.clock.nowMs() - hour, ttlMs: 24 * hour });
-    await ptk.firestore.doc(`ptk-dedup/billing~${hash('k')}`).set(fieldsOf(record, machine.clock, 'forever'));
+    await firestoreStore(ptk.firestore, machine.clock).records.put(`billing~${hash('k')}`, record, 'absent', 'forever');
     await ptk.subscribe('billing', () => end.opened, { topic: 'orders' });
     await ptk.publish('orders', { key: 'k', text: 'slow' });
     const long = ptk.firestore.collection('ptk-dedup').where('state', '==', 'running').orderBy('renewedAt');

@@ -9,16 +9,15 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { calendar } from '../../src/shared/calendar.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../src/shared/core/message.ts';
-import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../src/shared/fifo/options.ts';
-import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
-import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
-import { firestorePayloadStore } from '../../src/shared/firestore/payloads.ts';
-import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
+import { firestoreStore } from '../../src/shared/firestore/store.ts';
+import type { RedisClient } from '../../src/shared/redis/client.ts';
+import { duplicatesInRedis } from '../../src/shared/redis/duplicates.ts';
+import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { sequencing } from './emulator-sequencing.ts';
 import { patientSystem } from './patient-system.ts';
@@ -31,6 +30,12 @@ export const shippedIndexes: IndexDefinitions = checkIndexes(
 
 export const minute = 60_000;
 export const noon = Date.parse('2026-01-01T12:00:00Z');
+
+/** What the console reads of a Redis without a key prefix. */
+export const redisSources = (client: RedisClient): NonNullable<Sources['redis']> => ({
+  records: redisRecordStore(client, 'ptk:dedup:'),
+  duplicatesIn: duplicatesInRedis(client, '').read,
+});
 
 /** One emulator for a test file, or for the test that calls it; `open` gives an empty database with everybody who works on it. */
 export async function consoleWorlds(indexes = shippedIndexes) {
@@ -62,7 +67,8 @@ export async function consoleWorlds(indexes = shippedIndexes) {
     const { db, publisher } = parts;
     const deadLetters = keptDeadLetters();
     const shared = { system, log: silentLog };
-    const sources: Sources = { db, prefix: '', clock: system.clock };
+    const store = firestoreStore(db, system.clock);
+    const sources: Sources = { store, clock: system.clock };
     const signal = new AbortController().signal;
     const arrived = ({ attributes, data, orderingKey = '' }: OutgoingMessage, messageId: string): Message =>
       testMessage({ messageId, attributes, data, orderingKey, publishTimeMs: time.nowMs() });
@@ -77,9 +83,8 @@ export async function consoleWorlds(indexes = shippedIndexes) {
         handle: Handler = async () => {},
         { dedup, ...fifo }: { dedup?: Partial<DedupParts> } & Partial<FifoParts> = {},
       ) {
-        const store = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
-        const once = createDedup({ ...shared, consumer, store, ...dedup })(handle);
-        const inOrder = createFifo({ ...shared, consumer, store: firestoreFifoStore(db, system.clock), deadLetters, ...fifo })(once);
+        const once = createDedup({ ...shared, consumer, store: store.records, ...dedup })(handle);
+        const inOrder = createFifo({ ...shared, consumer, store: store.cursors, deadLetters, ...fifo })(once);
         const deliver = async (...keys: readonly string[]) => {
           const verdicts: string[] = [];
           for (const key of keys) {
@@ -92,13 +97,13 @@ export async function consoleWorlds(indexes = shippedIndexes) {
         };
         return { deliver, sweep: inOrder.sweep };
       },
-      commands: (consumer: string) => createFifoCommands({ ...shared, consumer, store: firestoreFifoStore(db, system.clock), deadLetters }),
+      commands: (consumer: string) => createFifoCommands({ ...shared, consumer, store: store.cursors, deadLetters }),
       /** Messages under ids; their tasks are made nowhere. */
       delays: (): Delays =>
         createDelays({
           ...{ ...shared, publisher, finalTopic: 't', targets: 'any', queues: ['q'], calendar },
-          ledger: firestoreDelayLedger(db, system.clock),
-          payloads: firestorePayloadStore(db, system.clock),
+          ledger: store.delays,
+          payloads: store.payloads,
           scheduler: { schedule: async () => {}, remove: async () => {}, exists: async () => true, stateOf: async () => 'running' },
         }),
       /** What a page reads; it must tell what it costs. */

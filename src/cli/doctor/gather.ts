@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { firestoreEmulatorIn, pubsubEmulatorIn } from '../../runtime/clients.ts';
 import { connectDelay } from '../../runtime/delay-parts.ts';
@@ -11,10 +10,10 @@ import { system, within } from '../../shared/core/time.ts';
 import { createDelayStatus } from '../../shared/delay/status.ts';
 import { createFifoCommands } from '../../shared/fifo/commands.ts';
 import { firestoreClient } from '../../shared/firestore/client.ts';
-import { firestoreFifoStore } from '../../shared/firestore/fifo.ts';
-import { firestoreStreamStore } from '../../shared/firestore/streams.ts';
+import { firestoreStore } from '../../shared/firestore/store.ts';
 import { codeOf, grpcCode, keepalive } from '../../shared/google/grpc.ts';
 import { carriedBy } from '../../shared/outbox/decide.ts';
+import type { Store } from '../../shared/store/store.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { subscriptionOf } from '../../shared/transports/subscription.ts';
 import { manifestIn, type ownPackage } from '../common/package-folder.ts';
@@ -50,19 +49,20 @@ export async function gatherFacts({ sound, subscriptions: named, own, folder, sa
   const pubsub = new PubSub({ projectId: place.projectId, ...keepalive, ...pubsubEmulatorIn(environment) });
   const db = firestoreClient({ projectId: place.projectId, databaseId: place.database, ...firestoreEmulatorIn(environment) });
   try {
+    const store = firestoreStore(db, system.clock, place.prefix);
     say('asking whether Pub/Sub and Firestore answer');
     const [pubsubReach, firestoreReach] = await Promise.all([
       reachOf('pubsub', place, () => pubsub.getTopics({ autoPaginate: false, pageSize: 1 })),
-      reachOf('firestore', place, () => db.collection(`${place.prefix}ptk-dedup`).doc('ready').get()),
+      reachOf('firestore', place, () => store.ready()),
     ]);
     const [isPubsub, isFirestore] = [answers(pubsubReach), answers(firestoreReach)];
     say('asking for subscriptions, indexes, streams and queues');
     const silent = { unchecked: 'Firestore was not reached' };
     const [subscriptions, indexes, outbox, streams, delay] = await Promise.all([
       isPubsub ? subscriptionsOf(pubsub, named, place) : [],
-      isFirestore ? indexesOf(db, place) : [],
-      isFirestore ? told(place, () => outboxOf(db, place)) : silent,
-      isFirestore ? streamsOf(db, place) : { blocked: silent, parked: silent },
+      isFirestore ? indexesOf(store, place) : [],
+      isFirestore ? told(place, () => outboxOf(store)) : silent,
+      isFirestore ? streamsOf(store, place) : { blocked: silent, parked: silent },
       isFirestore ? delayOf(settings, environment, place) : { status: silent, reach: undefined },
     ]);
     say('asking for topics');
@@ -209,25 +209,19 @@ async function topicOf(pubsub: PubSub, need: Need, place: Asking): Promise<Topic
 
 type Definition = { readonly collectionGroup: string; readonly fields: readonly { readonly fieldPath: string }[] };
 
-/** For each index a query that no other index serves: all fields but the last are compared, and by the last it is sorted. */
-async function indexesOf(db: Firestore, place: Asking): Promise<Facts['indexes']> {
-  const { prefix, folder } = place;
-  const file: { readonly indexes: readonly Definition[] } = JSON.parse(
-    readFileSync(join(folder, 'terraform/firestore.indexes.json'), 'utf8'),
+/** Whether the indexes that Terraform creates exist. */
+async function indexesOf({ inspect }: Store<unknown>, place: Asking): Promise<Facts['indexes']> {
+  const path = join(place.folder, 'terraform/firestore.indexes.json');
+  const { indexes }: { readonly indexes: readonly Definition[] } = JSON.parse(readFileSync(path, 'utf8'));
+  const checks = inspect.indexChecks(
+    indexes.map(({ collectionGroup, fields }) => ({ table: collectionGroup, fields: fields.map(({ fieldPath }) => fieldPath) })),
   );
   return await Promise.all(
-    file.indexes.map(async ({ collectionGroup, fields: paths }) => {
-      const [collection, fields] = [`${prefix}${collectionGroup}`, paths.map(({ fieldPath }) => fieldPath)];
-      const compared = fields.slice(0, -1).reduce((query, field) => query.where(field, '==', ''), db.collection(collection).limit(1));
-      const query = compared.orderBy(fields.at(-1) ?? '');
-      const isThere = await told(place, async () => (await query.get()) !== undefined, [[grpcCode.failedPrecondition, false]]);
-      return { collection, fields, isThere };
-    }),
+    checks.map(async ({ table, fields, exists }) => ({ collection: table, fields, isThere: await told(place, exists) })),
   );
 }
 
-async function outboxOf(db: Firestore, { prefix }: Place): Promise<readonly OutboxStream[]> {
-  const store = firestoreStreamStore(db, system.clock, prefix);
+async function outboxOf({ streams: store }: Store<unknown>): Promise<readonly OutboxStream[]> {
   const untilMs = system.clock.nowMs() + restMs;
   const streams = await first(mostStreams, store.dueStreams(untilMs));
   const lowest = await Promise.all(streams.map((stream) => (stream === '' ? store.dueUnordered(untilMs, 1) : store.pending(stream, 1))));
@@ -245,13 +239,12 @@ async function first<T>(most: number, items: AsyncIterable<T>): Promise<readonly
   return found;
 }
 
-async function streamsOf(db: Firestore, place: Asking): Promise<Pick<Facts, 'blocked' | 'parked'>> {
-  const { consumer, prefix } = place;
+async function streamsOf({ cursors: store }: Store<unknown>, place: Asking): Promise<Pick<Facts, 'blocked' | 'parked'>> {
+  const { consumer } = place;
   if (consumer === '') {
     const unnamed = { unchecked: 'neither --consumer nor CONSUMER says whose' };
     return { blocked: unnamed, parked: unnamed };
   }
-  const store = firestoreFifoStore(db, system.clock, prefix);
   const log = { debug() {}, info() {}, warn() {}, error() {} };
   const deadLetters = { publish: () => Promise.reject(new Error('nothing is changed')) };
   const commands = createFifoCommands({ consumer, store, system, log, deadLetters });

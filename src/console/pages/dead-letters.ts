@@ -4,7 +4,6 @@ import { ToolkitError } from '../../shared/core/errors.ts';
 import type { RecordStore } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
-import { firestoreRecordStore } from '../../shared/firestore/records.ts';
 import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import { redrive } from '../../shared/redrive/redrive.ts';
@@ -144,9 +143,9 @@ function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly 
 
 /** Where the consumer of the letters keeps its keys. */
 async function openStore(view: View): Promise<{ readonly store: RecordStore<DedupRecord>; close(): Promise<void> }> {
-  const { settings, sources, system, log } = view;
+  const { settings, sources, log } = view;
   if (settings.STORE !== 'firestore') return openDedupStore(settings, log);
-  return { store: firestoreRecordStore(sources.db, system.clock, `${sources.prefix}ptk-dedup`), close: async () => {} };
+  return { store: sources.store.records, close: async () => {} };
 }
 
 /** Tries or does what was decided for the letters of a form. */
@@ -181,7 +180,7 @@ const decided =
         topic: topic || undefined,
         dryRun,
         report: (found, fate) => fates.push([found, fate]),
-        ...redriveStores({ settings, open: async () => view.sources.db, publisher, system, log }),
+        ...redriveStores({ settings, open: view.openDatabase, publisher, system, log }),
       });
       const again = {
         action: 'letters.redrive',

@@ -2,7 +2,8 @@ import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Recurrence } from '../../shared/core/ports.ts';
 import type { Delayed, Delays } from '../../shared/delay/client.ts';
 import { isTaskId } from '../../shared/delay/tasks.ts';
-import { type Bar, type DelayedRow, readDelayed, readDueTimes } from '../reads/delayed.ts';
+import type { DelayRow } from '../../shared/store/inspection.ts';
+import { type Bar, readDelayed, readDueTimes } from '../reads/delayed.ts';
 import { type Html, html } from '../view/html.ts';
 import {
   askedButton,
@@ -50,7 +51,7 @@ ${pager('delayed', query, next)}
 <p class="hint">With <code>DELAY_LEDGER=ids</code> messages without an id of their own are not here.</p>`;
 };
 
-const cellsOf = (view: View, { id, key, target, dueAtMs, generation, recurrence, body }: DelayedRow, nowMs: number) => [
+const cellsOf = (view: View, { id, key, target, dueAtMs, generation, recurrence, body }: DelayRow, nowMs: number) => [
   distance(dueAtMs, nowMs),
   linkTo('delayed', { id }, html`<bdi class="id" title="${id}">${isTaskId(id) ? `${id.slice(0, 8)}…` : id}</bdi>`),
   key !== '' && keyLink(key),

@@ -1,6 +1,6 @@
-import type { HungRow } from '../reads/hung.ts';
-import { type NowAnswer, readNow, type StoppedRow } from '../reads/now.ts';
-import type { Some } from '../reads/sources.ts';
+import type { BlockedRow, Some } from '../../shared/store/inspection.ts';
+import type { HungRow } from '../reads/decide.ts';
+import { type NowAnswer, readNow } from '../reads/now.ts';
 import { type Html, html, link, type Shown } from '../view/html.ts';
 import { distance, failureText, keyLink, lengthOf, linkTo, named, plural, streamLink, table, topicName } from '../view/parts.ts';
 import type { Page, Section } from '../view/view.ts';
@@ -73,7 +73,12 @@ function needsOf({
       title: ['message should have been published', 'messages should have been published'],
       all: link('outbox'),
       head: ['Message', 'Topic', 'Due', 'Tries'],
-      cells: ({ key, topic, dueAtMs, attempts }) => [keyLink(key), topicName(topic), dueAtMs !== undefined && ago(dueAtMs), attempts],
+      cells: ({ key, topic, nextAttemptAtMs: atMs, attempts }) => [
+        keyLink(key),
+        topicName(topic),
+        atMs !== undefined && ago(atMs),
+        attempts,
+      ],
     }),
     list(overdue, {
       tone: 'bad',
@@ -105,7 +110,7 @@ export const hungCells = (nowMs: number) => ({
   ],
 });
 
-function why({ lane, reason, failure }: StoppedRow): Shown {
+function why({ lane, reason, failure }: BlockedRow): Shown {
   if (lane !== undefined) return html`goes to ${named(lane)}`;
   if (reason === 'epoch') return 'new counter';
   return failure ? failureText(failure) : 'failed too often';

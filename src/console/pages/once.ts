@@ -1,5 +1,6 @@
+import type { FailedRow } from '../../shared/store/inspection.ts';
 import { endsMessage } from '../reads/life.ts';
-import { type DuplicatesHour, type FailedRow, readOnce } from '../reads/once.ts';
+import { type DuplicatesHour, readOnce } from '../reads/once.ts';
 import { type Html, html } from '../view/html.ts';
 import { distance, failureText, grouped, instant, keyLink, linkTo, plural, streamLink, table } from '../view/parts.ts';
 import type { Page, Section } from '../view/view.ts';

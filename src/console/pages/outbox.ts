@@ -1,4 +1,5 @@
-import { type OutboxRow, readOutbox } from '../reads/outbox.ts';
+import type { EntryRow } from '../../shared/store/inspection.ts';
+import { readOutbox } from '../reads/outbox.ts';
 import { html } from '../view/html.ts';
 import { button, distance, keyLink, linkTo, lookButton, pager, table, topicName } from '../view/parts.ts';
 import type { Page, Section, View } from '../view/view.ts';
@@ -29,11 +30,11 @@ ${pager('outbox', query, next)}
 </div>`;
 };
 
-const cellsOf = (view: View, { key, stream, seq, topic, dueAtMs, writtenAtMs, attempts, body }: OutboxRow, nowMs: number) => [
+const cellsOf = (view: View, { key, stream, seq, topic, nextAttemptAtMs, writtenAtMs, attempts, body }: EntryRow, nowMs: number) => [
   keyLink(key),
   stream !== '' && html`${linkTo('stream', { stream }, html`<bdi class="id">${stream}</bdi>`)} ${seq}`,
   topicName(topic),
-  distance(dueAtMs ?? writtenAtMs, nowMs),
+  distance(nextAttemptAtMs ?? writtenAtMs, nowMs),
   attempts,
   lookButton(view, body),
 ];

@@ -1,17 +1,14 @@
 import { readOptions } from '../../shared/core/options.ts';
-import { firestoreRecordStore } from '../../shared/firestore/records.ts';
-import { firestoreStreamStore } from '../../shared/firestore/streams.ts';
-import type { RelayLease } from '../../shared/outbox/decide.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { createRelay } from '../../shared/outbox/relay.ts';
 import { plural } from '../view/parts.ts';
 import type { Action } from '../view/view.ts';
 
 /** One pass of a relay, for half a minute at most. Relays that run beside it share the work, so that a second click does no harm. */
-const relayOnce: Action = async ({ sources: { db, prefix }, system, publisher, log, environment }) => {
+const relayOnce: Action = async ({ sources: { store }, system, publisher, log, environment }) => {
   const pass = await createRelay({
-    streams: firestoreStreamStore(db, system.clock, prefix),
-    leases: firestoreRecordStore<RelayLease>(db, system.clock, `${prefix}ptk-relays`),
+    streams: store.streams,
+    leases: store.relayLeases,
     publisher,
     system,
     log,

@@ -7,7 +7,6 @@ import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../.
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
 import { heldMs } from '../../shared/fifo/decide.ts';
 import type { FifoStore } from '../../shared/fifo/store.ts';
-import { firestoreFifoStore } from '../../shared/firestore/fifo.ts';
 import { deadLetterTopic } from '../../shared/transports/dead-letters.ts';
 import type { Action, Outcome, View } from '../view/view.ts';
 
@@ -101,7 +100,7 @@ const mostTries = 30;
 
 async function change(view: View, shown: Shown, plan: Plan): Promise<Outcome> {
   const { consumer, stream, number } = shown;
-  const store = firestoreFifoStore(view.sources.db, view.system.clock, view.sources.prefix);
+  const store = view.sources.store.cursors;
   const key = cursorKeyOf(consumer, stream);
   for (let tries = 1; ; tries++) {
     const current = await store.get(key);

@@ -5,6 +5,7 @@ import { heldMs, isUnderWay } from '../../shared/fifo/decide.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Parked } from '../../shared/fifo/store.ts';
 import type { Entry } from '../../shared/outbox/decide.ts';
+import type { DelayRow, RunningRow } from '../../shared/store/inspection.ts';
 
 /** What an operator may do about a stream that stands still, by the names of `FifoCommands`; `relay`: one pass of a relay; `reschedule`: due now. */
 export type Remedy = 'resume' | 'skip' | 'reset' | 'relay' | 'reschedule';
@@ -67,10 +68,33 @@ export type Sight = {
   readonly nowMs: number;
 };
 
-type SeenEntry = { readonly nextAttemptAtMs: number | undefined; readonly writtenAtMs: number };
+type SeenEntry = { readonly nextAttemptAtMs?: number | undefined; readonly writtenAtMs: number };
 
 /** A sweep looks every minute, so one that is late by this is none. */
 export const sweepLateMs = 120_000;
+/** How long a message may be parked or past its due time, or a lease expired, before a page reports it. */
+export const graceMs = 60_000;
+
+/** Whether a delayed message has yet to be published. */
+export const isWaiting = ({ state }: DelayRow): boolean => state === 'pending' || state === 'releasing';
+
+/** A run that does not end. */
+export type HungRow = Pick<RunningRow['record'], 'consumer' | 'key' | 'stream' | 'attempts'> & {
+  /** When its message was first seen. */
+  readonly sinceMs: number;
+  /** When its lease expired: its process died, and its message has not been redelivered. `undefined` while a process works on it. */
+  readonly leftAtMs: number | undefined;
+};
+
+const longRunMs = 10 * 60_000;
+
+/** A run is hung after 10 minutes, or a minute after its process died. */
+export function decideHung({ record, writtenAtMs, nowMs }: RunningRow): HungRow | undefined {
+  const { consumer, key, stream, attempts, leaseMs, firstSeenAtMs: sinceMs } = record;
+  const leaseEndsAtMs = writtenAtMs + leaseMs;
+  if (nowMs - leaseEndsAtMs < graceMs && nowMs - sinceMs < longRunMs) return undefined;
+  return { consumer, key, stream, attempts, sinceMs, leftAtMs: leaseEndsAtMs <= nowMs ? leaseEndsAtMs : undefined };
+}
 
 /** The number that a consumer handles next, and of which epoch. One that starts with what it sees first has no position until it has waited for more. */
 export function nextOf({ cursor, numbering, lowest }: Pick<Sight, 'cursor' | 'numbering' | 'lowest'>): Pick<Parked, 'epoch' | 'seq'> {

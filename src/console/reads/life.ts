@@ -6,7 +6,7 @@ import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { heldMs } from '../../shared/fifo/decide.ts';
 import type { Parked, ParkReason } from '../../shared/fifo/store.ts';
 import type { Entry } from '../../shared/outbox/decide.ts';
-import type { DelayOfKey } from './stream.ts';
+import type { DelayRow, Written } from '../../shared/store/inspection.ts';
 
 /** What happened to a message. `written`: into the outbox, without a number. */
 export type Step = {
@@ -43,15 +43,12 @@ export type Whereabouts =
 export type Traces = {
   readonly place: SequenceRef | undefined;
   readonly entry: (Pick<Entry, 'state' | 'attempts' | 'dueAtMs'> & Written & { readonly nextAttemptAtMs?: number | undefined }) | undefined;
-  readonly delay: (Pick<DelayOfKey, 'state' | 'dueAtMs'> & Written) | undefined;
+  readonly delay: (Pick<DelayRow, 'state' | 'dueAtMs'> & Written) | undefined;
   readonly record: (Stored<DedupRecord> & Partial<Written>) | undefined;
   readonly cursor: Stored<Cursor> | undefined;
   readonly parked: (Pick<Parked, 'reason'> & Written) | undefined;
   readonly nowMs: number;
 };
-
-/** By the store's clock. */
-export type Written = { readonly createdAtMs: number; readonly writtenAtMs: number };
 
 /** Decides where a message stands. What its consumer knows of it counts before what its publisher does. */
 export function decideWhereabouts(traces: Traces): Whereabouts {

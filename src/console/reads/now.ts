@@ -1,46 +1,25 @@
-import type { QueryDocumentSnapshot } from '@google-cloud/firestore';
-import type { Failure } from '../../shared/core/errors.ts';
 import type { QueueState } from '../../shared/core/ports.ts';
-import { isReadable } from '../../shared/core/records.ts';
-import { countOf, hourMs, hourOf, merged, quantileMs } from '../../shared/delay/status.ts';
-import type { Cursor } from '../../shared/fifo/cursor.ts';
-import { readHistogram } from '../../shared/firestore/delays.ts';
-import { storedOf } from '../../shared/firestore/records.ts';
-import { sweepLateMs } from './decide.ts';
-import { type DelayedRow, delayedRowOf, overdueDelays } from './delayed.ts';
-import { type HungRow, readHung } from './hung.ts';
+import { countOf, type Histogram, hourMs, hourOf, merged, quantileMs } from '../../shared/delay/status.ts';
+import type { BlockedRow, DelayRow, EntryRow, FailedRow, ParkedRow, Queries, Some } from '../../shared/store/inspection.ts';
+import { graceMs, type HungRow, sweepLateMs } from './decide.ts';
+import { readHung } from './hung.ts';
 import { endsMessage } from './life.ts';
-import { type FailedRow, readFailed } from './once.ts';
-import { deadEntries, type OutboxRow, outboxRowOf, readUnpublished } from './outbox.ts';
-import { createReading, type Reading, textBehind } from './reading.ts';
-import type { Answer, Some, Sources } from './sources.ts';
-import { lowestParked, placeIn, type WaitingRow } from './streams.ts';
-
-/** A stream that somebody has to free, or that goes to a lane. */
-export type StoppedRow = {
-  readonly consumer: string;
-  readonly stream: string;
-  readonly seq: number;
-  readonly reason: 'attempts' | 'epoch';
-  readonly sinceMs: number;
-  readonly lane: string | undefined;
-  readonly failure: Failure | undefined;
-};
+import type { Answer, Sources } from './sources.ts';
 
 export type NowAnswer = Answer & {
-  /** Who has waited longest comes first. */
-  readonly stopped: Some<StoppedRow>;
-  /** Streams in which a message has been parked for a minute or more, and that are not stopped: of each consumer a few, the longest first. */
-  readonly waiting: Some<WaitingRow>;
-  /** Messages without a stream that fail each time they come. */
+  /** Streams that are blocked or diverted, the longest first. */
+  readonly stopped: Some<BlockedRow>;
+  /** Other streams with a message that has been parked for a minute or more: a few of each consumer, the longest first. */
+  readonly waiting: Some<ParkedRow>;
+  /** Messages without a stream that fail on each delivery. */
   readonly failing: Some<FailedRow>;
   /** Runs that do not end. */
   readonly hung: Some<HungRow>;
-  readonly unpublished: Some<OutboxRow>;
-  readonly dead: Some<OutboxRow>;
+  readonly unpublished: Some<EntryRow>;
+  readonly dead: Some<EntryRow>;
   /** Delayed messages that were due more than a minute ago. */
-  readonly overdue: Some<DelayedRow>;
-  /** Consumers with parked messages at which no sweep has looked for two minutes. */
+  readonly overdue: Some<DelayRow>;
+  /** Consumers with parked messages that no sweep has checked for two minutes. */
   readonly unswept: readonly string[];
   readonly queues: readonly { readonly queue: string; readonly state: QueueState }[];
   /** How late delayed messages were in this hour and the one before; `undefined` where none was published. */
@@ -50,86 +29,66 @@ export type NowAnswer = Answer & {
 const rowsInList = 25;
 /** How many consumers are asked for streams that wait, and for how many messages each. */
 const [consumersLookedAt, messagesLookedAt] = [10, 10];
-const graceMs = 60_000;
-/** Pub/Sub delivers a message that was given back within 10 minutes; what failed before that has come to an end. */
-const longestPauseMs = 15 * 60_000;
+/** Pub/Sub redelivers a nacked message within 10 minutes, so a message that failed before that is no longer being retried. */
+const longestBackoffMs = 15 * 60_000;
 
-/** What needs somebody, in one look: about 10 documents while nothing does, 26 a list else. @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE */
+/** What needs attention: about 10 reads while nothing does, otherwise 26 for each list. @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE */
 export async function readNow(sources: Sources): Promise<NowAnswer> {
-  const reading = createReading(sources);
-  const blocked = reading.collection('ptk-cursors').orderBy('blocked.since').select('v', 'blocked');
-  const stopped = await reading.some(blocked, rowsInList, stoppedRowOf);
-  const nowMs = reading.nowMs();
-  const { names: queues = [], stateOf } = sources.queues ?? {};
-  const [waiting, failed, hung, unpublished, dead, overdue, lateness, states] = await Promise.all([
-    waitingOfAll(reading),
-    readFailed(reading, rowsInList),
-    readHung(reading, rowsInList),
-    readUnpublished(reading, nowMs, rowsInList),
-    reading.some(deadEntries(reading), rowsInList, outboxRowOf),
-    reading.some(overdueDelays(reading, nowMs), rowsInList, delayedRowOf),
-    latenessOf(reading, nowMs),
-    Promise.all(queues.map(async (queue) => ({ queue, state: (await stateOf?.(queue)) ?? 'missing' }))),
+  const queries = sources.store.inspect.begin();
+  const stopped = await queries.blocked(rowsInList);
+  const nowMs = queries.nowMs();
+  const { names = [], stateOf } = sources.queues ?? {};
+  const [waiting, failed, hung, unpublished, dead, overdue, histograms, queues] = await Promise.all([
+    longestWaiting(queries),
+    queries.failedRuns(rowsInList),
+    readHung(queries, rowsInList),
+    queries.dueEntries(nowMs - graceMs, rowsInList).then(firstRows),
+    queries.deadEntries(rowsInList).then(firstRows),
+    queries.pendingDelays(rowsInList, { dueByMs: nowMs - graceMs }).then(firstRows),
+    queries.lateness(hourOf(nowMs - hourMs), rowsInList),
+    Promise.all(names.map(async (queue) => ({ queue, state: (await stateOf?.(queue)) ?? 'missing' }))),
   ]);
-  const isStopped = (row: WaitingRow) => stopped.rows.some(({ consumer, stream }) => consumer === row.consumer && stream === row.stream);
-  const rows = waiting.rows.filter((row) => nowMs - row.parkedAtMs >= graceMs && !isStopped(row));
-  const comesAgain = ({ stream, failure }: FailedRow) =>
-    stream === undefined && !endsMessage(failure) && nowMs - failure.failedAtMs < longestPauseMs;
+  const isStopped = (row: ParkedRow) => stopped.rows.some(({ consumer, stream }) => consumer === row.consumer && stream === row.stream);
+  const isRetried = ({ stream, failure }: FailedRow) =>
+    stream === undefined && !endsMessage(failure) && nowMs - failure.failedAtMs < longestBackoffMs;
   const unswept = waiting.rows.filter(({ dueAtMs }) => nowMs - dueAtMs >= sweepLateMs).map(({ consumer }) => consumer);
-  return reading.answer({
-    ...{
-      stopped,
-      waiting: { rows, isMore: waiting.isMore },
-      failing: { rows: failed.rows.filter(comesAgain), isMore: false },
-      hung,
-      unpublished,
-      dead,
-      overdue,
-    },
-    ...{ unswept: [...new Set(unswept)], queues: states, lateness },
-  });
+  return {
+    stopped,
+    waiting: { ...waiting, rows: waiting.rows.filter((row) => nowMs - row.parkedAtMs >= graceMs && !isStopped(row)) },
+    failing: { rows: failed.rows.filter(isRetried), isMore: false },
+    hung,
+    unpublished,
+    dead,
+    overdue,
+    unswept: [...new Set(unswept)],
+    queues,
+    lateness: latenessOf(histograms),
+    ...queries.summary(),
+  };
 }
 
-function stoppedRowOf(document: QueryDocumentSnapshot): StoppedRow | undefined {
-  const cursor = storedOf<Cursor>(document)?.record;
-  const place = placeIn(document.id);
-  if (!cursor?.blocked || !isReadable(cursor) || !place) return undefined;
-  const { seq, reason, sinceMs, lane, failure } = cursor.blocked;
-  return { ...place, seq, reason, sinceMs, lane, failure };
-}
+const firstRows = <Row>({ rows, isMore }: Some<Row>): Some<Row> => ({
+  rows: rows.slice(0, rowsInList),
+  isMore: isMore || rows.length > rowsInList,
+});
 
-/** Of each consumer the streams of the messages that a sweep is to look at first: those have waited longest. */
-async function waitingOfAll(reading: Reading): Promise<Some<WaitingRow>> {
-  const parked = reading
-    .collection('ptk-parked')
-    .orderBy('consumer')
-    .orderBy('dueAt')
-    .limit(messagesLookedAt)
-    .select('consumer', 'dueAt', 'stream');
-  const found = new Map<string, Promise<WaitingRow | undefined>>();
+/** For each consumer, the lowest parked message of the streams that a sweep will check first: those have waited longest. */
+async function longestWaiting(queries: Queries): Promise<Some<ParkedRow>> {
+  const lowest: Promise<readonly ParkedRow[]>[] = [];
   let isMore = false;
   for (let consumer = '', looks = 0; looks < consumersLookedAt; looks++) {
-    const documents = await reading.list(parked.startAt(textBehind(consumer)));
-    if (documents.length === 0) break;
-    consumer = String(documents[0]?.get('consumer'));
-    const own = documents.filter((document) => document.get('consumer') === consumer);
-    isMore ||= own.length === messagesLookedAt;
-    for (const document of own) {
-      const stream = String(document.get('stream'));
-      const key = JSON.stringify([consumer, stream]);
-      if (!found.has(key)) found.set(key, lowestParked(reading, consumer, stream));
-    }
+    const found = await queries.parkedByDueTime(consumer, messagesLookedAt);
+    if (!found[0]) break;
+    consumer = found[0].consumer;
+    const streams = found.filter((row) => row.consumer === consumer).map(({ stream }) => stream);
+    isMore ||= streams.length === messagesLookedAt;
+    for (const stream of new Set(streams)) lowest.push(queries.parkedFrom({ consumer, stream, epoch: 0, seq: 0 }, 1));
   }
-  const rows = (await Promise.all(found.values())).filter((row) => row !== undefined);
-  return { rows: rows.sort((one, other) => one.parkedAtMs - other.parkedAtMs), isMore };
+  return { rows: (await Promise.all(lowest)).flat().sort((one, other) => one.parkedAtMs - other.parkedAtMs), isMore };
 }
 
-async function latenessOf(reading: Reading, nowMs: number): Promise<NowAnswer['lateness']> {
-  const counted = reading.collection('ptk-lateness').where('hourAt', '>=', new Date(hourOf(nowMs - hourMs)));
-  const { rows } = await reading.some(counted.orderBy('hourAt'), rowsInList, (document) =>
-    isReadable({ v: document.get('v') }) ? readHistogram(document.get('counts')) : undefined,
-  );
-  const all = merged(rows);
-  const highest = (percent: number) => quantileMs(all, percent) ?? 0;
-  return rows.length === 0 ? undefined : { count: countOf(all), p50Ms: highest(50), p99Ms: highest(99), highestMs: highest(100) };
+function latenessOf(histograms: readonly Histogram[]): NowAnswer['lateness'] {
+  const all = merged(histograms);
+  const at = (percent: number) => quantileMs(all, percent) ?? 0;
+  return histograms.length === 0 ? undefined : { count: countOf(all), p50Ms: at(50), p99Ms: at(99), highestMs: at(100) };
 }

@@ -198,6 +198,18 @@ export function encodeName(name: string, what: string): string {
   return encodeURIComponent(name).replace(/[.~_]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
+/** `undefined` for a string that `encodeName` did not produce. */
+export function decodeName(encoded: string): string | undefined {
+  try {
+    return decodeURIComponent(encoded);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The consumer whose encoded name is the first part of an id. */
+export const consumerIn = (id: string): string | undefined => (id.includes('~') ? decodeName(id.slice(0, id.indexOf('~'))) : undefined);
+
 /**
  * A document id of encoded parts.
  * @throws MALFORMED_MESSAGE when it is too long

@@ -15,7 +15,7 @@ export const withKeyHash = (record: DelayRecord): DelayRecord & { readonly keyHa
   keyHash: keyHashOf(record.key),
 });
 
-const everyShard = Array.from({ length: shards }, (_, shard) => shard);
+export const everyShard = Array.from({ length: shards }, (_, shard) => shard);
 
 /**
  * The ledger in `ptk-delays`, its name with the prefix given. An index by due time alone would take 500 new entries a second; by shard

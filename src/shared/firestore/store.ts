@@ -6,6 +6,7 @@ import type { Store } from '../store/store.ts';
 import { firestoreDelayLedger, firestoreLatenessStore } from './delays.ts';
 import { duplicatesInFirestore } from './duplicates.ts';
 import { firestoreFifoStore } from './fifo.ts';
+import { firestoreInspection } from './inspection.ts';
 import { firestorePayloadStore } from './payloads.ts';
 import { firestoreRecordStore, storeError } from './records.ts';
 import { firestoreStreamStore } from './streams.ts';
@@ -31,6 +32,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     delayTransactions: firestoreDelayTransactions(db, clock, prefix),
     payloads: firestorePayloadStore(db, clock, prefix),
     lateness: firestoreLatenessStore(db, prefix),
+    inspect: firestoreInspection(db, clock, prefix),
     transaction: (work) =>
       db.runTransaction(work).catch((error: unknown) => {
         throw errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);

@@ -8,6 +8,7 @@ import type { DelayTransactions } from '../delay/transactional.ts';
 import type { FifoStore, FifoTransactions } from '../fifo/store.ts';
 import type { RelayLease } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
+import type { Inspection } from './inspection.ts';
 
 /** What deduplication needs of a database. Redis and Firestore's REST API offer only this. */
 export interface KeyStore {
@@ -31,6 +32,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly delayTransactions: DelayTransactions<Transaction>;
   readonly payloads: PayloadStore;
   readonly lateness: LatenessStore;
+  readonly inspect: Inspection;
   /**
    * Commits what `work` writes, or nothing if it throws. After a conflict `work` may run again.
    * @throws the error of `work`; STORE_UNAVAILABLE, and then the commit may have been applied

@@ -1,0 +1,102 @@
+import type { DocumentSnapshot } from '@google-cloud/firestore';
+import { attribute, encodeName, keyHashOf } from '../core/message.ts';
+import type { Entry } from '../outbox/decide.ts';
+import { entryIdOf } from '../outbox/store.ts';
+import type { EntryRow, OutboxQueries, Some } from '../store/inspection.ts';
+import { carriedDueAt, carriedIn, mayBeCarried } from './carried.ts';
+import { type Reader, writtenOf } from './inspect-reader.ts';
+import { storedOf } from './records.ts';
+
+/** All but `message`. */
+export const entryFields = [
+  'v',
+  'state',
+  'stream',
+  'epoch',
+  'seq',
+  'key',
+  'topic',
+  'keepBody',
+  'nextAttemptAt',
+  'attempts',
+  'messageId',
+  'dueAt',
+];
+/** The counter of a compact stream may hold most of a megabyte. */
+const [mostCounters, mostCarried] = [10, 50];
+
+export function outboxQueries(reader: Reader): OutboxQueries {
+  const { collection, documents, list, some, page } = reader;
+  const outbox = collection('ptk-outbox');
+  const entries = outbox.select(...entryFields);
+
+  /** The entry of a compact stream is pending while its counter carries it, whatever its own document says. */
+  async function withCarried(row: EntryRow): Promise<EntryRow> {
+    const { message: _, ...carried } = { ...(await carriedEntry(reader, row)) };
+    return { ...row, ...carried };
+  }
+
+  async function dueInCounters(dueByMs: number): Promise<Some<EntryRow>> {
+    const due = collection('ptk-streams').where(carriedDueAt, '<=', new Date(dueByMs)).orderBy(carriedDueAt);
+    const found = await some(due, mostCounters, (counter) =>
+      readableCarried(counter).map(({ message: _, ...entry }): EntryRow => {
+        const writtenAtMs = counter.updateTime.toMillis();
+        return { ...entry, createdAtMs: writtenAtMs, writtenAtMs, body: `ptk-outbox/${entryIdOf(entry)}` };
+      }),
+    );
+    const rows = found.rows.flat();
+    return { rows: rows.slice(0, mostCarried), isMore: found.isMore || rows.length > mostCarried };
+  }
+
+  return {
+    async dueEntries(dueByMs, limit, after) {
+      // Only pending entries have this timestamp.
+      const due = entries.where('nextAttemptAt', '<=', new Date(dueByMs)).orderBy('nextAttemptAt');
+      const [own, carried] = await Promise.all([
+        page(due, ['nextAttemptAt'], limit, after, entryRowOf),
+        after === undefined ? dueInCounters(dueByMs) : { rows: [], isMore: false },
+      ]);
+      return { rows: [...carried.rows, ...own.rows], next: own.next, isMore: own.isMore || carried.isMore };
+    },
+    deadEntries(limit, after) {
+      const dead = entries.where('state', '==', 'dead').orderBy('stream').orderBy('epoch').orderBy('seq');
+      return page(dead, ['stream', 'epoch', 'seq'], limit, after, entryRowOf);
+    },
+    async entryAt({ stream, epoch, seq }) {
+      const states: Entry['state'][] = ['pending', 'published', 'dead'];
+      const ofStream = entries.where('stream', '==', stream).where('state', 'in', states);
+      const [row] = (await list(ofStream.where('epoch', '==', epoch).where('seq', '==', seq).limit(1))).map(entryRowOf);
+      return row && withCarried(row);
+    },
+    async entriesOfKeys(keys, limit, stream) {
+      const found = await Promise.all([
+        ...keys.map((key) => list(entries.where('keyHash', '==', keyHashOf(key)).limit(limit))),
+        documents(stream ? keys.map((key) => outbox.doc(entryIdOf({ stream, key }))) : [], entryFields),
+      ]);
+      const distinct = new Map(found.flat().map((document) => [document.id, document]));
+      const rows = [...distinct.values()].flatMap((document) => entryRowOf(document) ?? []);
+      return Promise.all(rows.filter(({ key }) => keys.includes(key)).map(withCarried));
+    },
+  };
+}
+
+/** The entry with its message, if the counter of its stream still carries it. */
+export async function carriedEntry({ collection, documents }: Reader, entry: Omit<Entry, 'message' | 'nextAttemptAtMs'>) {
+  if (!mayBeCarried(entry) || entry.stream === '') return undefined;
+  const counters = await documents([collection('ptk-streams').doc(encodeName(entry.stream, attribute.stream))], ['v', 'carried']);
+  return counters.flatMap(readableCarried).find(({ key }) => key === entry.key);
+}
+
+/** A counter that this version cannot read must not hide a page's other rows. */
+function readableCarried(counter: DocumentSnapshot): readonly Entry[] {
+  try {
+    return carriedIn(counter);
+  } catch {
+    return [];
+  }
+}
+
+function entryRowOf(document: DocumentSnapshot): EntryRow | undefined {
+  const stored = storedOf<Entry>(document);
+  return stored && { ...stored.record, ...writtenOf(document, stored), body: `ptk-outbox/${document.id}` };
+}

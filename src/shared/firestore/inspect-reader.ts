@@ -1,0 +1,131 @@
+import type { DocumentReference, DocumentSnapshot, Firestore, Query, QueryDocumentSnapshot, Timestamp } from '@google-cloud/firestore';
+import { malformed } from '../core/errors.ts';
+import { consumerIn } from '../core/message.ts';
+import type { Clock, Stored } from '../core/ports.ts';
+import { codeOf, grpcCode } from '../google/grpc.ts';
+import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
+import { storeError, unchangedSince, versionOf } from './records.ts';
+
+/** Firestore bills a count as one read for each 1,000 index entries. */
+const countedPerRead = 1_000;
+
+/** A document's id as a query names it: a client rejects the `FieldPath` of a second copy of its package. */
+export const idField = '__name__';
+
+/** Sorts after every character of an encoded name. */
+export const afterNames = '~';
+
+export type Reader = ReturnType<typeof createReader>;
+type RowOf<Row> = (document: QueryDocumentSnapshot) => Row | undefined;
+
+/** Runs the queries of one inspection, counts the documents that they read and tracks the store's clock. Each query throws STORE_UNAVAILABLE. */
+export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string) {
+  let reads = 0;
+  let storeMs: number | undefined;
+  let lacksIndex = false;
+  const collection = (name: string) => db.collection(`${prefix}${name}`);
+  const nowMs = () => storeMs ?? clock.nowMs();
+
+  async function run<T extends { readonly readTime: Timestamp }>(query: { get(): Promise<T> }, cost: (found: T) => number) {
+    try {
+      const found = await query.get();
+      reads += Math.max(cost(found), 1);
+      storeMs = Math.max(storeMs ?? 0, found.readTime.toMillis());
+      return found;
+    } catch (error) {
+      // An index that Terraform has not created yet empties one list, not the whole page.
+      if (codeOf(error) !== grpcCode.failedPrecondition) throw storeError(error);
+      lacksIndex = true;
+      return undefined;
+    }
+  }
+
+  /** In the order asked for. A missing document costs a read too. */
+  async function documents(refs: readonly DocumentReference[], fields: readonly string[]): Promise<DocumentSnapshot[]> {
+    if (refs.length === 0) return [];
+    try {
+      const found = await db.getAll(...refs, { fieldMask: [...fields] });
+      reads += found.length;
+      storeMs = Math.max(storeMs ?? 0, ...found.map(({ readTime }) => readTime.toMillis()));
+      return found;
+    } catch (error) {
+      throw storeError(error);
+    }
+  }
+
+  /** A query must select the fields that it orders by: otherwise the client cannot resume a broken stream, and ends the process. */
+  const list = async (query: Query): Promise<QueryDocumentSnapshot[]> => (await run(query, ({ size }) => size))?.docs ?? [];
+
+  /** The first documents of a query, without those for which `rowOf` returns nothing. */
+  async function some<Row>(query: Query, limit: number, rowOf: RowOf<Row>): Promise<Some<Row>> {
+    const found = await list(query.limit(limit + 1));
+    return { rows: found.slice(0, limit).flatMap((document) => rowOf(document) ?? []), isMore: found.length > limit };
+  }
+
+  /** @param orders the fields that the query orders by; the id follows them */
+  async function page<Row>(query: Query, orders: string[], limit: number, after: string | undefined, rowOf: RowOf<Row>) {
+    const ordered = query.orderBy(idField);
+    const from = after === undefined ? ordered : ordered.startAfter(...decodePageCursor(db, after, orders.length + 1));
+    const found = await list(from.limit(limit + 1));
+    const last = found.length > limit ? found[limit - 1] : undefined;
+    const rows = found.slice(0, limit).flatMap((document) => rowOf(document) ?? []);
+    const next = last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
+    return { rows, next, isMore: next !== undefined } satisfies Slice<Row>;
+  }
+
+  async function count(query: Query, limit: number): Promise<Count> {
+    const counted = await run(query.limit(limit + 1).count(), (found) => Math.ceil(found.data().count / countedPerRead));
+    const { count } = counted?.data() ?? { count: 0 };
+    return { count: Math.min(count, limit), isMore: count > limit };
+  }
+
+  /** Ids begin with the consumer, so this jumps from one consumer to the next, for one read each. */
+  async function consumers(name: 'ptk-cursors' | 'ptk-dedup', limit: number): Promise<readonly string[]> {
+    const ids = collection(name).orderBy(idField).limit(1).select();
+    const found: string[] = [];
+    for (let from = '', jumps = 0; jumps < limit; jumps++) {
+      const [document] = await list(from === '' ? ids : ids.startAfter(`${from}${afterNames}${afterNames}`));
+      if (!document) break;
+      from = document.id.split('~')[0] || document.id;
+      const consumer = consumerIn(document.id);
+      if (consumer !== undefined) found.push(consumer);
+    }
+    return found;
+  }
+
+  async function fetchNowMs(): Promise<number> {
+    // This document never exists.
+    if (storeMs === undefined) await documents([collection('ptk-streams').doc(afterNames)], ['v']);
+    return nowMs();
+  }
+
+  const summary = (): Summary => ({ reads, nowMs: nowMs(), lacksIndex });
+  return { collection, documents, list, some, page, count, consumers, nowMs, fetchNowMs, summary };
+}
+
+export const writtenOf = (document: DocumentSnapshot, { writtenAtMs }: Stored<unknown>): Written => ({
+  createdAtMs: document.createTime?.toMillis() ?? writtenAtMs,
+  writtenAtMs,
+});
+
+/** A value in a page cursor. A timestamp keeps its nanoseconds, and is wrapped in an array. */
+const encodeValue = (value: unknown): unknown => (typeof value === 'object' && value !== null ? [versionOf(value as Timestamp)] : value);
+const isValue = (part: unknown): boolean =>
+  Array.isArray(part) ? part.length === 1 && /^\d{1,12}\.\d{1,9}$/.test(part[0]) : typeof part === 'string' || typeof part === 'number';
+const isId = (part: unknown): boolean => typeof part === 'string' && part !== '' && !part.includes('/');
+
+/** @throws MALFORMED_MESSAGE for a string that no page returned */
+function decodePageCursor(db: Firestore, after: string, length: number): unknown[] {
+  const parts = parseJson(after);
+  const isCursor = Array.isArray(parts) && parts.length === length && parts.every(isValue) && isId(parts.at(-1));
+  if (!isCursor) throw malformed('no page begins there');
+  return parts.map((part) => (Array.isArray(part) ? unchangedSince(db, part[0]).lastUpdateTime : part));
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

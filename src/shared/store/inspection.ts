@@ -1,0 +1,135 @@
+import type { Failure } from '../core/errors.ts';
+import type { OutgoingMessage } from '../core/message.ts';
+import type { PayloadRef, Stored, Version } from '../core/ports.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import type { DelayRecord } from '../delay/ledger.ts';
+import type { Histogram } from '../delay/status.ts';
+import type { Cursor } from '../fifo/cursor.ts';
+import type { Parked, Place } from '../fifo/store.ts';
+import type { Entry } from '../outbox/decide.ts';
+
+/** The read-only queries of the console and `doctor`. A store returns rows; its callers judge what they mean. */
+export interface Inspection {
+  /** Starts a series of queries, whose reads are added up. Sends no request. */
+  begin(): Queries;
+  /** One check for each index that this store needs. Empty where `migrate` creates the indexes. */
+  indexChecks(definitions: readonly IndexDefinition[]): readonly IndexCheck[];
+}
+
+export type IndexDefinition = { readonly table: string; readonly fields: readonly string[] };
+/** `table` is the name in this database. `exists` throws the error of the database client. */
+export type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
+
+/**
+ * The cost of a query depends on its limit, never on how much is stored. Only `message` and `result` return users' data. Lists leave out rows in a later
+ * format. Every query throws STORE_UNAVAILABLE, and MALFORMED_MESSAGE for an invalid name or an `after` that no page returned.
+ */
+export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries {
+  /** The store's clock at the latest read; the local clock before the first. */
+  nowMs(): number;
+  /** The store's clock; reads it if nothing has been read yet. */
+  fetchNowMs(): Promise<number>;
+  summary(): Summary;
+  /** The message that a row's `body` names, or the reference to its payload; `undefined` if it is gone. */
+  message(body: string): Promise<{ readonly message: OutgoingMessage } | { readonly payload: PayloadRef } | undefined>;
+}
+
+export type Summary = {
+  /** Rows read so far, as the database bills them. */
+  readonly reads: number;
+  /** The store's clock. Ages are counted from here, because the local clock may be wrong. */
+  readonly nowMs: number;
+  /** A list is empty because its index is missing or still being built. */
+  readonly lacksIndex: boolean;
+};
+
+/** The first rows of a list. */
+export type Some<Row> = { readonly rows: readonly Row[]; readonly isMore: boolean };
+/** `next` is the opaque `after` of the following page. Rows that are added meanwhile move no row from one page to another. */
+export type Slice<Row> = Some<Row> & { readonly next: string | undefined };
+/** A count that stops at its limit. */
+export type Count = { readonly count: number; readonly isMore: boolean };
+/** By the store's clock. */
+export type Written = { readonly createdAtMs: number; readonly writtenAtMs: number };
+/** An opaque name for `Queries.message`. */
+type HasBody = { readonly body: string };
+
+export type ConsumerStream = Pick<Place, 'consumer' | 'stream'>;
+/** The publisher's side of a stream. */
+export type CounterRow = { readonly next: number; readonly epoch: number; readonly topic: string | undefined };
+/** As stored: `cursorOf` validates it. `recent` may be left out. */
+export type CursorRow = Stored<Partial<Cursor>>;
+export type BlockedRow = ConsumerStream & NonNullable<Cursor['blocked']>;
+export type ParkedRow = Omit<Parked, 'message'> & Written & HasBody & { readonly [name in 'key' | 'messageId']: string | undefined };
+
+export interface StreamQueries {
+  /** The streams whose names begin with `prefix`, by name. */
+  counters(prefix: string, limit: number, after?: string): Promise<Slice<CounterRow & { readonly stream: string }>>;
+  /** The consumers that have a cursor. */
+  cursorConsumers(limit: number): Promise<readonly string[]>;
+  /** In the order asked for. Only `last`, `epoch`, `runId`, `leaseMs` and `blocked` need be read. */
+  progress(streams: readonly ConsumerStream[]): Promise<readonly (Stored<Cursor> | undefined)[]>;
+  /** Counter and cursor from one snapshot. */
+  stream(stream: ConsumerStream): Promise<{ readonly counter: CounterRow | undefined; readonly cursor: CursorRow | undefined }>;
+  /** For each place its stream's cursor and the message parked there, from one snapshot. */
+  places(places: readonly Place[]): Promise<readonly { readonly cursor: CursorRow | undefined; readonly parked: ParkedRow | undefined }[]>;
+  /** The blocked streams of all consumers, the longest blocked first. */
+  blocked(limit: number): Promise<Some<BlockedRow>>;
+  /** The parked messages of one stream from `place` on, by epoch and sequence number. */
+  parkedFrom(place: Place, limit: number): Promise<readonly ParkedRow[]>;
+  /** A consumer's parked messages in the streams after `after.stream`, by stream, epoch and sequence number. */
+  parkedByStream(after: ConsumerStream, limit: number): Promise<readonly ParkedRow[]>;
+  /** The parked messages of the consumers after `afterConsumer`, by consumer and due time. */
+  parkedByDueTime(afterConsumer: string, limit: number): Promise<readonly ConsumerStream[]>;
+  countParked(stream: ConsumerStream, limit: number): Promise<Count>;
+}
+
+/** Only a pending entry has `nextAttemptAtMs`. */
+export type EntryRow = Omit<Entry, 'message' | 'nextAttemptAtMs'> & Written & HasBody & { readonly nextAttemptAtMs?: number };
+
+export interface OutboxQueries {
+  /** Pending entries whose next attempt is due by `dueByMs`, earliest first. A store with compact streams adds theirs to the first page. */
+  dueEntries(dueByMs: number, limit: number, after?: string): Promise<Slice<EntryRow>>;
+  /** Entries that their topic refused, by stream, epoch and sequence number. */
+  deadEntries(limit: number, after?: string): Promise<Slice<EntryRow>>;
+  entryAt(place: Omit<Place, 'consumer'>): Promise<EntryRow | undefined>;
+  /** At most `limit` entries for each key. `stream` also finds entries that an earlier version stored without an indexed key. */
+  entriesOfKeys(keys: readonly string[], limit: number, stream?: string): Promise<readonly EntryRow[]>;
+}
+
+type DelayFields = 'id' | 'key' | 'state' | 'dueAtMs' | 'target' | 'seqRef' | 'messageId' | 'generation' | 'recurrence' | 'queue';
+/** A form sends `version` back, so that an action changes only what its page showed. */
+export type DelayRow = Pick<DelayRecord, DelayFields> & Written & HasBody & { readonly version: Version };
+
+export interface DelayQueries {
+  /** Pending delayed messages, earliest first; with `dueByMs` only those due by then. */
+  pendingDelays(limit: number, from?: { readonly after?: string | undefined; readonly dueByMs?: number }): Promise<Slice<DelayRow>>;
+  /** Pending delayed messages due from `fromMs` on and before `untilMs`, which may be infinite. */
+  countDelays(fromMs: number, untilMs: number, limit: number): Promise<Count>;
+  delayById(id: string): Promise<DelayRow | undefined>;
+  /** Each id has its own row, so a key may have several. */
+  delaysOfKey(key: string, limit: number): Promise<readonly DelayRow[]>;
+  /** One histogram for each process and hour from `fromMs` on, earliest first. */
+  lateness(fromMs: number, limit: number): Promise<readonly Histogram[]>;
+}
+
+type RunRow = Pick<DedupRecord, 'key' | 'attempts'> & { readonly consumer: string; readonly stream: string | undefined };
+export type FailedRow = RunRow & { readonly failure: Failure & { readonly failedAtMs: number } };
+export type RunningRow = Stored<RunRow & Pick<DedupRecord, 'leaseMs' | 'firstSeenAtMs'>>;
+/** What one process gave to `KeepDuplicates` for one hour; not validated. */
+export type DuplicatesRow = { readonly v?: number; readonly hourAtMs: number; readonly counts: unknown };
+
+export interface RecordQueries {
+  /** By their keys in `Store.records`, in the order asked for and in any format; without `result`. */
+  records(keys: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Written) | undefined)[]>;
+  /** `undefined` if there is no such record. */
+  result(key: string): Promise<{ readonly result: unknown } | undefined>;
+  /** The consumers that have a dedup record. */
+  recordConsumers(limit: number): Promise<readonly string[]>;
+  /** Keys whose last run failed, by the name and code of the error. */
+  failedRuns(limit: number): Promise<Some<FailedRow>>;
+  /** Running records with a `renewedAtMs` (see `notingLongRuns`), the least recently renewed first. */
+  longRuns(limit: number): Promise<Some<RunningRow>>;
+  /** The hours that begin after `afterMs`, latest first. */
+  duplicates(afterMs: number, limit: number): Promise<Some<DuplicatesRow>>;
+}
