@@ -13,19 +13,17 @@ export function startEmulator<T extends Time = Time>(options: EmulatorOptions & 
 
 /** Serves `/console/`. The console's code is loaded with the first request, so that starting an emulator does not load the library. */
 function consoleRoutes(): Routes {
-  let loading: Promise<RequestListener> | undefined;
+  let listener: RequestListener | undefined;
   return ({ url = '' }, emulator, hosts) => {
     if (!/^\/console(\/|\?|$)/.test(url)) return undefined;
-    loading ??= import('./emulator-mount.ts').then(({ emulatorConsole }) => emulatorConsole(emulator, hosts));
-    const loaded = loading;
-    return (request, response) =>
-      loaded.then(
-        (listener) => listener(request, response),
-        (error: Error) => {
-          // The next request retries.
-          loading = undefined;
-          response.writeHead(503, { 'content-type': 'text/plain' }).end(`${error.message}\n`);
-        },
-      );
+    return async (request, response) => {
+      try {
+        const { emulatorConsole } = await import('./emulator-mount.ts');
+        listener ??= emulatorConsole(emulator, hosts);
+      } catch (error) {
+        return response.writeHead(503, { 'content-type': 'text/plain' }).end(`${(error as Error).message}\n`);
+      }
+      return listener(request, response);
+    };
   };
 }

@@ -1,5 +1,5 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
-import { jsonOf } from './core/json-body.ts';
+import { readJsonBody } from './core/json-body.ts';
 import type { ManualTime, Time } from './core/time.ts';
 import type { Emulator } from './emulator.ts';
 import { savedJson } from './saved-json.ts';
@@ -88,5 +88,5 @@ async function answer(emulator: Emulator | undefined, request: IncomingMessage):
   }
   const route = routes[asked];
   if (!route) return { status: 404, body: `there is no ${asked}; there are ${Object.keys(routes).join(', ')}` };
-  return route({ emulator, body: () => jsonOf(request, savedJson) });
+  return route({ emulator, body: () => readJsonBody(request, savedJson) });
 }

@@ -71,7 +71,12 @@ export async function startEmulator<T extends Time = Time>(
     listening.push(server);
     return { ...service, address: server.address };
   };
-  const stop = () => closeAll(services, time, listening, journal);
+  const stop = async () => {
+    for (const service of Object.values(services)) service.close();
+    time.close();
+    await Promise.all(listening.map((server) => server.close()));
+    journal.close();
+  };
   try {
     const { ports = {} } = options;
     const pubsub = await served(services.pubsub, ports.pubsub);
@@ -119,7 +124,7 @@ export async function startEmulator<T extends Time = Time>(
   }
 }
 
-/** A folder that another option is refused after must not stay in use. */
+/** Releases the data folder if `create` rejects an option. */
 function orClose<Made>(create: () => Made, journal: Journal): Made {
   try {
     return create();
@@ -127,18 +132,4 @@ function orClose<Made>(create: () => Made, journal: Journal): Made {
     journal.close();
     throw error;
   }
-}
-
-type Closable = { close(): void };
-
-async function closeAll(
-  services: Record<string, Closable>,
-  time: Time,
-  listening: readonly ListeningServer[],
-  journal: Journal,
-): Promise<void> {
-  for (const service of Object.values(services)) service.close();
-  time.close();
-  await Promise.all(listening.map((server) => server.close()));
-  journal.close();
 }

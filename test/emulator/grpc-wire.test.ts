@@ -5,7 +5,7 @@ import grpc from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { addService, serviceOf, status } from '../../src/emulator/core/grpc.ts';
-import { mostRequestBytes } from '../../src/emulator/core/json-body.ts';
+import { maxRequestBytes } from '../../src/emulator/core/json-body.ts';
 import { listen } from '../../src/emulator/listen.ts';
 import type { ServedMethod, WireCall } from '../../src/emulator/wire/call.ts';
 import { FrameReader } from '../../src/emulator/wire/frames.ts';
@@ -84,7 +84,7 @@ describe('a gRPC request', () => {
   const gzip = { 'grpc-encoding': 'gzip' };
   const inflating = Buffer.concat(Array(33).fill(gzipSync(Buffer.alloc(2 ** 20))));
   test.each([
-    ['is too large', frame(note('x'), 0, mostRequestBytes + 1), {}, 'RESOURCE_EXHAUSTED', '33554433 bytes; at most 33554432'],
+    ['is too large', frame(note('x'), 0, maxRequestBytes + 1), {}, 'RESOURCE_EXHAUSTED', '33554433 bytes; at most 33554432'],
     ['decompresses to too much', frame(inflating, 1), gzip, 'RESOURCE_EXHAUSTED', '33554432'],
     ['is not compressed as it says', frame(note('hello'), 1), gzip, 'INTERNAL', 'is no gzip'],
     ['has an unknown compression', frame(note('x'), 1), { 'grpc-encoding': 'zstd' }, 'UNIMPLEMENTED', '"zstd"'],

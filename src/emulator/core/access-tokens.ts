@@ -1,31 +1,31 @@
 import { createHmac, generateKeySync } from 'node:crypto';
 import type { Time } from './time.ts';
 
-/** For whom an access token speaks, and what it may: scopes, parted by spaces. */
+/** The account of an access token, and its space-separated scopes. */
 export type Access = { readonly email: string; readonly scope: string };
 
 export type AccessTokens = {
-  /** An OAuth access token for `Authorization: Bearer`, valid for an hour from now; to all but this emulator it is a text without meaning. */
+  /** An OAuth access token for `Authorization: Bearer`, valid for an hour. It is opaque to everything but this emulator. */
   accessToken(access: Access): string;
-  /** What a token of this emulator stands for; undefined where it is of another, was changed or has expired. */
+  /** The token's account and scopes; undefined if another emulator issued the token, or it was altered or has expired. */
   accessOf(token: string): Access | undefined;
 };
 
-type Sealed = Access & { readonly expiresAtMs: number };
+type Claims = Access & { readonly expiresAtMs: number };
 
 const validMs = 3_600_000;
-/** As Google's tokens begin. */
+/** The prefix of Google's access tokens. */
 const prefix = 'ya29.';
 const macBytes = 32;
 
-/** A token holds what it stands for beside a code of it by a key of this emulator, so that none has to be remembered. */
+/** A token carries its claims and their HMAC under this emulator's key, so no token has to be stored. */
 export function createAccessTokens(time: Time): AccessTokens {
   const key = generateKeySync('hmac', { length: 8 * macBytes });
   const macOf = (content: Buffer) => createHmac('sha256', key).update(content).digest();
   return {
     accessToken({ email, scope }) {
-      const sealed: Sealed = { email, scope, expiresAtMs: time.nowMs() + validMs };
-      const content = Buffer.from(JSON.stringify(sealed));
+      const claims: Claims = { email, scope, expiresAtMs: time.nowMs() + validMs };
+      const content = Buffer.from(JSON.stringify(claims));
       return prefix + Buffer.concat([macOf(content), content]).toString('base64url');
     },
     accessOf(token) {
@@ -33,7 +33,7 @@ export function createAccessTokens(time: Time): AccessTokens {
       const bytes = Buffer.from(token.slice(prefix.length), 'base64url');
       const content = bytes.subarray(macBytes);
       if (!macOf(content).equals(bytes.subarray(0, macBytes))) return undefined;
-      const { email, scope, expiresAtMs } = JSON.parse(content.toString()) as Sealed;
+      const { email, scope, expiresAtMs } = JSON.parse(content.toString()) as Claims;
       return time.nowMs() < expiresAtMs ? { email, scope } : undefined;
     },
   };

@@ -1,4 +1,4 @@
-/** What may go wrong on purpose. */
+/** The faults that can be injected. */
 export const faultKinds = {
   duplicate: 'a published message is delivered twice, each time with an ack id of its own; not under exactly-once delivery',
   reorder: 'a published message waits a tenth to all of `delayMs`, so that later ones overtake it; not within an ordering key',
@@ -18,18 +18,18 @@ export const faultKinds = {
 
 export type FaultKind = keyof typeof faultKinds;
 
-/** Which fault happens where, how likely, and how often. */
+/** Which fault to inject, where, with what probability, and how often. */
 export type FaultRule = {
   readonly kind: FaultKind;
-  /** Only this call, as `Publisher.Publish` or `Firestore.Commit`; every one when absent. */
+  /** Limits the rule to one call, such as `Publisher.Publish` or `Firestore.Commit`; all calls when absent. */
   readonly rpc?: string;
-  /** Only where the resource name (topic, subscription, database, queue) contains this text. */
+  /** Limits the rule to resources (topic, subscription, database, queue) whose name contains this string. */
   readonly resource?: string;
   /** From 0 to 1; 1 when absent. */
   readonly probability?: number;
-  /** How often the rule fires before it is used up; without end when absent. */
+  /** How many times the rule fires; unlimited when absent. */
   readonly times?: number;
-  /** For `reorder`, `delay` and `slow-call`, which need it. */
+  /** Required for `reorder`, `delay` and `slow-call`. */
   readonly delayMs?: number;
 };
 
@@ -41,15 +41,15 @@ export type Fault = { readonly kind: FaultKind; readonly delayMs: number };
 /** The faults of a running emulator. */
 export type Faults = {
   readonly seed: number;
-  /** The first rule of that kind which fits the site and whose die falls; its use is counted. */
+  /** Fires the first rule of that kind that matches the site and passes its probability check, and counts the fault. */
   roll(kind: FaultKind, site: FaultSite): Fault | undefined;
-  /** Adds a rule in front of the others; returns its removal. */
+  /** Adds a rule in front of the others; returns a function that removes the rule. */
   add(rule: FaultRule): () => void;
   /** Replaces every rule; the counts stay. */
   replace(rules: readonly FaultRule[]): void;
-  /** Those that may still fire, in the order in which they are asked; `times` is how often. */
+  /** The rules that can still fire, in the order in which they are tried; `times` is the remaining count. */
   rules(): readonly FaultRule[];
-  /** The rules and counts of the beginning: what follows meets the same faults as the first time. */
+  /** Restores the initial rules and counts, so the same calls meet the same faults again. */
   reset(): void;
   /** How often each kind has fired so far. */
   counts(): Record<FaultKind, number>;
@@ -60,20 +60,20 @@ const delayKinds: readonly FaultKind[] = ['reorder', 'delay', 'slow-call'];
 const ruleFields = ['kind', 'rpc', 'resource', 'probability', 'times', 'delayMs'];
 
 /**
- * Checks what came from a file or over HTTP as well as what the compiler saw.
+ * Validates rules at run time, since they may come from a file or over HTTP.
  *
  * @throws Error for a rule that names something unknown or would do nothing, with its place in the plan
  */
 export function checkRules(given: unknown): readonly FaultRule[] {
   if (!Array.isArray(given)) throw new Error('the fault rules are no array');
   for (const [index, rule] of given.entries()) {
-    const wrong = mistakeIn(rule);
-    if (wrong) throw new Error(`fault rule ${index + 1}: ${wrong}`);
+    const problem = problemIn(rule);
+    if (problem) throw new Error(`fault rule ${index + 1}: ${problem}`);
   }
   return given;
 }
 
-function mistakeIn(rule: unknown): string | undefined {
+function problemIn(rule: unknown): string | undefined {
   if (typeof rule !== 'object' || rule === null) return 'it is no object';
   const { kind, rpc, resource, probability, times, delayMs } = rule as Record<string, unknown>;
   if (typeof kind !== 'string' || !Object.hasOwn(faultKinds, kind))
@@ -96,24 +96,24 @@ function mistakeIn(rule: unknown): string | undefined {
   return !delays && delayMs !== undefined ? `"${kind}" knows no delayMs` : undefined;
 }
 
-type Armed = { readonly rule: FaultRule; readonly id: number; left: number; readonly rolls: Map<string, number> };
+type ActiveRule = { readonly rule: FaultRule; readonly id: number; left: number; readonly rolls: Map<string, number> };
 
-/** Faults by rules, each of which is rolled where it may happen; the same seed rolls the same. */
+/** Creates a fault injector from a plan. The same seed gives the same faults. */
 export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
   let ids = 0;
-  let rules: Armed[] = [];
-  let counts = none();
-  const armed = (rule: FaultRule): Armed => ({ rule, id: ids++, left: rule.times ?? Number.POSITIVE_INFINITY, rolls: new Map() });
+  let rules: ActiveRule[] = [];
+  let counts = zeroCounts();
+  const activate = (rule: FaultRule): ActiveRule => ({ rule, id: ids++, left: rule.times ?? Number.POSITIVE_INFINITY, rolls: new Map() });
   const replace = (next: readonly FaultRule[]) => {
     const checked = checkRules(next);
     ids = 0;
-    rules = checked.map(armed);
+    rules = checked.map(activate);
   };
   /**
-   * Each rule has dice of its own at each place: what happens elsewhere, and in which order, does not change how they fall. So the
-   * same seed gives the same faults although calls race.
+   * Each rule has its own random sequence at each site, independent of calls elsewhere and of their order. The same seed
+   * therefore gives the same faults even when calls race.
    */
-  const dieOf = ({ id, rolls }: Armed, kind: FaultKind, { rpc = '', resource }: FaultSite) => {
+  const randomFor = ({ id, rolls }: ActiveRule, kind: FaultKind, { rpc = '', resource }: FaultSite) => {
     const place = `${kind} ${rpc} ${resource}`;
     const roll = (rolls.get(place) ?? 0) + 1;
     rolls.set(place, roll);
@@ -128,7 +128,7 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
         if (rule.kind !== kind || entry.left <= 0) continue;
         if (rule.rpc !== undefined && rule.rpc !== site.rpc) continue;
         if (rule.resource !== undefined && !site.resource.includes(rule.resource)) continue;
-        const random = dieOf(entry, kind, site);
+        const random = randomFor(entry, kind, site);
         if (random() >= (rule.probability ?? 1)) continue;
         entry.left -= 1;
         counts[kind] += 1;
@@ -139,7 +139,7 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
     },
     add(rule) {
       checkRules([rule]);
-      const entry = armed(rule);
+      const entry = activate(rule);
       rules = [entry, ...rules];
       return () => {
         rules = rules.filter((other) => other !== entry);
@@ -149,13 +149,13 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
     rules: () => rules.filter(({ left }) => left > 0).map(({ rule, left }) => (rule.times === undefined ? rule : { ...rule, times: left })),
     reset() {
       replace(plan.rules);
-      counts = none();
+      counts = zeroCounts();
     },
     counts: () => ({ ...counts }),
   };
 }
 
-const none = () => Object.fromEntries(Object.keys(faultKinds).map((kind) => [kind, 0])) as Record<FaultKind, number>;
+const zeroCounts = () => Object.fromEntries(Object.keys(faultKinds).map((kind) => [kind, 0])) as Record<FaultKind, number>;
 
 /** FNV-1a. */
 export function hashOf(text: string): number {
@@ -164,7 +164,7 @@ export function hashOf(text: string): number {
   return hash >>> 0;
 }
 
-/** Numbers from 0 to 1, the same ones for the same seed. Mulberry32: 32 bits of state are enough for dice, and the same seed gives the same run everywhere. */
+/** A seeded generator of numbers from 0 to 1 (Mulberry32). The same seed gives the same sequence on every platform. */
 export function seededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

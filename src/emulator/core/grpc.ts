@@ -9,12 +9,12 @@ import type { Time } from './time.ts';
 
 export const { status } = grpc;
 
-/** An answer other than OK. Anything else that a handler throws is a defect of the emulator and answers INTERNAL. */
+/** A status other than OK. Anything else that a handler throws is a defect of the emulator and answers INTERNAL. */
 export class RpcError extends Error {
   readonly code: grpc.status;
   readonly metadata: grpc.Metadata | undefined;
   constructor(code: grpc.status, message: string, metadata?: grpc.Metadata) {
-    // It is an answer: nobody reads where it was made, and under contention the stacks would cost more than the commits.
+    // No stack trace: nobody reads it, and under contention capturing stacks would cost more than the commits.
     const { stackTraceLimit } = Error;
     Error.stackTraceLimit = 0;
     super(message);
@@ -35,30 +35,29 @@ export type UnaryHandler<Request, Response> = (
   request: Request,
   call: grpc.ServerUnaryCall<Request, Response>,
 ) => Response | Promise<Response>;
-export type StreamHandler<Call> = (call: Call) => void;
 
-/** Where a fault may hit: the name of the resource that a request is about. */
+/** The name of the resource that a request is about, which fault rules match against. */
 function resourceOf(request: unknown): string {
   const named = request as Record<string, unknown>;
   for (const field of ['topic', 'subscription', 'snapshot', 'queue', 'task', 'database', 'parent', 'name', 'resource']) {
     const value = named[field];
     if (typeof value === 'string' && value !== '') return value;
-    // A resource that is created or updated stands in the request itself.
+    // Create and update requests embed the resource itself.
     const name = typeof value === 'object' && value !== null ? (value as { readonly name?: unknown }).name : undefined;
     if (typeof name === 'string' && name !== '') return name;
   }
   return '';
 }
 
-/** What every call meets besides its handler. */
+/** The dependencies that every call shares. */
 export type CallParts = { readonly faults: Faults; readonly time: Time; readonly journal: Journal };
 
 /**
- * What a call of one answer does, however it came: faults before and after it, and what it changed on disk.
+ * Runs a unary call from any transport: injects faults before and after the handler, and waits until its changes are on disk.
  *
- * @throws RpcError where it is refused or a fault hits it
+ * @throws RpcError if the call is rejected or a fault fires
  */
-export async function answered<Response>(
+export async function runCall<Response>(
   rpc: string,
   parts: CallParts,
   request: unknown,
@@ -81,7 +80,7 @@ export function unary<Request, Response>(
   handle: UnaryHandler<Request, Response>,
 ): grpc.handleUnaryCall<Request, Response> {
   return (call, answer) => {
-    answered(rpc, parts, call.request, () => handle(call.request, call)).then(
+    runCall(rpc, parts, call.request, () => handle(call.request, call)).then(
       (response) => answer(null, response),
       (error: unknown) => answer(wireError(rpc, error)),
     );
@@ -91,9 +90,9 @@ export function unary<Request, Response>(
 type CallSite = { readonly rpc: string; readonly resource: string };
 
 /**
- * Nothing to wait for in most calls, and then no turn is lost.
+ * Returns a promise only for a delayed call, so that other calls do not yield.
  *
- * @throws RpcError where the call is to fail before it is applied
+ * @throws RpcError if a fault fails the call before it is applied
  */
 export function beforeCall(site: CallSite, { faults, time }: CallParts): Promise<void> | undefined {
   const fail = () => {
@@ -105,49 +104,49 @@ export function beforeCall(site: CallSite, { faults, time }: CallParts): Promise
   return undefined;
 }
 
-/** @throws RpcError where its answer is to be lost, or what it changed cannot be kept */
+/** @throws RpcError if a fault drops the response, or the call's changes cannot be saved */
 export function afterCall(site: CallSite, { faults, journal }: CallParts): Promise<void> | undefined {
   const lose = () => {
     if (faults.roll('answer-lost', site)) throw new RpcError(status.UNAVAILABLE, `fault: the answer of ${site.rpc} was lost`);
   };
   const saved = journal.saved();
-  if (saved !== undefined) return saved.then(lose, notKept);
+  if (saved !== undefined) return saved.then(lose, throwSaveFailure);
   lose();
   return undefined;
 }
 
-function notKept(error: unknown): never {
+function throwSaveFailure(error: unknown): never {
   throw new RpcError(status.UNAVAILABLE, `the data folder cannot be written: ${error instanceof Error ? error.message : String(error)}`);
 }
 
-/** What goes on the wire for whatever a handler threw. */
+/** Converts anything that a handler threw to a gRPC status. */
 export function wireError(rpc: string, error: unknown): Partial<grpc.StatusObject> {
   if (error instanceof RpcError) {
-    return { code: error.code, details: shortened(error.message), ...(error.metadata && { metadata: error.metadata }) };
+    return { code: error.code, details: truncate(error.message), ...(error.metadata && { metadata: error.metadata }) };
   }
   console.error(`emulator defect in ${rpc}:`, error);
   const what = error instanceof Error ? error.message : String(error);
-  return { code: status.INTERNAL, details: shortened(`emulator defect in ${rpc}: ${what}`) };
+  return { code: status.INTERNAL, details: truncate(`emulator defect in ${rpc}: ${what}`) };
 }
 
-const longestDetails = 800;
+const maxDetailsLength = 800;
 
-/** A message may quote what the request held; a trailer above some KiB ends the connection, and half a character the process. */
-function shortened(text: string): string {
-  if (text.length <= longestDetails) return text.toWellFormed();
-  const half = longestDetails / 2;
+/** Error messages may quote the request. A trailer of several KiB would close the connection, and a lone surrogate would crash the process. */
+function truncate(text: string): string {
+  if (text.length <= maxDetailsLength) return text.toWellFormed();
+  const half = maxDetailsLength / 2;
   return `${text.slice(0, half)}[… ${text.length} characters …]${text.slice(-half)}`.toWellFormed();
 }
 
-/** Who takes the methods of a service: the gRPC server, and REST. */
+/** Where services are registered: the gRPC server or the REST router. */
 export type Registry = Pick<grpc.Server, 'addService'>;
 
-/** A method of `serviceOf`, with what the protos say of it. */
+/** A method of `serviceOf`, with its proto definition. */
 export type ProtoMethod = grpc.MethodDefinition<object, object> & {
   readonly proto: protobuf.Method;
   readonly requestType: protobuf.Type;
   readonly responseType: protobuf.Type;
-  /** Appends an answer to what the writer holds. */
+  /** Appends an encoded response to the writer. */
   responseEncode(message: object, writer: protobuf.Writer): void;
 };
 
@@ -168,7 +167,7 @@ export function addService(server: Registry, definition: grpc.ServiceDefinition,
 
 export type Protos = protobuf.Root;
 
-/** By file: gRPC, REST and every emulator of a process share them, and the code that protobufjs has made for them. */
+/** Cached by file, so that gRPC, REST and all emulators in a process share the protos and the code that protobufjs generates. */
 const loaded = new Map<string, Protos>();
 
 /** The protos that a Google package ships: `readProtos('@google-cloud/pubsub', 'protos.json')`. */
@@ -185,10 +184,10 @@ export function readProtos(packageName: string, file: string): Protos {
   return protos;
 }
 
-/** int64 as text, enums by name, every field present, and beside a oneof the name of the field that is set. */
+/** int64 as a string, enums by name, every field present, and for each oneof the name of the field that is set. */
 const plain = { longs: String, enums: String, defaults: true, oneofs: true } as const;
 
-/** The service of the protos as grpc-js takes it; a loader that also makes descriptors for reflection takes twice as long. */
+/** Builds a grpc-js service definition directly; a loader that also builds reflection descriptors takes twice as long. */
 export function serviceOf(protos: Protos, name: string): grpc.ServiceDefinition {
   const service = protos.lookupService(name);
   return Object.fromEntries(
@@ -214,7 +213,7 @@ export function serviceOf(protos: Protos, name: string): grpc.ServiceDefinition 
 const codecOf = (side: 'request' | 'response', type: protobuf.Type) => {
   let converts: boolean | undefined;
   const encode = (message: object, writer?: protobuf.Writer) => {
-    converts ??= holdsEnum(type);
+    converts ??= containsEnum(type);
     return type.encode(converts ? type.fromObject(message) : message, writer);
   };
   return {
@@ -234,8 +233,8 @@ const codecOf = (side: 'request' | 'response', type: protobuf.Type) => {
 };
 
 /**
- * Stands for a request that cannot be decoded: whoever reads a field of it throws INVALID_ARGUMENT. Thrown at once, it would
- * overtake the answers to the earlier requests of a stream.
+ * A placeholder for a request that cannot be decoded: reading any field throws INVALID_ARGUMENT. Throwing during decoding would
+ * overtake the responses to earlier requests on the same stream.
  */
 const malformed = (reason: string): object =>
   new Proxy(
@@ -248,15 +247,15 @@ const malformed = (reason: string): object =>
   );
 
 /**
- * Whether a plain object must be converted before it is encoded: names of enums must, and half of the time goes with it. The one name of
- * an enum that has no other, as NULL_VALUE, is encoded as the 0 that it stands for.
+ * Whether a plain object needs `fromObject` before encoding. Only enum names need the conversion, which takes half of the encoding
+ * time. An enum whose only value is 0, such as NULL_VALUE, encodes correctly without it.
  */
-function holdsEnum(type: protobuf.Type, seen = new Set<protobuf.Type>()): boolean {
+function containsEnum(type: protobuf.Type, seen = new Set<protobuf.Type>()): boolean {
   if (seen.has(type)) return false;
   seen.add(type);
   return type.fieldsArray.some((field) => {
     const { resolvedType } = field.resolve();
     if (resolvedType instanceof protobuf.Enum) return Object.values(resolvedType.values).some((value) => value !== 0);
-    return resolvedType !== null && holdsEnum(resolvedType, seen);
+    return resolvedType !== null && containsEnum(resolvedType, seen);
   });
 }

@@ -9,20 +9,20 @@ type Policy = {
   readonly etag: Buffer;
 };
 
-/** The protos of Cloud Tasks hold google.iam.v1, which those of Pub/Sub lack. */
+/** The Cloud Tasks protos include google.iam.v1; the Pub/Sub protos do not. */
 export const tasksAndIamProtos = (): Protos => readProtos('@google-cloud/tasks', 'protos.json');
 
 /** The IAM policies of one service, by the names of their resources. Nothing enforces them. */
 export type Policies = {
   get(resource: string): Policy;
   set(resource: string, policy: Policy): void;
-  /** The resource is gone; a new one of its name begins without a policy. */
+  /** Called when a resource is deleted, so that a new resource of the same name starts without a policy. */
   drop(resource: string): void;
 };
 
 const noPolicy: Policy = { version: 0, bindings: [], auditConfigs: [], etag: Buffer.from('0') };
 
-/** Reads back what the journal holds. */
+/** Starts with the policies stored in the journal. */
 export function createPolicies(kind: string, journal: Journal): Policies {
   const policies = new Map(journal.load<Policy>(kind));
   return {
@@ -37,7 +37,7 @@ export function createPolicies(kind: string, journal: Journal): Policies {
   };
 }
 
-type About = { readonly resource: string };
+type ResourceRequest = { readonly resource: string };
 
 /**
  * The methods of google.iam.v1.IAMPolicy, named as on the wire.
@@ -46,19 +46,23 @@ type About = { readonly resource: string };
  */
 export function iamMethods(policies: Policies, find: (resource: string) => unknown) {
   return {
-    GetIamPolicy({ resource, options }: About & { options: { requestedPolicyVersion: number } | null }) {
+    GetIamPolicy({ resource, options }: ResourceRequest & { options: { requestedPolicyVersion: number } | null }) {
       find(resource);
       checkVersion(options?.requestedPolicyVersion ?? 0);
       return policies.get(resource);
     },
-    SetIamPolicy({ resource, policy, updateMask }: About & { policy: Policy | null; updateMask: { paths: readonly string[] } | null }) {
+    SetIamPolicy({
+      resource,
+      policy,
+      updateMask,
+    }: ResourceRequest & { policy: Policy | null; updateMask: { paths: readonly string[] } | null }) {
       find(resource);
       if (!policy) throw invalidArgument('policy is missing');
-      const next = replaced(policies.get(resource), policy, updateMask?.paths.length ? updateMask.paths : ['bindings']);
+      const next = updatedPolicy(policies.get(resource), policy, updateMask?.paths.length ? updateMask.paths : ['bindings']);
       policies.set(resource, next);
       return next;
     },
-    TestIamPermissions({ resource, permissions }: About & { permissions: readonly string[] }) {
+    TestIamPermissions({ resource, permissions }: ResourceRequest & { permissions: readonly string[] }) {
       const wrong = permissions.find((permission) => !/^\w+\.\w+\.\w+$/.test(permission));
       if (wrong !== undefined) throw invalidArgument(`"${wrong}" is no permission of the form service.resource.verb`);
       try {
@@ -72,19 +76,19 @@ export function iamMethods(policies: Policies, find: (resource: string) => unkno
   };
 }
 
-/** An etag counts the changes; a policy without one overwrites whatever is there. */
-function replaced(current: Policy, asked: Policy, paths: readonly string[]): Policy {
+/** The etag is a change counter. A policy without an etag overwrites the current policy unconditionally. */
+function updatedPolicy(current: Policy, requested: Policy, paths: readonly string[]): Policy {
   const unknown = paths.find((path) => !['bindings', 'etag', 'version', 'audit_configs'].includes(path));
   if (unknown !== undefined) throw invalidArgument(`update_mask names "${unknown}", which is no field of a policy`);
-  checkVersion(asked.version);
-  for (const binding of asked.bindings) checkBinding(binding, asked.version);
-  if (asked.etag.length > 0 && !current.etag.equals(asked.etag))
+  checkVersion(requested.version);
+  for (const binding of requested.bindings) checkBinding(binding, requested.version);
+  if (requested.etag.length > 0 && !current.etag.equals(requested.etag))
     throw aborted('the policy has changed since its etag was read; read it again');
-  const bindings = (paths.includes('bindings') ? asked : current).bindings.filter(({ members }) => members.length > 0);
+  const bindings = (paths.includes('bindings') ? requested : current).bindings.filter(({ members }) => members.length > 0);
   return {
     version: bindings.some(({ condition }) => condition) ? 3 : 1,
     bindings,
-    auditConfigs: (paths.includes('audit_configs') ? asked : current).auditConfigs,
+    auditConfigs: (paths.includes('audit_configs') ? requested : current).auditConfigs,
     etag: Buffer.from(String(Number(current.etag.toString()) + 1)),
   };
 }

@@ -4,29 +4,29 @@ import { DatabaseSync } from 'node:sqlite';
 import { deserialize, serialize } from 'node:v8';
 
 /**
- * What outlives the process. A service notes each change as it makes it, and reads everything back when it starts; a call is answered
- * once what it changed is on disk.
+ * Persistent state. A service records each change as it happens and loads everything at startup. A call is answered only after
+ * its changes are on disk.
  */
 export type Journal = {
-  /** Everything of a kind, in the order of its keys. */
+  /** All records of a kind, ordered by key. */
   load<Value>(kind: string): Iterable<readonly [key: string, value: Value]>;
-  /** The value is read when it is written, at the latest before `saved()` resolves: an object that changes meanwhile is noted once. */
+  /** The value is serialized at the next write, before `saved()` resolves, so an object that changes until then is written once. */
   put(kind: string, key: string, value: unknown): void;
   delete(kind: string, key: string): void;
-  /** Resolves once every change noted so far is on disk; undefined where none waits. */
+  /** Resolves once every change recorded so far is on disk; undefined if none is pending. */
   saved(): Promise<void> | undefined;
   close(): void;
 };
 
-/** State that ends with the process. */
+/** Persists nothing. */
 export const noJournal: Journal = { load: () => [], put: () => {}, delete: () => {}, saved: () => undefined, close: () => {} };
 
 const formatVersion = 2;
 
 /**
- * A folder with one SQLite file. Changes of one turn of the event loop are one transaction, so that concurrent calls share the cost.
+ * A folder with one SQLite file. The changes of one event loop turn share a transaction, so that concurrent calls share the cost.
  *
- * @throws Error where the folder cannot be written, is in use, or holds another format
+ * @throws Error if the folder cannot be written, is in use, or holds another format
  */
 export function sqliteJournal(folder: string): Journal {
   const database = open(folder);
@@ -38,10 +38,10 @@ export function sqliteJournal(folder: string): Journal {
   let pending = new Map<string, Map<string, unknown>>();
   let saving: Promise<void> | undefined;
 
-  const note = (kind: string, key: string, value: unknown) => {
+  const record = (kind: string, key: string, value: unknown) => {
     const changes = pending.get(kind) ?? new Map<string, unknown>();
     pending.set(kind, changes.set(key, value));
-    // What no call waits for, as the end of a task, is written as well; a failure is told to whoever waits.
+    // Changes that no call waits for, such as a finished task, are written too. Callers of `saved()` get any failure.
     save().catch(() => {});
   };
   const write = () => {
@@ -57,7 +57,7 @@ export function sqliteJournal(folder: string): Journal {
       database.exec('COMMIT');
       pending = new Map();
     } catch (error) {
-      // Kept for the next try: what is not on disk is not answered.
+      // The changes stay pending for the next attempt: no call succeeds until its changes are on disk.
       if (database.isTransaction) database.exec('ROLLBACK');
       throw error;
     }
@@ -73,12 +73,12 @@ export function sqliteJournal(folder: string): Journal {
 
   return {
     *load<Value>(kind: string) {
-      // A statement of its own: one kind may be read within the reading of another.
+      // A new statement each time, because loads of different kinds may be nested.
       for (const { key, value } of database.prepare('SELECT key, value FROM records WHERE kind = ? ORDER BY key').iterate(kind))
         if (typeof key === 'string' && value instanceof Uint8Array) yield [key, deserialize(value) as Value] as const;
     },
-    put: note,
-    delete: (kind, key) => note(kind, key, undefined),
+    put: record,
+    delete: (kind, key) => record(kind, key, undefined),
     saved: () => (pending.size === 0 ? undefined : save()),
     close() {
       try {
@@ -96,7 +96,7 @@ function open(folder: string): DatabaseSync {
   try {
     mkdirSync(folder, { recursive: true });
     database = new DatabaseSync(join(folder, 'emulator.sqlite'));
-    // Of a killed process nothing is lost: what was committed is with the operating system by then.
+    // Killing the process loses nothing: committed data has already reached the operating system.
     database.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;');
     database.exec(
       'BEGIN IMMEDIATE; CREATE TABLE IF NOT EXISTS records (kind TEXT, key TEXT, value BLOB, PRIMARY KEY (kind, key)) WITHOUT ROWID',

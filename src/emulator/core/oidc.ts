@@ -4,17 +4,17 @@ import { type AccessTokens, createAccessTokens } from './access-tokens.ts';
 import type { Time } from './time.ts';
 
 export type TokenClaims = {
-  /** Who is to take it. */
+  /** The intended recipient. */
   readonly audience: string;
-  /** Of the service account that it speaks for. */
+  /** The service account that the token identifies. */
   readonly email: string;
 };
 
-/** Makes tokens as accounts.google.com does, with keys of its own that last as long as the emulator. */
+/** Issues tokens like accounts.google.com, signed with keys that last as long as the emulator. */
 export type Identity = AccessTokens & {
   /** An OIDC token for `Authorization: Bearer`, valid for an hour from now. */
   token(claims: TokenClaims): Promise<string>;
-  /** The public key, as https://www.googleapis.com/oauth2/v3/certs has it. */
+  /** The public key, in the format of https://www.googleapis.com/oauth2/v3/certs. */
   jwks(): Promise<{ readonly keys: readonly object[] }>;
 };
 
@@ -24,12 +24,12 @@ const validSeconds = 3_600;
 const generate = promisify(generateKeyPair);
 const signed = promisify(sign);
 
-/** The key of OIDC tokens is made once it is needed: that takes a tenth of a second, which few emulators have to spend. */
+/** The OIDC signing key is generated on first use: that takes about 100 ms, and most emulators never need the key. */
 export function createIdentity(time: Time): Identity {
-  let made: Promise<SigningKey> | undefined;
+  let keyPromise: Promise<SigningKey> | undefined;
   const signingKey = () => {
-    made ??= makeKey();
-    return made;
+    keyPromise ??= makeKey();
+    return keyPromise;
   };
   return {
     ...createAccessTokens(time),
@@ -65,7 +65,7 @@ async function makeKey(): Promise<SigningKey> {
 
 const encoded = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');
 
-/** A service account's unique id has 21 digits; ours follows from its address. */
+/** A service account's unique id has 21 digits; here it is derived from the email address. */
 function accountId(email: string): string {
   const digest = createHash('sha256').update(email).digest('hex');
   return `1${(BigInt(`0x${digest}`) % 10n ** 20n).toString().padStart(20, '0')}`;

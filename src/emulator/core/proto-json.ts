@@ -1,6 +1,6 @@
 /**
- * Reads messages by the JSON mapping of protobuf, as strictly as Google's services do: requests over REST, and messages of a topic with a schema. Each
- * function throws INVALID_ARGUMENT that names the field, and never what it holds.
+ * Parses protobuf's JSON mapping as strictly as Google's services do, for REST requests and for messages on a topic with a schema.
+ * Each function throws INVALID_ARGUMENT, naming the field but never its value.
  */
 
 import protobuf, { type Field, type Type } from 'protobufjs';
@@ -8,12 +8,12 @@ import { invalidArgument } from './grpc.ts';
 
 export type Fields = Record<string, unknown>;
 
-/** As protobuf's own parsers have it. */
-const deepest = 100;
+/** The same limit as in protobuf's own parsers. */
+const maxDepth = 100;
 
-/** A message as `type.encode` takes it. `path` is where it stands, empty for the whole body. */
+/** Returns a message that `type.encode` accepts. `path` locates the message in the body, and is empty for the body itself. */
 export function messageIn(type: Type, path: string, json: unknown, depth = 0): Fields {
-  if (depth > deepest) throw invalidArgument(`the body is nested deeper than ${deepest} messages`);
+  if (depth > maxDepth) throw invalidArgument(`the body is nested deeper than ${maxDepth} messages`);
   if (type.fullName.startsWith('.google.protobuf.')) {
     const known = wellKnownIn(type, path, json, depth);
     if (known) return known;
@@ -27,8 +27,8 @@ function fieldsIn(type: Type, path: string, json: unknown, depth: number): Field
     const field = fieldOf(type, name, path || 'the body');
     const at = path ? `${path}.${field.name}` : field.name;
     if (value === null && !/^\.google\.protobuf\.(Null)?Value$/.test(field.resolvedType?.fullName ?? '')) continue;
-    const rival = (field.partOf?.oneof ?? [field.name]).find((other) => Object.hasOwn(message, other));
-    if (rival) throw invalidArgument(`${at} is set beside ${rival}; only one of them may be`);
+    const conflicting = (field.partOf?.oneof ?? [field.name]).find((other) => Object.hasOwn(message, other));
+    if (conflicting) throw invalidArgument(`${at} is set beside ${conflicting}; only one of them may be`);
     message[field.name] = fieldIn(field, at, value, depth);
   }
   const missing = type.fieldsArray.find(({ name, required }) => required && !Object.hasOwn(message, name));
@@ -39,7 +39,7 @@ function fieldsIn(type: Type, path: string, json: unknown, depth: number): Field
 const jsonName = ({ name, options }: Field): string =>
   options?.json_name ?? name.replace(/_+(.?)/g, (_, next: string) => next.toUpperCase());
 
-/** By its name in JSON or in the proto. */
+/** Finds a field by its JSON name or its proto name. */
 export function fieldOf(type: Type, name: string, where: string): Field {
   const spelled = [name, protobuf.util.camelCase(name)];
   const field = type.fieldsArray.find((one) => spelled.includes(one.name) || jsonName(one) === name);
@@ -60,11 +60,11 @@ function fieldIn(field: Field, path: string, json: unknown, depth: number): unkn
   return json.map((one, index) => valueIn(field, `${path}[${index}]`, one, depth));
 }
 
-/** One value of a field. Numbers and truth values may be texts, as all are in a query. */
+/** Parses one value of a field. Numbers and booleans may be strings, as they are in a query string. */
 export function valueIn({ type, resolvedType }: Pick<Field, 'type' | 'resolvedType'>, path: string, json: unknown, depth = 0): unknown {
   if (resolvedType instanceof protobuf.Type) return messageIn(resolvedType, path, json, depth + 1);
   if (resolvedType?.name === 'NullValue' && json === null) return 0;
-  if (type === 'string') return textIn(path, json);
+  if (type === 'string') return stringIn(path, json);
   if (type === 'bytes') return bytesIn(path, json);
   const text = typeof json === 'object' ? '' : String(json);
   if (resolvedType) return enumIn(resolvedType, path, text);
@@ -79,7 +79,7 @@ export function valueIn({ type, resolvedType }: Pick<Field, 'type' | 'resolvedTy
 
 function enumIn({ values }: protobuf.Enum, path: string, text: string): number | undefined {
   if (Object.hasOwn(values, text)) return values[text];
-  // A number may be one that a later definition has a name for.
+  // Unknown numbers are valid: a newer definition may name them.
   if (/^-?\d{1,9}$/.test(text)) return Number(text);
   throw invalidArgument(`${path} must be one of ${Object.keys(values).join(', ')}`);
 }
@@ -94,18 +94,23 @@ function integerIn(type: string, path: string, json: unknown): number | string {
   return bits === 64n ? String(value) : Number(value);
 }
 
-/** Types of `google.protobuf` that have a form of their own. */
+/** The `google.protobuf` types that have a special JSON form. */
 function wellKnownIn(type: Type, path: string, json: unknown, depth: number): Fields | undefined {
   const as = (field: string) => fieldsIn(type, path, { [field]: json }, depth);
   switch (type.name) {
     case 'Timestamp':
-      return instantIn(path, textIn(path, json));
+      return instantIn(path, stringIn(path, json));
     case 'Duration': {
-      const [, sign, seconds, fraction] = matched(path, textIn(path, json), /^(-?)(\d{1,12})(?:\.(\d{1,9}))?s$/, 'a duration such as 1.5s');
+      const [, sign, seconds, fraction] = matched(
+        path,
+        stringIn(path, json),
+        /^(-?)(\d{1,12})(?:\.(\d{1,9}))?s$/,
+        'a duration such as 1.5s',
+      );
       return { seconds: `${sign}${seconds}`, nanos: (sign ? -1 : 1) * nanosOf(fraction) };
     }
     case 'FieldMask': {
-      // Clients also give it as the message that it is.
+      // Clients also send a mask in its message form.
       const paths = typeof json === 'string' ? json.split(',').filter(Boolean) : (fieldsIn(type, path, json, depth).paths ?? []);
       return { paths: (paths as string[]).map(protoPath) };
     }
@@ -116,7 +121,7 @@ function wellKnownIn(type: Type, path: string, json: unknown, depth: number): Fi
     case 'Value':
       return as(json === null ? 'nullValue' : Array.isArray(json) ? 'listValue' : (valueKinds[typeof json] ?? 'numberValue'));
     default:
-      // A wrapper, as the limit of a query is.
+      // A wrapper type, such as the limit of a query.
       return type.name.endsWith('Value') && typeof json !== 'object' ? as('value') : undefined;
   }
 }
@@ -129,7 +134,7 @@ function instantIn(path: string, text: string): Fields {
   const form = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/;
   const [, local = '', fraction, zone] = matched(path, text.toUpperCase(), form, 'an instant such as 2026-01-31T12:00:00Z');
   const atMs = Date.parse(`${local}${zone}`);
-  // `Date` takes the 30th of February for a day in March.
+  // `Date` would roll 30 February over into March.
   if (Number.isNaN(atMs) || !new Date(`${local}Z`).toISOString().startsWith(local))
     throw invalidArgument(`${path} is no day or time that exists`);
   return { seconds: atMs / 1_000, nanos: nanosOf(fraction) };
@@ -146,21 +151,21 @@ function objectIn(path: string, json: unknown): Fields {
   return json as Fields;
 }
 
-/** Half a character would arrive as another one. */
-function textIn(path: string, json: unknown): string {
+/** Rejects lone surrogates, which encoding would replace with another character. */
+function stringIn(path: string, json: unknown): string {
   if (typeof json !== 'string') throw invalidArgument(`${path} holds ${json === null ? 'null' : `a ${typeof json}`}; it must be a text`);
   if (!json.isWellFormed()) throw invalidArgument(`${path} holds a text that is no Unicode`);
   return json;
 }
 
-/** Base64 of either alphabet, padded or not. */
+/** Base64 in either alphabet, padded or not. */
 function bytesIn(path: string, json: unknown): Buffer {
-  const text = textIn(path, json);
+  const text = stringIn(path, json);
   if (!/^[A-Za-z0-9+/_-]*={0,2}$/.test(text) || text.replace(/=+$/, '').length % 4 === 1) throw invalidArgument(`${path} is no base64`);
   return Buffer.from(text, 'base64');
 }
 
-/** As `JSON.parse`, but a whole number that a double would round is a bigint. @throws SyntaxError */
+/** Like `JSON.parse`, but an integer that a double would round becomes a bigint. @throws SyntaxError */
 export const parseExactly = (text: string): unknown =>
   JSON.parse(text, (_, value: unknown, { source = '' }: { readonly source?: string } = {}) =>
     typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d{16,20}$/.test(source) ? BigInt(source) : value,

@@ -1,13 +1,13 @@
-/** First in, first out; taking from the front costs the same however long the queue is. */
+/** A FIFO queue whose `take` runs in amortized constant time. */
 export type ReadyQueue<T> = {
   push(item: T): void;
   take(): T | undefined;
   peek(): T | undefined;
-  /** What stands in it, from the front. */
+  /** All items, front first. */
   all(): readonly T[];
 };
 
-/** Where `isGone` is given, what it tells of is passed over: nobody has to look for it when it goes. */
+/** Items for which `isGone` returns true are skipped, so removing an item needs no search. */
 export function readyQueue<T>(isGone: (item: T) => boolean = () => false): ReadyQueue<T> {
   let items: T[] = [];
   let head = 0;

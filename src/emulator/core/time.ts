@@ -4,59 +4,59 @@ import type { Clock } from '../../shared/core/ports.ts';
 import { timerHeap } from './timer-heap.ts';
 
 /**
- * The one clock of an emulator: all three services read it and set their timers on it.
+ * The one clock of an emulator: all three services use it for the current time and for timers.
  *
- * `track` names work that happens in reaction to a timer (an HTTP dispatch, say): a manual advance waits for it before it
- * goes on, so that what the answer schedules is still run at its own instant.
+ * `track` registers work that a timer started, such as an HTTP dispatch. A manual advance waits for tracked work before it
+ * continues, so that timers set by the response still run at their due time.
  */
 export type Time = Clock & {
-  /** Runs once when `nowMs() >= dueAtMs`; an instant in the past runs as soon as possible. Returns the cancel. */
+  /** Runs once when `nowMs() >= dueAtMs`; an instant in the past runs as soon as possible. Returns a function that cancels the timer. */
   at(dueAtMs: number, run: () => void): () => void;
   track<T>(work: Promise<T>): Promise<T>;
-  /** Resolves when nothing is due now: every timer of the present and the past has run, and tracked work has ended. */
+  /** Resolves when nothing is due now: every due timer has run, and tracked work has ended. */
   settled(): Promise<void>;
   /** Cancels every timer. */
   close(): void;
 };
 
 export type ManualTime = Time & {
-  /** Moves time forward, running everything due on the way in order of its instant, each at that instant. */
+  /** Moves time forward, running the timers on the way in order, each at its due time. */
   advance(ms: number): Promise<void>;
 };
 
-/** Node fires a timer of more than 2^31-1 ms at once, so a long one is made of shorter ones. */
-const longestTimerMs = 2 ** 31 - 1;
+/** Node fires a timer of more than 2^31-1 ms at once, so a longer wait is split into several timers. */
+const maxTimerMs = 2 ** 31 - 1;
 
 function trackedWork() {
-  const underWay = new Set<Promise<unknown>>();
+  const inFlight = new Set<Promise<unknown>>();
   return {
-    underWay,
+    inFlight,
     track<T>(work: Promise<T>): Promise<T> {
       const ended: Promise<unknown> = work.then(
-        () => underWay.delete(ended),
-        () => underWay.delete(ended),
+        () => inFlight.delete(ended),
+        () => inFlight.delete(ended),
       );
-      underWay.add(ended);
+      inFlight.add(ended);
       return work;
     },
   };
 }
 
-/** Two turns of the event loop let what already stands on a socket be read. */
+/** Two turns of the event loop let data that has already reached a socket be read. */
 async function turns(): Promise<void> {
   for (let turn = 0; turn < 2; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Runs after so many turns of the event loop, also where a test has faked the global timers. */
+/** Runs after `count` turns of the event loop, even if a test has faked the global timers. */
 export function afterTurns(count: number, run: () => void): void {
   if (count === 0) run();
   else nextTurn(afterTurns, count - 1, run);
 }
 
-/** The machine's time. One timer of Node's for all: thousands of leases come and go each second, and hardly one of them runs out. */
+/** The system clock. All timers share one Node timer, because thousands of leases start and end each second and few expire. */
 export function realTime(): Time {
   const timers = timerHeap<() => void>();
-  const { underWay, track } = trackedWork();
+  const { inFlight, track } = trackedWork();
   const nowMs = () => Date.now();
   let armed: { readonly timer: NodeJS.Timeout; readonly dueAtMs: number } | undefined;
 
@@ -69,7 +69,7 @@ export function realTime(): Time {
     if (dueAtMs === undefined) return disarm();
     if (armed && armed.dueAtMs <= dueAtMs) return;
     disarm();
-    armed = { dueAtMs, timer: setTimeout(fire, Math.min(Math.max(dueAtMs - nowMs(), 0), longestTimerMs)) };
+    armed = { dueAtMs, timer: setTimeout(fire, Math.min(Math.max(dueAtMs - nowMs(), 0), maxTimerMs)) };
   };
   const fire = () => {
     armed = undefined;
@@ -93,7 +93,7 @@ export function realTime(): Time {
     async settled() {
       for (;;) {
         await turns();
-        if (underWay.size > 0) await Promise.all(underWay);
+        if (inFlight.size > 0) await Promise.all(inFlight);
         else if ((timers.nextAtMs() ?? Number.POSITIVE_INFINITY) > nowMs()) return;
       }
     },
@@ -108,8 +108,8 @@ export function realTime(): Time {
 const busyFactor = 40;
 
 /**
- * Runs once the event loop has been idle for `idleMs` in total; returns the cancel. Time in which the process computes, or waits for a
- * core, does not count, so a busy machine does not cut short a wait for work in this process.
+ * Runs once the event loop has been idle for `idleMs` in total, and returns a cancel function. Time spent computing or waiting for a
+ * core does not count, so a busy machine does not cut short a wait for work in this process.
  */
 function afterIdle(idleMs: number, run: () => void): () => void {
   const start = loop.eventLoopUtilization();
@@ -123,28 +123,28 @@ function afterIdle(idleMs: number, run: () => void): () => void {
 }
 
 /** How long, in real ms of idling, an advance waits for tracked work that does not end; such work may itself wait for time. */
-const patienceMs = 250;
+const maxIdleWaitMs = 250;
 
 /** Time that stands still until a test moves it: `await time.advance(60_000)`. */
 export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
   let nowMs = startAtMs;
   const timers = timerHeap<() => void>();
-  const { underWay, track } = trackedWork();
+  const { inFlight, track } = trackedWork();
 
-  const quiet = async () => {
+  const waitForWork = async () => {
     await turns();
-    if (underWay.size === 0) return;
-    const gaveUp = Promise.withResolvers<void>();
-    const cancel = afterIdle(patienceMs, gaveUp.resolve);
-    await Promise.race([Promise.all(underWay), gaveUp.promise]);
+    if (inFlight.size === 0) return;
+    const timedOut = Promise.withResolvers<void>();
+    const cancel = afterIdle(maxIdleWaitMs, timedOut.resolve);
+    await Promise.race([Promise.all(inFlight), timedOut.promise]);
     cancel();
   };
   const runUntil = async (untilMs: number) => {
-    await quiet();
+    await waitForWork();
     for (let due = timers.take(untilMs); due; due = timers.take(untilMs)) {
       nowMs = Math.max(nowMs, due.dueAtMs);
       due.value();
-      await quiet();
+      await waitForWork();
     }
     nowMs = Math.max(nowMs, untilMs);
   };

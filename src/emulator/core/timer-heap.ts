@@ -1,11 +1,11 @@
-/** What waits, by its due instant, and that of one instant in the order of its coming. */
+/** Timers ordered by due time, and by insertion within the same due time. */
 export type TimerHeap<Value> = {
   add(dueAtMs: number, value: Value): Timer<Value>;
-  /** A cancelled timer holds nothing back from the garbage collector; one that was taken stays as it is. */
+  /** Releases the timer's value for garbage collection. Does nothing for a timer that was already taken. */
   cancel(timer: Timer<Value>): void;
-  /** When the first is due. */
+  /** The earliest due time. */
   nextAtMs(): number | undefined;
-  /** Takes the first if it is due by then. */
+  /** Removes and returns the earliest timer if it is due by `untilMs`. */
   take(untilMs: number): { readonly dueAtMs: number; readonly value: Value } | undefined;
   clear(): void;
 };
@@ -15,15 +15,15 @@ export type Timer<Value> = { readonly dueAtMs: number; readonly serial: number; 
 const isBefore = (left: Timer<unknown>, right: Timer<unknown>) =>
   left.dueAtMs < right.dueAtMs || (left.dueAtMs === right.dueAtMs && left.serial < right.serial);
 
-/** Most leases end by an ack long before they are due, so cancelled timers are swept out once they are the larger half. */
-const leastSwept = 1_000;
+/** Most leases end by an ack long before they are due, so cancelled timers are removed once they fill more than half of the heap. */
+const minCancelledToSweep = 1_000;
 
 export function timerHeap<Value>(): TimerHeap<Value> {
   let heap: Timer<Value>[] = [];
   let cancelled = 0;
   let serials = 0;
 
-  const rise = (from: number) => {
+  const siftUp = (from: number) => {
     const timer = heap[from];
     if (!timer) return;
     let at = from;
@@ -36,7 +36,7 @@ export function timerHeap<Value>(): TimerHeap<Value> {
     }
     heap[at] = timer;
   };
-  const sink = (from: number) => {
+  const siftDown = (from: number) => {
     const timer = heap[from];
     if (!timer) return;
     let at = from;
@@ -55,14 +55,14 @@ export function timerHeap<Value>(): TimerHeap<Value> {
     const last = heap.pop();
     if (last && last !== first) {
       heap[0] = last;
-      sink(0);
+      siftDown(0);
     }
     return first;
   };
   const sweep = () => {
     heap = heap.filter(({ value }) => value !== undefined);
     cancelled = 0;
-    for (let at = heap.length >> 1; at >= 0; at--) sink(at);
+    for (let at = heap.length >> 1; at >= 0; at--) siftDown(at);
   };
   const firstAlive = (): Timer<Value> | undefined => {
     while (heap[0] && heap[0].value === undefined) {
@@ -75,14 +75,14 @@ export function timerHeap<Value>(): TimerHeap<Value> {
   return {
     add(dueAtMs, value) {
       const timer: Timer<Value> = { dueAtMs, serial: serials++, value };
-      rise(heap.push(timer) - 1);
+      siftUp(heap.push(timer) - 1);
       return timer;
     },
     cancel(timer) {
       if (timer.value === undefined) return;
       timer.value = undefined;
       cancelled += 1;
-      if (cancelled > leastSwept && cancelled * 2 > heap.length) sweep();
+      if (cancelled > minCancelledToSweep && cancelled * 2 > heap.length) sweep();
     },
     nextAtMs: () => firstAlive()?.dueAtMs,
     take(untilMs) {

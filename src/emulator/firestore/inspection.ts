@@ -1,4 +1,4 @@
-import type { Part } from '../core/listed.ts';
+import type { Part } from '../core/paging.ts';
 import type { Database } from './database.ts';
 import type { Databases } from './databases.ts';
 import { everythingIn } from './listing.ts';

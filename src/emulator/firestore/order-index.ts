@@ -1,3 +1,4 @@
+import { firstIndex } from '../core/paging.ts';
 import type { QueryPlan, Row } from './query-plan.ts';
 import type { StoredDocument } from './values.ts';
 
@@ -51,15 +52,4 @@ export function createOrderIndex({ sortable, compare }: QueryPlan, documents: It
         }
     },
   };
-}
-
-/** Where the first item stands that fits, given that all behind it fit too; the length where none does. */
-function firstIndex<Item>(items: readonly Item[], fits: (item: Item) => boolean): number {
-  let low = 0;
-  for (let high = items.length; low < high; ) {
-    const middle = (low + high) >> 1;
-    if (fits(items[middle] as Item)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }

@@ -3,30 +3,30 @@ import type { FieldPath } from './paths.ts';
 import type { TextEquality } from './text-index.ts';
 import type { StoredDocument, Value } from './values.ts';
 
-/** Where a query looks: one collection of the parent, or all of that id below it; an empty id means any. */
+/** What a query searches: one collection of the parent, or all descendant collections with that id. An empty id matches any collection. */
 export type Scope = { readonly parent: string; readonly collectionId: string; readonly allDescendants: boolean };
 
 export type Order = { readonly fieldPath: string; readonly operand: Operand; readonly descending: boolean };
 
-/** A document with what it is sorted by. */
+/** A document with its sort keys. */
 export type Row = { readonly document: StoredDocument; readonly keys: readonly Value[]; readonly distance?: number };
 
 export type QueryPlan = {
   readonly scope: Scope;
   readonly equalities: readonly TextEquality[];
-  /** Those that were asked for and those that follow from the query; the last one is by name. */
+  /** The explicit orders, then the implicit ones; the last is by document name. */
   readonly orders: readonly Order[];
-  /** The document with what it is sorted by, whether the query finds it or not; undefined where it lacks a field of the orders. */
+  /** The document with its sort keys, whether or not it matches the query; undefined if it lacks a sort field. */
   sortable(document: StoredDocument): Row | undefined;
-  /** The document as a row of the result, before offset and limit; undefined where it is none. */
+  /** The document as a row of the result, before offset and limit; undefined if it does not match. */
   rowOf(document: StoredDocument): Row | undefined;
   compare(left: Row, right: Row): number;
-  /** Where a document stands in the order of the query: those before and behind the result are none of its rows. */
+  /** Where a document sorts relative to the query's range; only documents `within` the range can be rows. */
   position(document: StoredDocument): 'before' | 'within' | 'behind';
   readonly offset: number;
   readonly limit: number;
-  /** The fields to answer with; all of them when absent. */
+  /** The fields to return; all fields when absent. */
   readonly select: readonly FieldPath[] | undefined;
-  /** Set where the rows come by their distance from a vector; `searched` finds all that are measured. */
+  /** Set for a nearest-neighbour query; `searched` selects the candidates. */
   readonly vector?: { readonly fieldPath: string; readonly dimension: number; readonly searched: QueryPlan };
 };

@@ -1,5 +1,5 @@
 import { invalidArgument } from '../core/grpc.ts';
-import { insertSorted } from '../core/listed.ts';
+import { insertSorted } from '../core/paging.ts';
 import { type Documents, inScope } from './documents.ts';
 import { type Bound, compileFilter, operandOf, type Predicate } from './filters.ts';
 import { indexed } from './indexed.ts';

@@ -1,4 +1,4 @@
-import { passingMap } from '../core/passing-map.ts';
+import { churnMap } from '../core/churn-map.ts';
 import type { Change } from './documents.ts';
 import type { Predicate } from './filters.ts';
 
@@ -15,8 +15,8 @@ export type ReadLocks<Holder> = {
 };
 
 export function createReadLocks<Holder>(): ReadLocks<Holder> {
-  const byName = passingMap<string, Set<Holder>>();
-  const names = passingMap<Holder, string[]>();
+  const byName = churnMap<string, Set<Holder>>();
+  const names = churnMap<Holder, string[]>();
   const results = new Map<Holder, Predicate[]>();
   return {
     lockDocument(holder, name) {

@@ -2,7 +2,7 @@ import type { Value } from './values.ts';
 
 export type FieldReference = { readonly fieldPath: string };
 
-/** A `StructuredQuery.Filter` as it arrives. */
+/** A `StructuredQuery.Filter` in its wire format. */
 export type Filter =
   | { readonly filterType: 'compositeFilter'; readonly compositeFilter: { readonly op: string; readonly filters: readonly Filter[] } }
   | {
@@ -11,7 +11,7 @@ export type Filter =
     }
   | { readonly filterType: 'unaryFilter'; readonly unaryFilter: { readonly field: FieldReference | null; readonly op: string } };
 
-/** A `StructuredQuery.FindNearest` as it arrives. */
+/** A `StructuredQuery.FindNearest` in its wire format. */
 export type FindNearest = {
   readonly vectorField: FieldReference | null;
   readonly queryVector: Value | null;
@@ -23,7 +23,7 @@ export type FindNearest = {
 
 export type Cursor = { readonly values: readonly Value[]; readonly before: boolean };
 
-/** A `google.firestore.v1.StructuredQuery` as it arrives. */
+/** A `google.firestore.v1.StructuredQuery` in its wire format. */
 export type StructuredQuery = {
   readonly select: { readonly fields: readonly FieldReference[] } | null;
   readonly from: readonly { readonly collectionId: string; readonly allDescendants: boolean }[];

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
+import { churnMap } from '../core/churn-map.ts';
 import { invalidArgument, type RpcError } from '../core/grpc.ts';
-import { passingMap } from '../core/passing-map.ts';
 import { readyQueue } from '../core/ready-queue.ts';
 import type { Time } from '../core/time.ts';
 import type { CommitResponse, DatabaseJournal, KeptOutcome } from './journaled.ts';
@@ -53,7 +53,7 @@ export function createTransactions({ time, journal, kept, whenEnded }: Transacti
   // Ids of an emulator that ran before on the same port must not meet ours.
   const prefix = randomUUID();
   let serial = 0;
-  const live = passingMap<string, { readonly transaction: Transaction; cancelExpiry: () => void }>();
+  const live = churnMap<string, { readonly transaction: Transaction; cancelExpiry: () => void }>();
   const outcomes = new Map<string, { readonly outcome: Outcome; readonly forgetAtMs: number }>();
   for (const { id, response, forgetAtMs } of kept) outcomes.set(id, { outcome: { kind: 'committed', response }, forgetAtMs });
   /** The ids of the outcomes, oldest first. A map finds its first entry only behind all that were deleted. */

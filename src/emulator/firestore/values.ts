@@ -3,7 +3,7 @@ import { compareNames, compareText } from './text-order.ts';
 
 export type Fields = { readonly [name: string]: Value };
 
-/** One version of a document; a change makes a new one. */
+/** One version of a document; every change creates a new object. */
 export type StoredDocument = {
   readonly name: string;
   readonly fields: Fields;

@@ -1,5 +1,5 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { answered, type CallParts, invalidArgument, RpcError, status, unimplemented, wireError } from '../core/grpc.ts';
+import { type CallParts, invalidArgument, RpcError, runCall, status, unimplemented, wireError } from '../core/grpc.ts';
 import type { Databases } from './databases.ts';
 import { checkDatabase } from './paths.ts';
 import type { Write } from './writes.ts';
@@ -43,7 +43,7 @@ export function createWriteStreams(databases: Databases, parts: CallParts): Writ
       if (known === undefined) return;
       const database = known === '' ? checkFirst(request) : checkFurther(request, known);
       streams.set(fail, database);
-      const answer = await answered<object>(rpc, parts, { database }, () => answerTo(request, database));
+      const answer = await runCall<object>(rpc, parts, { database }, () => answerTo(request, database));
       if (!streams.has(fail)) return;
       if (parts.faults.roll('close-stream', { rpc, resource: database }))
         throw new RpcError(status.UNAVAILABLE, `fault: ${rpc} was closed`);

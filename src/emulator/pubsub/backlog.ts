@@ -1,6 +1,6 @@
 import type { Fault, FaultKind, Faults } from '../core/faults.ts';
 import type { Journal } from '../core/journal.ts';
-import type { Part } from '../core/listed.ts';
+import type { Part } from '../core/paging.ts';
 import type { Time } from '../core/time.ts';
 import { type Consumer, type Consumers, createConsumers, type Delivery } from './delivery.ts';
 import { recentAckIds } from './exactly-once.ts';

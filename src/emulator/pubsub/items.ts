@@ -1,5 +1,5 @@
+import { churnMap } from '../core/churn-map.ts';
 import { type Journal, noJournal } from '../core/journal.ts';
-import { passingMap } from '../core/passing-map.ts';
 import type { Time } from '../core/time.ts';
 import type { Consumer } from './delivery.ts';
 import { msOf, type PubsubMessage, sizeOf } from './messages.ts';
@@ -59,7 +59,7 @@ type Saved = { readonly message: PubsubMessage; readonly failures: number; reado
 /** Reads back what the journal holds. */
 export function createItems({ time, journal, name, retentionMs, retainsAcked, expire }: ItemsParts): Items {
   const kind = `pubsub/messages of ${name}`;
-  const items = passingMap<number, Item>();
+  const items = churnMap<number, Item>();
   /** Acked, and here for replays alone. */
   const retained = new Set<Item>();
   let serials = 0;

@@ -1,4 +1,4 @@
-import { passingMap } from '../core/passing-map.ts';
+import { churnMap } from '../core/churn-map.ts';
 import type { Time } from '../core/time.ts';
 import type { Consumer } from './delivery.ts';
 import type { Item, Lease } from './items.ts';
@@ -16,7 +16,7 @@ type Due = { readonly leases: Set<Lease>; readonly cancel: () => void };
 
 /** Leases that end at one instant share a timer: a batch goes out in one ms, and hardly one of its deadlines is ever reached. */
 export function createLeases(time: Time, expired: (lease: Lease) => void): Leases {
-  const byAckId = passingMap<string, Lease>();
+  const byAckId = churnMap<string, Lease>();
   const dues = new Map<number, Due>();
 
   const runOut = (untilMs: number) => {

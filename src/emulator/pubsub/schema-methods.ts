@@ -7,12 +7,12 @@ import type { PubsubState } from './state.ts';
 
 type Named = { readonly name: string };
 type InProject = { readonly parent: string };
-type Defining = { readonly schema?: Definition | null };
-type Viewing = { readonly view: string };
+type WithDefinition = { readonly schema?: Definition | null };
+type WithView = { readonly view: string };
 
 const basic = (revision: Revision): Revision => ({ ...revision, definition: '' });
 
-function listed(revisions: readonly Revision[], request: Viewing & Paging) {
+function listPage(revisions: readonly Revision[], request: WithView & Paging) {
   const { items, nextPageToken } = page(revisions, request);
   return { schemas: request.view === 'FULL' ? items : items.map(basic), nextPageToken };
 }
@@ -30,20 +30,20 @@ export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
     return revisionOf(next);
   };
   return {
-    CreateSchema({ parent, schemaId, schema }: InProject & Defining & { schemaId: string }) {
+    CreateSchema({ parent, schemaId, schema }: InProject & WithDefinition & { schemaId: string }) {
       const name = checkName('schemas', `${checkProject(parent)}/schemas/${schemaId}`);
       const definition = checkDefinition(schema);
       if (schemas.has(name)) throw taken('schema', name);
       return add({ name, revisions: [], ids: [] }, definition);
     },
-    GetSchema: ({ name, view }: Named & Viewing) => (view === 'BASIC' ? basic(find(name)) : find(name)),
-    ListSchemas(request: InProject & Viewing & Paging) {
+    GetSchema: ({ name, view }: Named & WithView) => (view === 'BASIC' ? basic(find(name)) : find(name)),
+    ListSchemas(request: InProject & WithView & Paging) {
       const project = checkProject(request.parent);
       const newest = schemas.list().flatMap((schema) => (projectOf(schema.name) === project ? [revisionOf(schema)] : []));
-      return listed(newest, request);
+      return listPage(newest, request);
     },
-    ListSchemaRevisions: (request: Named & Viewing & Paging) => listed(schemas.get(request.name).revisions, request),
-    CommitSchema({ name, schema }: Named & Defining) {
+    ListSchemaRevisions: (request: Named & WithView & Paging) => listPage(schemas.get(request.name).revisions, request),
+    CommitSchema({ name, schema }: Named & WithDefinition) {
       const current = schemas.get(name);
       const definition = checkDefinition(schema);
       checkCompatible(revisionOf(current), definition);
@@ -65,7 +65,7 @@ export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
       topics.schemaDeleted(name);
       return {};
     },
-    ValidateSchema({ parent, schema }: InProject & Defining) {
+    ValidateSchema({ parent, schema }: InProject & WithDefinition) {
       checkProject(parent);
       checkDefinition(schema);
       return {};
@@ -76,7 +76,7 @@ export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
       schema,
       message,
       encoding,
-    }: InProject & Partial<Named> & Defining & { message: Buffer; encoding: string }) {
+    }: InProject & Partial<Named> & WithDefinition & { message: Buffer; encoding: string }) {
       checkProject(parent);
       checkEncoding(encoding);
       firstFitting([name ? find(name) : checkDefinition(schema)], encoding, message);

@@ -4,20 +4,20 @@ import { type Timestamp, timestampOf } from './messages.ts';
 import { missing } from './names.ts';
 import type { Definition } from './schemas/definition.ts';
 
-/** A schema as it stands on the wire. */
+/** A schema revision in its wire format. */
 export type Revision = Definition & { readonly name: string; readonly revisionId: string; readonly revisionCreateTime: Timestamp };
 
 export type Schema = {
   readonly name: string;
   /** Newest first. */
   readonly revisions: readonly Revision[];
-  /** Oldest first, with those of deleted revisions, which may still bound the range of a topic. */
+  /** Oldest first, including deleted revisions, which may still bound a topic's revision range. */
   readonly ids: readonly string[];
 };
 
-const mostRevisions = 20;
+const maxRevisions = 20;
 
-/** The newest where no id is given. @throws NOT_FOUND */
+/** Returns the newest revision if no id is given. @throws NOT_FOUND */
 export function revisionOf({ name, revisions }: Schema, id?: string): Revision {
   const found = revisions.find(({ revisionId }) => id === undefined || revisionId === id);
   if (!found) throw missing('revision', `${name}@${id}`);
@@ -25,8 +25,8 @@ export function revisionOf({ name, revisions }: Schema, id?: string): Revision {
 }
 
 export function withRevision({ name, revisions, ids }: Schema, { type, definition }: Definition, nowMs: number): Schema {
-  if (revisions.length >= mostRevisions)
-    throw new RpcError(status.RESOURCE_EXHAUSTED, `schema ${name} has ${mostRevisions} revisions; delete one first`);
+  if (revisions.length >= maxRevisions)
+    throw new RpcError(status.RESOURCE_EXHAUSTED, `schema ${name} has ${maxRevisions} revisions; delete one first`);
   const revisionId = hash('sha256', [name, ids.length, nowMs, definition].join()).slice(0, 8);
   const revision = { name, type, definition, revisionId, revisionCreateTime: timestampOf(nowMs) };
   return { name, revisions: [revision, ...revisions], ids: [...ids, revisionId] };
@@ -38,7 +38,7 @@ export function withoutRevision(schema: Schema, revision: Revision): Schema {
   return { ...schema, revisions: schema.revisions.filter((one) => one !== revision) };
 }
 
-/** Newest first; an empty id leaves its side open. */
+/** Newest first; an empty id leaves that end of the range open. */
 export function revisionsBetween({ revisions, ids }: Schema, first: string, last: string): Revision[] {
   const within = ids.slice(first ? ids.indexOf(first) : 0, last ? ids.indexOf(last) + 1 : ids.length);
   return revisions.filter(({ revisionId }) => within.includes(revisionId));

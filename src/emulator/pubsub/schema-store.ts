@@ -12,7 +12,7 @@ export type Schemas = {
   delete(name: string): void;
 };
 
-/** Reads back what the journal holds. */
+/** Starts with the schemas stored in the journal. */
 export function createSchemas(journal: Journal, policies: Policies): Schemas {
   const kind = 'pubsub/schemas';
   const schemas = new Map(journal.load<Schema>(kind));

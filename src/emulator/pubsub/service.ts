@@ -1,8 +1,8 @@
 import type { RequestListener } from 'node:http';
 import { addService, type CallParts, type Registry, readProtos, serviceOf, unary } from '../core/grpc.ts';
 import { iamMethods, tasksAndIamProtos } from '../core/iam.ts';
-import type { Part } from '../core/listed.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
+import type { Part } from '../core/paging.ts';
 import { createRest } from '../rest/rest.ts';
 import type { BacklogMessage } from './backlog.ts';
 import type { StaleAnswer } from './exactly-once.ts';

@@ -4,7 +4,7 @@ import { revisionOf, revisionsBetween } from './schema-revisions.ts';
 import type { Schemas } from './schema-store.ts';
 import { checkEncoding, firstFitting } from './schemas/definition.ts';
 
-/** As it stands on the wire. */
+/** A topic's schema settings in their wire format. */
 export type SchemaSettings = {
   readonly schema: string;
   readonly encoding: string;
@@ -12,27 +12,27 @@ export type SchemaSettings = {
   readonly lastRevisionId: string;
 };
 
-/** What a topic has for its schema once that is gone. */
+/** The schema name that a topic reports after its schema is deleted. */
 export const deletedSchema = '_deleted-schema_';
 
-/** A bound that the topic had `before` may stay though its revision is deleted. */
-export function checkSchemaSettings(schemas: Schemas, asked: SchemaSettings, before?: SchemaSettings | null): void {
-  const schema = schemas.get(asked.schema);
-  checkEncoding(asked.encoding);
+/** A bound that is unchanged from `before` isUnchanged valid even if its revision was deleted. */
+export function checkSchemaSettings(schemas: Schemas, requested: SchemaSettings, before?: SchemaSettings | null): void {
+  const schema = schemas.get(requested.schema);
+  checkEncoding(requested.encoding);
   for (const bound of ['firstRevisionId', 'lastRevisionId'] as const) {
-    const stays = before?.schema === asked.schema && before[bound] === asked[bound];
-    if (asked[bound] && !stays) revisionOf(schema, asked[bound]);
+    const isUnchanged = before?.schema === requested.schema && before[bound] === requested[bound];
+    if (requested[bound] && !isUnchanged) revisionOf(schema, requested[bound]);
   }
-  if (revisionsBetween(schema, asked.firstRevisionId, asked.lastRevisionId).length === 0)
+  if (revisionsBetween(schema, requested.firstRevisionId, requested.lastRevisionId).length === 0)
     throw invalidArgument(
-      `no revision lies from first_revision_id "${asked.firstRevisionId}" to last_revision_id "${asked.lastRevisionId}"`,
+      `no revision lies from first_revision_id "${requested.firstRevisionId}" to last_revision_id "${requested.lastRevisionId}"`,
     );
 }
 
 /**
- * The messages, each with the attributes that name the newest revision which it fits.
+ * Validates the messages, and adds attributes that name the newest revision that each message matches.
  *
- * @throws INVALID_ARGUMENT where one fits none
+ * @throws INVALID_ARGUMENT if a message matches no revision
  */
 export function validated(schemas: Schemas, settings: SchemaSettings, messages: readonly MessageContent[]): MessageContent[] {
   const { schema, encoding, firstRevisionId, lastRevisionId } = settings;

@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import grpc from '@grpc/grpc-js';
 import { invalidArgument, type ProtoMethod, type Registry, RpcError, status, unimplemented, wireError } from '../core/grpc.ts';
-import { jsonOf as bodyOf } from '../core/json-body.ts';
+import { readJsonBody } from '../core/json-body.ts';
 import type { Identity } from '../core/oidc.ts';
 import { parseExactly } from '../core/proto-json.ts';
 import { requestOf } from './request.ts';
@@ -52,7 +52,7 @@ export function serveRest(register: (server: Registry) => void, identity: Identi
     const { proto, requestStream, responseStream, requestType, responseType, requestDeserialize, responseSerialize } = route.method;
     if (requestStream) throw unimplemented(`${proto.name} over REST; it takes a stream of requests, which needs gRPC`);
     if (proto.name === 'Publish') checkAccess(headers.authorization, identity);
-    const body = await bodyOf(request, parseBody).catch((error: Error) => Promise.reject(invalidArgument(error.message)));
+    const body = await readJsonBody(request, parseBody).catch((error: Error) => Promise.reject(invalidArgument(error.message)));
     if (body !== undefined) checkType(headers['content-type']);
     const asked = requestOf(requestType, route, {
       body: body === undefined ? {} : body,

@@ -1,4 +1,4 @@
-import { insertSorted, type Part } from '../core/listed.ts';
+import { insertSorted, type Part } from '../core/paging.ts';
 import type { Queues } from './queues.ts';
 import { bytesOf, type Task } from './task.ts';
 

@@ -1,6 +1,6 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
 import { RpcError, status } from '../core/grpc.ts';
-import { mostRequestBytes } from '../core/json-body.ts';
+import { maxRequestBytes } from '../core/json-body.ts';
 
 /** A message follows one byte that says whether it is compressed, and four of its length. */
 export const prefixBytes = 5;
@@ -43,8 +43,8 @@ export class FrameReader {
     if (!this.#prefix) return undefined;
     const isCompressed = this.#prefix[0] !== 0;
     const bytes = this.#prefix.readUInt32BE(1);
-    if (bytes > mostRequestBytes)
-      throw new RpcError(status.RESOURCE_EXHAUSTED, `the request takes ${bytes} bytes; at most ${mostRequestBytes} are allowed`);
+    if (bytes > maxRequestBytes)
+      throw new RpcError(status.RESOURCE_EXHAUSTED, `the request takes ${bytes} bytes; at most ${maxRequestBytes} are allowed`);
     const message = this.#take(bytes);
     if (!message) return undefined;
     this.#prefix = undefined;
@@ -66,10 +66,10 @@ function decompressed(message: Buffer, encoding: string): Buffer {
   const decompress = decompressors.get(encoding);
   if (!decompress) throw new RpcError(status.UNIMPLEMENTED, `grpc-encoding is "${encoding}"; it must be one of ${acceptedEncodings}`);
   try {
-    return decompress(message, { maxOutputLength: mostRequestBytes });
+    return decompress(message, { maxOutputLength: maxRequestBytes });
   } catch (error) {
     if (error instanceof RangeError)
-      throw new RpcError(status.RESOURCE_EXHAUSTED, `the request decompresses to more than the ${mostRequestBytes} bytes that are allowed`);
+      throw new RpcError(status.RESOURCE_EXHAUSTED, `the request decompresses to more than the ${maxRequestBytes} bytes that are allowed`);
     throw new RpcError(status.INTERNAL, `the request is no ${encoding}: ${error instanceof Error ? error.message : String(error)}`);
   }
 }

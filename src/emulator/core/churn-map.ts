@@ -1,5 +1,5 @@
-/** A map, in the order of insertion, for values that come and go by the thousand. */
-export type PassingMap<Key, Value> = {
+/** An insertion-ordered map for thousands of short-lived values. */
+export type ChurnMap<Key, Value> = {
   /** The key must be new. */
   add(key: Key, value: Value): void;
   get(key: Key): Value | undefined;
@@ -9,11 +9,11 @@ export type PassingMap<Key, Value> = {
 };
 
 /**
- * V8 replaces the table of a busy `Map` again and again, and each dead table keeps its entries and the next table. Once one is in the old
- * generation, deleted values outlive every minor collection, and their payloads pile up in the C heap, which does not shrink. Here a dead table
- * keeps only empty cells.
+ * V8 keeps rehashing a busy `Map`, and each obsolete table references its entries and the next table. Once an obsolete table reaches the
+ * old generation, deleted values survive every minor collection, and their payloads pile up in the C heap, which does not shrink.
+ * Here values sit in cells that `delete` empties, so an obsolete table retains no value.
  */
-export function passingMap<Key, Value>(): PassingMap<Key, Value> {
+export function churnMap<Key, Value>(): ChurnMap<Key, Value> {
   const cells = new Map<Key, { value: Value | undefined }>();
   return {
     add: (key, value) => void cells.set(key, { value }),
