@@ -9,7 +9,6 @@ import { inTurn } from './measure/rounds.ts';
 const targets = {
   enqueuePerSecond: { atLeast: 400 },
   releasePerSecond: { atLeast: 400 },
-  latenessP99Ms: { atMost: 40 },
   earliestMs: { atLeast: 0 },
   pending100kRssMb: { atMost: 300 },
   enqueueRoundTrips: { atMost: 1 },

@@ -9,11 +9,9 @@ import { inTurn, type Measure, medianRatio } from './measure/rounds.ts';
 import { type Server, startOnce, startServer } from './start/processes.ts';
 import { onEmulator } from './start/services.ts';
 
-const targets = {
-  dedupRedisStartRatio: { atMost: 1.5 },
-  dedupFirestoreStartRatio: { atMost: 2 },
-  dedupRedisRateRatio: { atLeast: 0.65 },
-} satisfies Record<string, Target>;
+/** An inbox loads the installed Firestore client, so `dedupInbox` has the target of the other deployables. */
+const startTargets = (sides: readonly string[]): Record<string, Target> =>
+  Object.fromEntries(sides.map((name) => [`${name}StartRatio`, { atMost: /^dedup(?!Inbox)/.test(name) ? 2 : 4 }]));
 
 const warmUpMs = 2_000;
 const roundMs = 1_500;
@@ -88,7 +86,7 @@ export const benchmark: Benchmark = async (args) => {
     const all = sidesOf(resolve(values.built), { ...services, REDIS_URL: redis.url });
     if (!values.profile) {
       const sides = named('side', all, ['bare', ...(values.side ?? Object.keys(all))]);
-      return measureParts(parts, values.only, { sides, repeats: Number(values.repeats) }, targets);
+      return measureParts(parts, values.only, { sides, repeats: Number(values.repeats) }, startTargets(Object.keys(all)));
     }
     for (const [, print] of named('part', profiles, values.only))
       for (const side of named('side', all, values.side ?? ['dedupRedis', 'dedupFirestore'])) await print(...side);

@@ -4,8 +4,7 @@ import { join } from 'node:path';
 /** Licences that ask of a bundle no more than their text. */
 const permissive = ['0BSD', 'Apache-2.0', 'BSD-2-Clause', 'BSD-3-Clause', 'ISC', 'MIT'];
 
-const preface = `This archive holds code of the packages below. It is bundled, without comments, and changed in the lines that
-scripts/build-trims.ts of pubsub-toolkit names.`;
+const preface = 'This archive holds code of the packages below. The code is bundled without its comments, and is otherwise unmodified.';
 
 /** Packages that come without a file of their licence. Its text stands in the notices all the same, with other packages. */
 const copyrights: Readonly<Record<string, string>> = {

@@ -79,7 +79,7 @@ const late = (code: string): string =>
   });
 
 /** One character beyond Latin, be it an ellipsis, and V8 keeps and reads the whole file at two bytes a character. */
-export const inLatin = (code: string): string =>
+const inLatin = (code: string): string =>
   code.replace(/[^\0-\x7f]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 /** For `import` and `require` alike, in a language that every Node reads. */

@@ -17,8 +17,9 @@ import { rolldown } from 'rolldown';
 import { clientsFolder } from '../src/shared/packages.ts';
 import { buildClients } from './build-clients.ts';
 import { inputsDigest, stampBuild } from './build-inputs.ts';
+import { type LockedPackages, lockOf } from './build-lock.ts';
 import { noticesOf } from './build-notices.ts';
-import { buildPackage, inLatin, isPackage } from './build-package.ts';
+import { buildPackage, isPackage } from './build-package.ts';
 
 /** Builds the package into `dist/`, or the folder that is given, and each deployable into `deploy/NAME/` and `deploy/NAME.zip` in there. */
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
@@ -27,9 +28,9 @@ const target = resolve(process.argv[2] ?? join(root, 'dist'));
 const dist = mkdtempSync(join(dirname(target), '.dist-'));
 chmodSync(dist, 0o755);
 process.once('exit', () => rmSync(dist, { recursive: true, force: true }));
-/** The version that the tests ran with. */
-const installedVersion = (name: string): string =>
-  JSON.parse(readFileSync(join(root, 'node_modules', name, 'package.json'), 'utf8')).version;
+/** The versions that the tests run with. */
+const tested: LockedPackages = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')).packages;
+const jsonOf = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
 
 const deployables = [
   {
@@ -72,7 +73,7 @@ const deployables = [
 ];
 
 /** Small packages that go into a deployable's own file. Copies of OpenTelemetry's API share one global, so a user's SDK gets our numbers. */
-const inlined = ['@opentelemetry/api', 'canonicalize', 'croner'];
+const inlined = ['@opentelemetry/api', 'canonicalize', 'croner', 'json-p3'];
 
 /** A zip holds local times and modes; fixed ones make the same source the same bytes. */
 const zipTime = '2020-01-01T00:00:00';
@@ -117,7 +118,6 @@ async function buildDeployable({ name, entry, bundle, uses, files, scripts }: (t
     resolve: { conditionNames: ['esnext', 'import', 'node', 'default'], mainFields: ['module', 'main'] },
     // The library imports clients for factories that no deployable calls.
     treeshake: { moduleSideEffects: 'no-external' },
-    plugins: [{ name: 'start', renderChunk: (code) => inLatin(withLateImports(code)) }],
   });
   const { output } = await built.write({ file: join(folder, bundle), format: 'esm', sourcemap: false, minify: false, comments: false });
   await built.close();
@@ -127,7 +127,7 @@ async function buildDeployable({ name, entry, bundle, uses, files, scripts }: (t
   const undeclared = imported.filter((id) => !uses.includes(id));
   if (undeclared.length > 0) throw new Error(`${name} imports ${undeclared.join(', ')}, which its package.json does not declare`);
   // What is bundled is installed too: a module sink may import it.
-  const dependencies = Object.fromEntries(uses.map((id) => [id, installedVersion(id)]));
+  const dependencies = Object.fromEntries(uses.map((id) => [id, tested[`node_modules/${id}`]?.version ?? '']));
   const ownManifest = {
     name: `pubsub-toolkit-${name}`,
     private: true,
@@ -137,24 +137,15 @@ async function buildDeployable({ name, entry, bundle, uses, files, scripts }: (t
     scripts,
     dependencies,
   };
-  writeFileSync(join(folder, 'package.json'), `${JSON.stringify(ownManifest, null, 2)}\n`);
+  writeFileSync(join(folder, 'package.json'), jsonOf(ownManifest));
   for (const file of files) cpSync(join(root, file), join(folder, file.slice(file.lastIndexOf('/') + 1)));
   cpSync(clients, join(folder, clientsFolder), { recursive: true });
   writeFileSync(join(folder, 'THIRD-PARTY-NOTICES.txt'), noticesOf([...output[0].moduleIds, ...inClients]));
+  // The folder gets no lock file: users add packages to its package.json by hand, and `npm ci` refuses a lock file that lacks them.
+  const lock = join(folder, 'package-lock.json');
+  writeFileSync(lock, jsonOf(lockOf(ownManifest, tested)));
   writeFileSync(`${folder}.zip`, zipFolder(folder));
-}
-
-/**
- * An import of a module of Node reads all its exports, and so loads what they load on demand: Web Crypto, streams of files, the root certificates.
- * JSONPath is loaded where a setting has one.
- */
-function withLateImports(code: string): string {
-  const required = 'process.getBuiltinModule("node:module").createRequire(import.meta.url)';
-  return code
-    .replace(/^import (?:\* as )?(\w+|\{[^}]*\}) from ("node:[^"]+");$/gm, (_, names: string, module: string) => {
-      return `const ${names.replaceAll(' as ', ': ')} = process.getBuiltinModule(${module});`;
-    })
-    .replace('import { compile } from "json-p3";', `const compile = (path) => ${required}("json-p3").compile(path);`);
+  rmSync(lock);
 }
 
 function zipFolder(folder: string): Uint8Array {
