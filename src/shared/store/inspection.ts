@@ -21,8 +21,8 @@ export type IndexDefinition = { readonly table: string; readonly fields: readonl
 export type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
 
 /**
- * The cost of a query depends on its limit, never on how much is stored. Only `message` and `result` return users' data. Lists leave out rows in a later
- * format. Every query throws STORE_UNAVAILABLE, and MALFORMED_MESSAGE for an invalid name or an `after` that no page returned.
+ * The cost of a query depends on its limit, never on how much is stored. Only `message` and `result` return users' data. A row in a later format fails no
+ * query, and a list may leave it out. Every query throws STORE_UNAVAILABLE, and MALFORMED_MESSAGE for an invalid name or an `after` that no page returned.
  */
 export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries {
   /** The store's clock at the latest read; the local clock before the first. */
