@@ -1,5 +1,5 @@
 import { PubSub } from '@google-cloud/pubsub';
-import type { Invocation } from '../src/cli/common/invocation.ts';
+import type { Invocation } from '../src/cli/command-line/invocation.ts';
 import { type FaultRule, seededRandom } from '../src/emulator/core/faults.ts';
 import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { pubsubPublisher } from '../src/shared/google/pubsub.ts';

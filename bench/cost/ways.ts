@@ -1,4 +1,4 @@
-import { delays, orders, stores } from '../../src/cli/common/definitions.ts';
+import { delays, orders, stores } from '../../src/cli/command-line/definitions.ts';
 import type { Way } from '../../src/cli/plan/ways.ts';
 
 const on = (named: readonly (typeof stores)[number][], way: Way): Way[] => named.map((store) => ({ ...way, store }));

@@ -1,6 +1,6 @@
 import { script } from '@bomb.sh/tab';
-import { UsageError } from './common/failure.ts';
-import type { Invocation } from './common/invocation.ts';
+import { UsageError } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
 
 const shells = ['bash', 'zsh', 'fish', 'powershell'];
 

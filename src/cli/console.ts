@@ -5,8 +5,8 @@ import { identityProxy } from '../console/identity-proxy.ts';
 import { lineLog } from '../runtime/log.ts';
 import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
-import { UsageError } from './common/failure.ts';
-import type { Invocation } from './common/invocation.ts';
+import { UsageError } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
 
 type Values = Invocation<'console'>['flags'];
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { ownPackage } from './common/package-folder.ts';
+import { ownPackage } from './command-line/package-folder.ts';
 
 /** Runs the built demo as a child process and resolves to its exit code. The published package does not contain the demo. */
 export async function startDemo(args: readonly string[]): Promise<number> {

@@ -7,9 +7,9 @@ import { checkIndexes } from '../emulator/firestore/index-definitions.ts';
 import { savedJson } from '../emulator/saved-json.ts';
 import type { EmulatorOptions } from '../emulator/server.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
-import { UsageError } from './common/failure.ts';
-import type { Invocation } from './common/invocation.ts';
-import { quoted } from './common/quoted.ts';
+import { UsageError } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
+import { quoted } from './command-line/quoted.ts';
 import { returnMemoryWhenIdle } from './idle-memory.ts';
 
 type Variables = Readonly<Record<string, string>>;

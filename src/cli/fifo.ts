@@ -11,8 +11,8 @@ import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
 import { keepalive } from '../shared/google/grpc.ts';
 import { pubsubPublisher } from '../shared/google/pubsub.ts';
 import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
-import { UsageError } from './common/failure.ts';
-import type { Invocation } from './common/invocation.ts';
+import { UsageError } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
 
 /** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
 export async function runFifo(invocation: Invocation<'fifo'>, environment: Environment, print: (line: string) => void): Promise<number> {

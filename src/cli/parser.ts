@@ -1,8 +1,8 @@
 import { Command, CommanderError, Option } from 'commander';
-import { type CommandDefinition, type CommandName, commands, definitionOf, type Flag } from './common/definitions.ts';
-import { UsageError } from './common/failure.ts';
-import type { Invocation } from './common/invocation.ts';
-import { ownPackage } from './common/package-folder.ts';
+import { type CommandDefinition, type CommandName, commands, definitionOf, type Flag } from './command-line/definitions.ts';
+import { UsageError } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
+import { ownPackage } from './command-line/package-folder.ts';
 
 const helpColumns = 80;
 

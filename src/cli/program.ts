@@ -1,8 +1,8 @@
 import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
-import { type CommandName, definitionOf } from './common/definitions.ts';
-import { failureOf } from './common/failure.ts';
-import type { Invocation } from './common/invocation.ts';
+import { type CommandName, definitionOf } from './command-line/definitions.ts';
+import { failureOf } from './command-line/failure.ts';
+import type { Invocation } from './command-line/invocation.ts';
 import { parseCommandLine, verbFirst } from './parser.ts';
 import { createProgress, type Progress } from './progress.ts';
 

@@ -8,7 +8,7 @@ import { firestoreStreamStore } from '../shared/firestore/streams.ts';
 import type { RelayLease } from '../shared/outbox/decide.ts';
 import { outboxOptions } from '../shared/outbox/options.ts';
 import { createRelay, type RelayPass, startRelay } from '../shared/outbox/relay.ts';
-import type { Invocation } from './common/invocation.ts';
+import type { Invocation } from './command-line/invocation.ts';
 
 /** The client opens a listen a moment after it was asked to. Where it is closed before that, it throws an error that no caller can catch. */
 const listenOpensMs = 50;

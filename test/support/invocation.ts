@@ -1,5 +1,5 @@
-import type { CommandName } from '../../src/cli/common/definitions.ts';
-import type { Invocation } from '../../src/cli/common/invocation.ts';
+import type { CommandName } from '../../src/cli/command-line/definitions.ts';
+import type { Invocation } from '../../src/cli/command-line/invocation.ts';
 import { parseCommandLine } from '../../src/cli/parser.ts';
 
 /** What the real parser passes to a command, for tests that check the arguments without running the command. */

@@ -9,7 +9,7 @@ import { system } from '../../shared/core/time.ts';
 import { createDelays } from '../../shared/delay/client.ts';
 import { createRepair } from '../../shared/delay/repair.ts';
 import { createDelayStatus, isOnTime } from '../../shared/delay/status.ts';
-import type { Invocation } from '../common/invocation.ts';
+import type { Invocation } from '../command-line/invocation.ts';
 import { type ConnectedCommand, delayCommandOf } from './input.ts';
 import {
   lineOfCancelled,

@@ -1,7 +1,7 @@
 import { instantOf } from '../../shared/core/due.ts';
 import { type DelayState, ledgerKeyOf } from '../../shared/delay/ledger.ts';
-import { UsageError } from '../common/failure.ts';
-import type { Invocation } from '../common/invocation.ts';
+import { UsageError } from '../command-line/failure.ts';
+import type { Invocation } from '../command-line/invocation.ts';
 
 const states: readonly DelayState[] = ['pending', 'releasing', 'fired', 'cancelled'];
 const defaultHours = 24;

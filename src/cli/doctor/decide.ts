@@ -1,6 +1,6 @@
 import type { Blocked } from '../../shared/fifo/cursor.ts';
 import { checkFifoSubscription, checkSubscription } from '../../shared/transports/subscription.ts';
-import { quoted } from '../common/quoted.ts';
+import { quoted } from '../command-line/quoted.ts';
 import type {
   Client,
   Facts,

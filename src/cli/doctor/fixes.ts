@@ -1,5 +1,5 @@
-import { emulatorFlags } from '../common/definitions.ts';
-import { quoted } from '../common/quoted.ts';
+import { emulatorFlags } from '../command-line/definitions.ts';
+import { quoted } from '../command-line/quoted.ts';
 import type { Place, ServiceName } from './facts.ts';
 
 /** Each service's port flag, emulator variable and Google Cloud API name. */

@@ -16,7 +16,7 @@ import { carriedBy } from '../../shared/outbox/decide.ts';
 import type { Store } from '../../shared/store/store.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { subscriptionOf } from '../../shared/transports/subscription.ts';
-import { manifestIn, type ownPackage } from '../common/package-folder.ts';
+import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import type { Facts, FoundSubscription, OutboxStream, Place, Reach, ServiceName, Subscription, Told, Topic } from './facts.ts';
 import type { soundSettings } from './sound-settings.ts';
 

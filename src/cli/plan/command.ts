@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { savedJson } from '../../emulator/saved-json.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import { UsageError } from '../common/failure.ts';
-import type { Invocation } from '../common/invocation.ts';
+import { UsageError } from '../command-line/failure.ts';
+import type { Invocation } from '../command-line/invocation.ts';
 import { planMonth } from './decide.ts';
 import { needOf } from './input.ts';
 import { linesOf } from './lines.ts';

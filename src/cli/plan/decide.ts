@@ -1,4 +1,4 @@
-import { delays } from '../common/definitions.ts';
+import { delays } from '../command-line/definitions.ts';
 import { billOf, type Item, sum } from './bill.ts';
 import { type Limit, limitsOf } from './limits.ts';
 import type { Prices } from './prices.ts';

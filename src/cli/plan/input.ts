@@ -1,8 +1,8 @@
 import { mostMessageBytes } from '../../shared/core/message-limits.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
-import { delays, orders, planFlags, stores } from '../common/definitions.ts';
-import { UsageError } from '../common/failure.ts';
-import type { Invocation } from '../common/invocation.ts';
+import { delays, orders, planFlags, stores } from '../command-line/definitions.ts';
+import { UsageError } from '../command-line/failure.ts';
+import type { Invocation } from '../command-line/invocation.ts';
 import { bytesOf, countOf, dayMs, isAmbiguous, millisecondsOf, perSecondOf, shareOf } from './quantities.ts';
 import type { Load } from './usage.ts';
 import { type CountedWay, countedIn, type Way } from './ways.ts';

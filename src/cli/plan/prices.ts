@@ -1,4 +1,4 @@
-import { UsageError } from '../common/failure.ts';
+import { UsageError } from '../command-line/failure.ts';
 import { decimalOf } from './quantities.ts';
 
 const amounts = {

@@ -1,4 +1,4 @@
-import type { delays, orders, stores } from '../common/definitions.ts';
+import type { delays, orders, stores } from '../command-line/definitions.ts';
 
 /** A way of use. `library`: layers that are put together by hand. `functions`: the deployables. */
 export type Way = {

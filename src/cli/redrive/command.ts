@@ -13,7 +13,7 @@ import { pubsubPublisher } from '../../shared/google/pubsub.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import { type RedriveCounts, redrive } from '../../shared/redrive/redrive.ts';
 import { forEachDeadLetter, type Selection } from '../../shared/redrive/scan.ts';
-import type { Invocation } from '../common/invocation.ts';
+import type { Invocation } from '../command-line/invocation.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
 

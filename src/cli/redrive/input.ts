@@ -2,8 +2,8 @@ import { topicName } from '../../runtime/settings.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import { isReason, type Reason, reasons } from '../../shared/redrive/reasons.ts';
-import { UsageError } from '../common/failure.ts';
-import type { Invocation } from '../common/invocation.ts';
+import { UsageError } from '../command-line/failure.ts';
+import type { Invocation } from '../command-line/invocation.ts';
 
 export type RedriveCommand = {
   readonly subscription: string;

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { type CommandDefinition, commands } from '../../../src/cli/common/definitions.ts';
-import { failureOf, UsageError } from '../../../src/cli/common/failure.ts';
+import { type CommandDefinition, commands } from '../../../src/cli/command-line/definitions.ts';
+import { failureOf, UsageError } from '../../../src/cli/command-line/failure.ts';
 import { parseCommandLine, verbFirst } from '../../../src/cli/parser.ts';
 import { malformed, ToolkitError } from '../../../src/shared/core/errors.ts';
 
