@@ -1,10 +1,7 @@
 import { startEmulator } from '../src/emulator/server.ts';
-import { connectFirestore, connectPublisher } from '../src/runtime/clients.ts';
-import { connectRedis } from '../src/runtime/dedup-store.ts';
-import { readSettings } from '../src/runtime/settings.ts';
+import { configOf } from '../src/runtime/config.ts';
+import { openRuntime } from '../src/runtime/open.ts';
 import { pause, system } from '../src/shared/core/time.ts';
-import { firestoreRecordStore } from '../src/shared/firestore/records.ts';
-import { redisRecordStore } from '../src/shared/redis/records.ts';
 import { silentLog } from '../src/testing/doubles.ts';
 import { type Network, openNetwork } from '../test/support/network.ts';
 import { startLoneNode } from '../test/support/redis-cluster.ts';
@@ -38,20 +35,17 @@ async function reconnect() {
   toFirestore.leadTo(Number(emulator.firestore.address.split(':')[1]));
   toPubsub.leadTo(Number(emulator.pubsub.address.split(':')[1]));
   const environment = { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${toFirestore.port}`, PUBSUB_EMULATOR_HOST: `127.0.0.1:${toPubsub.port}` };
-  const settingsOf = ({ port }: Network, REDIS_CLUSTER = 'off') =>
-    readSettings('redrive', { GOOGLE_CLOUD_PROJECT: 'bench', STORE: 'redis', REDIS_URL: `redis://127.0.0.1:${port}`, REDIS_CLUSTER });
-  const settings = settingsOf(toRedis);
-  const [redis, cluster, db, { pubsub, publisher }] = await Promise.all([
-    connectRedis(settings, silentLog),
-    connectRedis(settingsOf(toCluster, 'on'), silentLog),
-    connectFirestore(settings, { environment }),
-    connectPublisher(settings, environment),
-  ]);
-  await pubsub.createTopic('orders');
+  const runtimeOf = ({ port }: Network, REDIS_CLUSTER = 'off') => {
+    const redis = { STORE: 'redis', REDIS_URL: `redis://127.0.0.1:${port}`, REDIS_CLUSTER };
+    return openRuntime(configOf('redrive', { ...environment, ...redis, GOOGLE_CLOUD_PROJECT: 'bench' }), { log: silentLog });
+  };
+  const { records, store, pubsub, publisher } = runtimeOf(toRedis);
+  const [redis, cluster, firestore] = await Promise.all([records(), runtimeOf(toCluster, 'on').records(), store()]);
+  await (await pubsub()).createTopic('orders');
   const [redisMs, clusterMs, firestoreMs, pubsubMs] = await Promise.all([
-    msUntilAnswered(toRedis, () => redisRecordStore(redis, 'bench:').get('c~k')),
-    msUntilAnswered(toCluster, () => redisRecordStore(cluster, 'bench:').get('c~k')),
-    msUntilAnswered(toFirestore, () => firestoreRecordStore(db, system.clock, 'bench').get('k')),
+    msUntilAnswered(toRedis, () => redis.get('c~k')),
+    msUntilAnswered(toCluster, () => cluster.get('c~k')),
+    msUntilAnswered(toFirestore, () => firestore.records.get('k')),
     msUntilAnswered(toPubsub, () => publisher.publish('orders', [{ data: Buffer.from('17'), attributes: {} }])),
   ]);
   await Promise.all([redisServer.kill(), node.kill()]);

@@ -1,33 +1,15 @@
 import type { Request, Response } from '@google-cloud/functions-framework';
-import { type Base, pushingSubscription } from '../src/runtime/clients.ts';
-import { type Ask, createReadiness } from '../src/runtime/readiness.ts';
-import type { VerdictHandler } from '../src/shared/core/delivery.ts';
-import { system } from '../src/shared/core/time.ts';
-import { createPush, type PushAnswer, type PushRequest } from '../src/shared/transports/push.ts';
+import type { PushService } from '../src/runtime/services.ts';
+import type { PushAnswer } from '../src/shared/transports/push.ts';
 import { bodyBytes, maxBodyBytes, parseCompressed, sentHeaders } from './body-bytes.ts';
 
 export type HttpFunction = (request: Request, response: Response) => Promise<void>;
 
-/** Paths that a schedule posts to. */
-export type Commands = Readonly<Record<string, () => Promise<object>>>;
-
-/** Gives pushes to a handler. `/ready` asks its stores. */
-export function handlerFunction(base: Base, handle: VerdictHandler, asks: readonly Ask[], commands?: Commands): HttpFunction {
-  const push = createPush({ ...base, handle, system, subscription: pushingSubscription(base)?.name });
-  return pushFunction(push, commands, createReadiness(asks, system.clock, base.log));
-}
-
 const tooLarge: PushAnswer = { status: 413, text: `a body may have ${maxBodyBytes} bytes at most` };
 const readyPaths = new Set(['/ready', '/readyz']);
 
-/**
- * Pushes as an HTTP function. GET and HEAD are probes: any path says that the process takes requests, `/ready` whether its stores answer.
- */
-export function pushFunction(
-  push: (request: PushRequest) => Promise<PushAnswer>,
-  commands: Commands = {},
-  isReady: () => Promise<boolean> = async () => true,
-): HttpFunction {
+/** A service as an HTTP function. GET and HEAD are health checks: any path says that the process takes requests, `/ready` whether its stores answer. */
+export function httpFunction({ push, commands = {}, isReady = async () => true }: PushService): HttpFunction {
   return async (request, response) => {
     const { method, path } = request;
     const command = commands[path];
@@ -48,7 +30,7 @@ export function pushFunction(
       else response.status(status).send(text);
       return;
     }
-    // A schedule that asks for a command by GET is to hear that nothing was done.
+    // A schedule that calls a command by GET must learn that nothing was done.
     if ((method !== 'GET' && method !== 'HEAD') || command) {
       response
         .status(405)
@@ -56,11 +38,11 @@ export function pushFunction(
         .send('only POST is answered');
       return;
     }
-    const isWell = !readyPaths.has(path) || (await isReady());
+    const isHealthy = !readyPaths.has(path) || (await isReady());
     response
-      .status(isWell ? 200 : 503)
+      .status(isHealthy ? 200 : 503)
       .set('cache-control', 'no-store')
       .type('text/plain')
-      .send(isWell ? 'ok' : 'a store gives no answer');
+      .send(isHealthy ? 'ok' : 'a store gives no answer');
   };
 }

@@ -1,6 +1,8 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import type { Runtime } from '../src/runtime/runtime.ts';
+import type { LoadedSink } from '../src/runtime/services.ts';
 import { topicName, withoutSecret } from '../src/runtime/settings.ts';
 import { anySignal, type Context, type Handler } from '../src/shared/core/delivery.ts';
 import { invalid, ToolkitError, textOf } from '../src/shared/core/errors.ts';
@@ -11,6 +13,15 @@ import type { Reconcile } from '../src/shared/dedup/run.ts';
 import { envelopeOf } from '../src/shared/transports/push.ts';
 
 const sinkTimeoutMs = 60_000;
+
+/** The sink of a function's variables. @throws INVALID_SETTINGS */
+export async function loadSink({ config, publisher }: Pick<Runtime, 'config' | 'publisher'>, folder: string): Promise<LoadedSink> {
+  const { SINK, SINK_IDEMPOTENCY_KEY, DEDUP_MODE } = config.settings;
+  if (DEDUP_MODE === 'inbox' && !SINK.startsWith('module:'))
+    throw invalid(`SINK is "${withoutSecret(SINK)}"; DEDUP_MODE=inbox needs a module, whose writes join the transaction`);
+  const handle = await createSink(SINK, publisher, folder, SINK_IDEMPOTENCY_KEY);
+  return { handle, reconcile: DEDUP_MODE === 'inbox' || DEDUP_MODE === 'off' ? undefined : await sinkReconcile(SINK, folder) };
+}
 
 /**
  * Creates the handler that `SINK` names.

@@ -31,11 +31,9 @@ type Reader = keyof typeof readerNames;
 /** The variables that each program reads. */
 export type Readers = Readonly<Record<Reader, ReadonlySet<string>>>;
 
-export async function findReaders(): Promise<Readers> {
-  const programs = Object.keys(readerNames) as Reader[];
-  const read = await Promise.all(programs.map(async (program) => [program, await variablesReadBy(program)] as const));
-  return Object.fromEntries(read) as Record<Reader, ReadonlySet<string>>;
-}
+export const readers = Object.fromEntries(
+  (Object.keys(readerNames) as Reader[]).map((program) => [program, variablesReadBy(program)]),
+) as Readers;
 
 export const options = Object.entries(optionTables).flatMap(([table, of]) =>
   Object.entries(of).map(([name, option]) => ({ table, name, ...option })),
@@ -130,7 +128,7 @@ export function renderPage(text: string, tables: ReturnType<typeof tablesOf>): s
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   writeFileSync(`${root}docs/api.md`, renderApi());
-  const tables = tablesOf(await findReaders());
+  const tables = tablesOf(readers);
   for (const page of pages) writeFileSync(root + page, renderPage(readFileSync(root + page, 'utf8'), tables));
   await writeTerraform();
 }

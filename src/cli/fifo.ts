@@ -1,18 +1,12 @@
-import { PubSub } from '@google-cloud/pubsub';
-import { bringer } from '../runtime/bring.ts';
-import { connectFirestore, pubsubEmulatorIn } from '../runtime/clients.ts';
-import { lineLog } from '../runtime/log.ts';
-import { readSettings, topicName } from '../runtime/settings.ts';
+import { configOf } from '../runtime/config.ts';
+import { NoDeadLetterTopic } from '../runtime/dead-letters.ts';
+import { topicName } from '../runtime/settings.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
-import { system } from '../shared/core/time.ts';
-import { type CommandOutcome, createFifoCommands, type FifoCommands, type StreamStatus } from '../shared/fifo/commands.ts';
-import { firestoreFifoStore } from '../shared/firestore/fifo.ts';
-import { keepalive } from '../shared/google/grpc.ts';
-import { pubsubPublisher } from '../shared/google/pubsub.ts';
-import { deadLetterTopic } from '../shared/transports/dead-letters.ts';
+import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { withRuntime } from './command-line/with-runtime.ts';
 
 /** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
 export async function runFifo(invocation: Invocation<'fifo'>, environment: Environment, print: (line: string) => void): Promise<number> {
@@ -20,31 +14,30 @@ export async function runFifo(invocation: Invocation<'fifo'>, environment: Envir
   const act = checkedVerb(invocation);
   const topic = flags['dead-letter-topic'] ?? bare(environment.DEAD_LETTER_TOPIC ?? '');
   if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is no name of a topic`);
-  const settings = readSettings('fifoCommand', { ...environment, ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }) });
-  const db = await connectFirestore(settings, { environment });
-  const pubsub = new PubSub({ projectId: settings.GOOGLE_CLOUD_PROJECT, ...keepalive, ...pubsubEmulatorIn(environment) });
-  try {
-    const log = lineLog((line) => process.stderr.write(line), 'warn');
-    const deadLetters = topic === '' ? noLetters : deadLetterTopic(pubsubPublisher(pubsub), topic);
-    const store = firestoreFifoStore(db, system.clock, settings.COLLECTION_PREFIX);
-    const publisher = pubsubPublisher(pubsub);
-    const bring = bringer({ pubsub, publisher });
-    const answer = await act(createFifoCommands({ consumer: settings.CONSUMER, store, system, log, deadLetters, bring }));
-    if ('kind' in answer && answer.kind === 'refused') {
-      print(flags.json ? JSON.stringify({ fifo: { refused: answer.reason } }) : `refused: ${answer.reason}`);
-      return 1;
-    }
-    const streams = Array.isArray(answer)
-      ? answer
-      : ['kind' in answer ? (answer as Extract<CommandOutcome, { kind: 'done' }>).status : answer];
-    const inLane = 'kind' in answer && 'inLane' in answer ? answer.inLane : undefined;
-    if (flags.json) print(JSON.stringify({ fifo: { streams, ...(inLane && { inLane }) } }));
-    else for (const line of linesOf(streams as readonly StreamStatus[])) print(line);
-    if (inLane && !flags.json) print(`numbers ${inLane.from} to ${inLane.to} went to ${inLane.topic}, and are not handled here`);
-    return 0;
-  } finally {
-    await Promise.all([db.terminate(), pubsub.close()]);
+  const config = configOf('fifoCommand', {
+    ...environment,
+    ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }),
+    DEAD_LETTER_TOPIC: topic,
+  });
+  const answer = await withRuntime(config, async ({ streamCommands, redeliver }) =>
+    act(await streamCommands(config.settings.CONSUMER, { bring: redeliver })),
+  ).catch((error: unknown) => {
+    throw error instanceof NoDeadLetterTopic
+      ? invalid('its message is parked; DEAD_LETTER_TOPIC or --dead-letter-topic must say where that goes')
+      : error;
+  });
+  if ('kind' in answer && answer.kind === 'refused') {
+    print(flags.json ? JSON.stringify({ fifo: { refused: answer.reason } }) : `refused: ${answer.reason}`);
+    return 1;
   }
+  const streams = Array.isArray(answer)
+    ? answer
+    : ['kind' in answer ? (answer as Extract<CommandOutcome, { kind: 'done' }>).status : answer];
+  const inLane = 'kind' in answer && 'inLane' in answer ? answer.inLane : undefined;
+  if (flags.json) print(JSON.stringify({ fifo: { streams, ...(inLane && { inLane }) } }));
+  else for (const line of linesOf(streams as readonly StreamStatus[])) print(line);
+  if (inLane && !flags.json) print(`numbers ${inLane.from} to ${inLane.to} went to ${inLane.topic}, and are not handled here`);
+  return 0;
 }
 
 type Answer = StreamStatus | CommandOutcome | readonly StreamStatus[];
@@ -81,11 +74,6 @@ function checkedVerb({ verb, operands, flags }: Invocation<'fifo'>): (commands: 
   const [epoch, to] = [number('epoch', 1), number('to', 0)];
   return (commands) => commands.reset(stream, { ...how, ...(epoch !== undefined && { epoch }), ...(to !== undefined && { to }) });
 }
-
-/** A number whose message is parked is not passed over without a place for the message. */
-const noLetters = {
-  publish: () => Promise.reject(invalid('its message is parked; DEAD_LETTER_TOPIC or --dead-letter-topic must say where that goes')),
-};
 
 function linesOf(streams: readonly StreamStatus[]): string[] {
   if (streams.length === 0) return ['no stream stands still'];

@@ -1,11 +1,15 @@
+import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
+import type { Config } from '../runtime/config.ts';
 import { type LogLevel, lineLog, terminalLog } from '../runtime/log.ts';
-import { readSettings, type SettingName, type Settings } from '../runtime/settings.ts';
+import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
 import { invalid } from '../shared/core/errors.ts';
+import { checkParts } from '../shared/core/guards.ts';
 import type { Environment } from '../shared/core/options.ts';
-import { emulatorsOf, findProject } from './clients.ts';
-import type { ConnectOptions, Toolkit } from './connect.ts';
-import { createToolkit } from './toolkit.ts';
+import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
+import { pubsubSettings } from '../shared/google/broker.ts';
+import type { ConnectOptions, Toolkit } from './api.ts';
+import { configOfOptions, toolkitOf } from './toolkit.ts';
 
 const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
   projectId: true,
@@ -24,53 +28,52 @@ const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
   numbering: true,
 };
 
-/** The variables of the deployables that mean the same here. */
-const variables: readonly SettingName[] = [
-  ...(['FIRESTORE_DATABASE', 'COLLECTION_PREFIX', 'DEAD_LETTER_TOPIC', 'FINAL_TOPIC', 'LOG_LEVEL'] as const),
-  ...(['TASK_QUEUES', 'DRAINING_QUEUES', 'RELEASE_SERVICE', 'RELEASE_URL', 'RELEASE_ACCOUNT'] as const),
-];
-
-/** Reads the options and the environment, starts the emulator that is asked for, and finds the project. */
-export async function openToolkit(options: ConnectOptions, environment: Environment = process.env): Promise<Toolkit> {
+/** Starts the emulator that is asked for, finds the project, and connects. */
+export async function openToolkit(options: ConnectOptions, given: Environment = process.env): Promise<Toolkit> {
   const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
   if (unknown !== undefined) throw invalid(`connect has no option ${unknown}; there are ${Object.keys(optionNames).join(', ')}`);
-  const ownEmulator = options.emulator === true ? await startOwn() : undefined;
-  const emulator = ownEmulator ?? (typeof options.emulator === 'object' ? options.emulator : undefined);
+  const own = options.emulator === true ? await (await import('../console/emulator.ts')).startEmulator() : undefined;
+  const emulator = own ?? (typeof options.emulator === 'object' ? options.emulator : undefined);
+  const environment = { ...given, ...emulator?.env };
   try {
-    const emulators = emulatorsOf(emulator, environment);
-    const projectId = options.projectId ?? (await findProject(options, emulators, environment));
-    return connected({ options, projectId, emulator, ownEmulator, environment });
+    const projectId = options.projectId ?? (await findProject(environment, options.pubsub));
+    const { toolkit, started } = (await loadConnect())({ ...options, projectId }, environment, emulator, own?.close);
+    await started;
+    return toolkit;
   } catch (error) {
-    await ownEmulator?.close();
+    await own?.close();
     throw error;
   }
 }
 
-type Connecting = {
-  readonly options: ConnectOptions;
-  readonly projectId: string;
-  readonly emulator: Emulator | undefined;
-  /** Closed with the connection. */
-  readonly ownEmulator?: Emulator | undefined;
-  readonly environment: Environment;
-};
-
-/** Connects at once, since no service is asked before the first call. @throws INVALID_SETTINGS */
-export function connected({ options, projectId, environment, ...emulated }: Connecting): Toolkit {
-  const own = Object.fromEntries(variables.map((name) => [name, environment[name]]));
-  const settings = readSettings('connect', { ...own, GOOGLE_CLOUD_PROJECT: projectId });
-  const log = options.log ?? ownLog(settings);
-  return createToolkit({ options, settings, environment, log, emulators: emulatorsOf(emulated.emulator, environment), ...emulated });
+/** Loads the clients. @returns connects synchronously; `started` resolves once the background work runs */
+export async function loadConnect() {
+  const createFirestore = await loadFirestore(true);
+  return (options: ConnectOptions, environment: Environment, emulator?: Emulator, afterClose?: () => Promise<void>) => {
+    const config = configOfOptions(options, environment);
+    const pubsub = options.pubsub ?? new PubSub(pubsubSettings(config.projectId, config.emulators.pubsub));
+    checkParts('connect', { pubsub }, { pubsub: 'pubsub' });
+    let own: FirestoreClient | undefined;
+    const database = () => {
+      if (options.firestore) return options.firestore;
+      own ??= createFirestore(databaseOf(config));
+      return own;
+    };
+    const { log = ownLog(config), meter, redis } = options;
+    return toolkitOf(openRuntime(config, { log, meter, emulator, pubsub, database, redis }), {
+      pubsub,
+      firestore: database,
+      async close() {
+        await Promise.all([own && closeFirestore(own), options.pubsub ?? pubsub.close()]);
+        await afterClose?.();
+      },
+    });
+  };
 }
 
-async function startOwn(): Promise<Emulator> {
-  const { startEmulator } = await import('../console/emulator.ts');
-  return startEmulator();
-}
-
-/** For people where they look, and else as Cloud Logging reads it. */
-function ownLog({ LOG_LEVEL, GOOGLE_CLOUD_PROJECT }: Settings) {
+/** Readable lines on a terminal, JSON for Cloud Logging elsewhere. */
+function ownLog({ settings, projectId }: Config) {
   const write = (text: string) => void process.stderr.write(text);
-  const least = LOG_LEVEL as LogLevel;
-  return process.stderr.isTTY ? terminalLog(write, least) : lineLog(write, least, GOOGLE_CLOUD_PROJECT);
+  const level = settings.LOG_LEVEL as LogLevel;
+  return process.stderr.isTTY ? terminalLog(write, level) : lineLog(write, level, projectId);
 }

@@ -1,268 +1,125 @@
-import type { Firestore, Transaction } from '@google-cloud/firestore';
-import type { Emulator } from '../emulator/server.ts';
-import type { Outgoing } from '../runtime/message.ts';
-import { createPublishing, type Outboxes } from '../runtime/publisher.ts';
-import { checkTopicName, createResources, type Resources } from '../runtime/resources.ts';
-import type { Settings } from '../runtime/settings.ts';
-import type { RunningWork } from '../shared/core/due-work.ts';
-import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
+import { type Config, configOf } from '../runtime/config.ts';
+import type { Sink } from '../runtime/consumer.ts';
+import { NoDeadLetterTopic, noTopic } from '../runtime/dead-letters.ts';
+import { delivered, draftOf, type Outgoing } from '../runtime/message.ts';
+import { shortName } from '../runtime/resources.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import type { SubscriptionConfig } from '../runtime/subscribe.ts';
+import { malformed } from '../shared/core/errors.ts';
+import { checkHandler } from '../shared/core/guards.ts';
+import { fullTopicName } from '../shared/core/message.ts';
 import type { Environment } from '../shared/core/options.ts';
-import type { Log, Publisher, RecordStore, System } from '../shared/core/ports.ts';
-import { system as machine } from '../shared/core/time.ts';
-import type { DedupRecord } from '../shared/dedup/decide.ts';
-import { type KeepDuplicates, storedDuplicates } from '../shared/dedup/duplicates.ts';
-import { notingLongRuns } from '../shared/dedup/long-runs.ts';
-import { twoTierRecordStore } from '../shared/dedup/two-tier.ts';
-import { duplicatesInFirestore } from '../shared/firestore/duplicates.ts';
-import { firestoreRecordStore } from '../shared/firestore/records.ts';
-import { firestoreStreamStore } from '../shared/firestore/streams.ts';
-import { pubsubPublisher } from '../shared/google/pubsub.ts';
-import type { RelayLease } from '../shared/outbox/decide.ts';
-import { type RunningRelay, startRelay } from '../shared/outbox/relay.ts';
-import { createSequencer } from '../shared/outbox/sequencer.ts';
-import { duplicatesInRedis } from '../shared/redis/duplicates.ts';
-import { redisDoneCache, redisRecordStore } from '../shared/redis/records.ts';
-import { watchAbandonedDelays } from './abandoned-delays.ts';
-import { type Clients, type Emulators, openClients } from './clients.ts';
-import type { ConnectOptions, SubscribeOptions, Toolkit } from './connect.ts';
-import { delaysOf } from './delays.ts';
-import { type ReleaseServer, serveReleases } from './emulator-release.ts';
-import type { Later } from './later.ts';
-import { streamsOf } from './streams.ts';
-import { type RunningSubscription, subscribe } from './subscribe.ts';
-
-type Given = {
-  readonly options: ConnectOptions;
-  readonly settings: Settings;
-  readonly environment: Environment;
-  readonly log: Log;
-  readonly emulators: Emulators;
-  /** In this process. */
-  readonly emulator: Emulator | undefined;
-  /** Closed with the connection. */
-  readonly ownEmulator?: Emulator | undefined;
-};
-
-/** What the parts of a connection share. */
-export type Base = Pick<ConnectOptions, 'meter' | 'queues' | 'release'> &
-  Pick<Given, 'settings' | 'environment' | 'log' | 'emulators' | 'emulator'> & {
-    readonly projectId: string;
-    readonly prefix: string;
-    readonly pubsub: Clients['pubsub'];
-    readonly firestore: () => Firestore;
-    readonly publisher: Publisher;
-    readonly system: System;
-    readonly resources: Resources;
-    readonly isEmulated: boolean;
-    readonly mayCreate: boolean;
-    /** Whether this process does what others left. */
-    readonly relays: boolean;
-    readonly deadLetterTopic: string | undefined;
-    readonly dedupStore: () => RecordStore<DedupRecord>;
-    readonly outboxes: () => Outboxes;
-  };
-
-/** Puts the parts together. Nothing is asked of a service before the first call, but by the relay. */
-export function createToolkit(given: Given): Toolkit {
-  const { options, settings, environment, log, emulators, emulator, ownEmulator } = given;
-  const projectId = settings.GOOGLE_CLOUD_PROJECT;
-  const prefix = settings.COLLECTION_PREFIX;
-  const { numbering: mode = 'outbox' } = options;
-  if (mode !== 'outbox' && mode !== 'compact') throw invalid(`numbering is "${mode}"; it must be outbox or compact`);
-  const clients = openClients(options, settings, emulators, emulator !== undefined);
-  const { pubsub, firestore } = clients;
-  const publisher = pubsubPublisher(pubsub);
-  const system = emulator ? inTimeOf(emulator) : machine;
-  const isEmulated = emulators.pubsub !== undefined;
-  const mayCreate = options.create ?? isEmulated;
-  const isManual = emulator !== undefined && 'advance' in emulator.time;
-  const resources = createResources({ pubsub, projectId, mayCreate, log, retryPolicy: isManual ? undefined : retryPolicy });
-
-  const keep = duplicatesBeside(options, firestore, prefix);
-  const duplicates = keep && storedDuplicates({ keep, system, log, meter: options.meter });
-
-  let opened: (Outboxes & { readonly relay: RunningRelay | undefined }) | undefined;
-  let abandonedDelays: RunningWork | undefined;
-  const outboxes = () => {
-    if (opened) return opened;
-    opened = openOutboxes(base, mode);
-    if (base.relays) abandonedDelays = watchAbandonedDelays(base, openedLater);
-    return opened;
-  };
-  const base: Base = {
-    ...{
-      settings,
-      environment,
-      log,
-      emulators,
-      emulator,
-      projectId,
-      prefix,
-      pubsub,
-      firestore,
-      publisher,
-      system,
-      resources,
-      isEmulated,
-      mayCreate,
-    },
-    ...{ meter: duplicates ?? options.meter, queues: options.queues, release: options.release, outboxes },
-    relays: options.relay !== false,
-    deadLetterTopic: options.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
-    dedupStore: () => dedupStoreOf(base, options),
-  };
-
-  let later: Promise<Later> | undefined;
-  const openedLater = (): Promise<Later> => {
-    const opening = later ?? import('./later.ts').then(({ openLater }) => openLater(base));
-    later = opening;
-    opening.then(
-      // From here on this connection creates all tasks that are missing.
-      () => void abandonedDelays?.stop(),
-      () => {
-        // Its queue may be there the next time.
-        if (later === opening) later = undefined;
-      },
-    );
-    return opening;
-  };
-  const publishAll = createPublishing({
-    projectId,
-    publisher,
-    system,
-    mode,
-    outboxes,
-    checkTopic: resources.topic,
-    delays: async () => (await openedLater()).within,
-  });
-  const release: Toolkit['release'] = async (request, response) => (await openedLater()).release(request, response);
-  let standby: Promise<ReleaseServer | undefined> | undefined;
-  /** On an emulator a subscriber releases the delayed messages of publishers that have ended. Subscribing does not wait for that. */
-  const standBy = (): void => {
-    if (!isEmulated || !emulators.tasks || !base.relays) return;
-    standby ??= serveReleases(base, release, { standby: true }).catch((error: unknown) => {
-      log.warn({ reason: textOf(error) }, 'this process does not release the delayed messages of other processes');
-      return undefined;
-    });
-  };
-  const subscriptions = new Set<RunningSubscription>();
-  const underWay = new Set<Promise<unknown>>();
-  let closing: Promise<void> | undefined;
-  let isClosed = false;
-
-  /** A call that closing waits for. @throws SERVICE_UNAVAILABLE once it is closed */
-  const whileOpen = async <T>(call: () => Promise<T>): Promise<T> => {
-    if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
-    const work = call();
-    underWay.add(work);
-    try {
-      return await work;
-    } finally {
-      underWay.delete(work);
-    }
-  };
-  const onDelays = <T>(call: (delays: Later['delays']) => Promise<T>): Promise<T> =>
-    whileOpen(async () => call((await openedLater()).delays));
-
-  const shutDown = async (): Promise<void> => {
-    // Handlers may publish until they are done.
-    await Promise.all([...subscriptions].map((subscription) => subscription.close()));
-    isClosed = true;
-    await Promise.allSettled(underWay);
-    // First, because these may be opening the delays.
-    await Promise.all([abandonedDelays?.stop(), standby?.then((server) => server?.close())]);
-    await Promise.all([
-      duplicates?.close(),
-      opened?.sequencer.close(),
-      opened?.relay?.stop(),
-      later?.then(
-        (open) => open.close(),
-        () => {},
-      ),
-    ]);
-    await clients.close();
-    await ownEmulator?.close();
-  };
-
-  // Whatever a process left that died is published as soon as another one is there.
-  if (base.relays && !options.redis && typeof options.store !== 'object') outboxes();
-
-  return {
-    projectId,
-    pubsub,
-    get firestore() {
-      return firestore();
-    },
-    publish: (async (topic: string, message: Outgoing | readonly Outgoing[], { transaction } = {}) =>
-      whileOpen(async () => {
-        checkTopicName(topic);
-        const published = await publishAll(topic, Array.isArray(message) ? message : [message as Outgoing], transaction);
-        return Array.isArray(message) ? published : published[0];
-      })) as Toolkit['publish'],
-    subscribe: ((name: string, handle: () => unknown, how?: SubscribeOptions) =>
-      whileOpen(async () => {
-        standBy();
-        const subscription = await subscribe(base, name, handle, how);
-        subscriptions.add(subscription);
-        return {
-          async close() {
-            await subscription.close();
-            subscriptions.delete(subscription);
-          },
-        };
-      })) as Toolkit['subscribe'],
-    delays: delaysOf(base, onDelays),
-    streams: streamsOf(base, subscriptions),
-    release,
-    close() {
-      closing ??= shutDown();
-      return closing;
-    },
-  };
-}
-
-/** Of subscriptions that are made: a message that was given back waits so long, each time longer. */
-const retryPolicy = { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 600 } };
-
-/** Instants are the emulator's; what waits for an answer waits in real time. */
-const inTimeOf = ({ time }: Emulator): System => ({ ...machine, clock: { ...machine.clock, nowMs: () => time.nowMs() } });
-
-const storeKind = ({ store, redis }: ConnectOptions) => store ?? (redis ? 'redis' : 'firestore');
-
-/** Where the records are: who keeps them in Redis may have no database, and of a store of the user's own nothing is known. */
-function duplicatesBeside(options: ConnectOptions, db: () => Firestore, prefix: string): KeepDuplicates | undefined {
-  const kind = storeKind(options);
-  if (kind === 'redis') return options.redis && duplicatesInRedis(options.redis, prefix).keep;
-  return typeof kind === 'object' ? undefined : duplicatesInFirestore(db, prefix);
-}
+import type { Delayed, Delays } from '../shared/delay/client.ts';
+import type { ConnectOptions, SubscribeOptions, Toolkit, TransactionHandler } from './api.ts';
 
 /** @throws INVALID_SETTINGS */
-function dedupStoreOf({ firestore, system, log, prefix }: Base, options: ConnectOptions): RecordStore<DedupRecord> {
-  const { redis } = options;
-  const kind = storeKind(options);
-  if (typeof kind === 'object') return kind;
-  const truth = () => notingLongRuns(firestoreRecordStore<DedupRecord>(firestore(), system.clock, `${prefix}ptk-dedup`), system.clock);
-  if (kind === 'firestore') return truth();
-  if (kind !== 'redis' && kind !== 'two-tier')
-    throw invalid(`store is "${kind}"; it must be firestore, redis, two-tier, or a record store`);
-  if (!redis) throw invalid(`store "${kind}" needs redis: a connected client`);
-  if (kind === 'redis') return redisRecordStore<DedupRecord>(redis, `${prefix}ptk:dedup:`);
-  return twoTierRecordStore<DedupRecord>({ fast: redisDoneCache(redis, `${prefix}ptk:done:`), truth: truth(), system, log });
+export const configOfOptions = (options: ConnectOptions, environment: Environment): Config =>
+  configOf('connect', { ...environment, GOOGLE_CLOUD_PROJECT: options.projectId }, options);
+
+/** The clients that a toolkit shows to its user. */
+export type Clients = Pick<Toolkit, 'pubsub'> & { firestore(): Toolkit['firestore']; close?(): Promise<void> };
+
+/** The public interface of a runtime. */
+export function toolkitOf<Transaction>(
+  runtime: Runtime<Transaction>,
+  clients: Clients,
+): { toolkit: Toolkit<Transaction>; started: Promise<void> } {
+  const { projectId, hasDatabase } = runtime.config;
+  let closing: Promise<void> | undefined;
+  const toolkit: Toolkit<Transaction> = {
+    projectId,
+    pubsub: clients.pubsub,
+    get firestore() {
+      return clients.firestore();
+    },
+    publish: (async (topic: string, message: Outgoing | readonly Outgoing[], { transaction } = {}) => {
+      const published = await runtime.publish(topic, Array.isArray(message) ? message : [message as Outgoing], transaction);
+      return Array.isArray(message) ? published : published[0];
+    }) as Toolkit<Transaction>['publish'],
+    async subscribe(name: string, handle: TransactionHandler<Transaction>, options: SubscribeOptions = {}) {
+      checkHandler('subscribe', handle);
+      // A handler in plain JavaScript may throw synchronously.
+      const sink: Sink = async (message, context) => handle(delivered(message), context as never);
+      return runtime.subscribe(subscriptionOf(name, options), sink);
+    },
+    delays: delaysOf(runtime),
+    streams: streamsOf(runtime),
+    release: runtime.delays.release,
+    close: () => (closing ??= runtime.close().then(clients.close)),
+  };
+  // What a dead process left is published as soon as another process starts; otherwise from its first call that needs the database.
+  return { toolkit, started: hasDatabase ? runtime.whileOpen(runtime.startBackground) : Promise.resolve() };
 }
 
-/** What numbers messages, and what publishes those of transactions and of processes that died. */
-function openOutboxes(
-  { firestore, system, log, prefix, publisher, relays }: Base,
-  mode: 'outbox' | 'compact',
-): Outboxes & { readonly relay: RunningRelay | undefined } {
-  const db = firestore();
-  const streams = firestoreStreamStore(db, system.clock, prefix);
-  const leases = firestoreRecordStore<RelayLease>(db, system.clock, `${prefix}ptk-relays`);
-  const parts = { streams, leases, publisher, system, log };
+function subscriptionOf(name: string, options: SubscribeOptions): SubscriptionConfig {
+  const { topic, consumer = shortName(name), transaction, concurrency, dedup = {}, pull } = options;
+  const { onPoison, onNewEpoch, startAt, ...numbers } = options.fifo ?? {};
+  const fifo = {
+    options: numbers,
+    ...(onPoison && { onPoison }),
+    ...(onNewEpoch && { onNewEpoch }),
+    ...(startAt !== undefined && { startAt }),
+  };
   return {
-    firestore: db,
-    streams,
-    sequencer: createSequencer<Transaction>({ ...parts, mode }),
-    relay: relays ? startRelay(parts) : undefined,
+    name,
+    topic,
+    consumer: { name: consumer, mode: transaction ? 'inbox' : 'lease', dedup, fifo },
+    pull: { ...(concurrency !== undefined && { concurrency }), ...pull },
+  };
+}
+
+function delaysOf<Transaction>({ config, delays: parts, resources, system, whileOpen }: Runtime<Transaction>): Toolkit['delays'] {
+  const on = <T>(call: (delays: Delays) => Promise<T>): Promise<T> => whileOpen(async () => call(await parts.client()));
+  const dated = (delayed: Delayed) => ({ ...delayed, dueAt: new Date(delayed.dueAtMs) });
+  return {
+    cancel: (id) => on(async (delays) => (await delays.cancel(id)).outcome),
+    async reschedule(id, when) {
+      const isInstant = typeof when !== 'object' || when instanceof Date;
+      const instant = isInstant ? when : 'delayMs' in when ? system.clock.nowMs() + when.delayMs : when.deliverAt;
+      const copy = instant instanceof Date ? new Date(instant) : instant;
+      return on(async (delays) => (await delays.reschedule(id, copy)).outcome);
+    },
+    get: (id) => on((delays) => delays.get(id)).then((delayed) => delayed && dated(delayed)),
+    async *list(state) {
+      for await (const delayed of await on(async (delays) => delays.list(state))) yield dated(delayed);
+    },
+    async schedule(topic, message, when) {
+      const { id, stream, delayMs, deliverAt } = message;
+      if (stream !== undefined) throw malformed('stream is set, and a number of a stream comes once; the recurrence would repeat it');
+      if (delayMs !== undefined || deliverAt !== undefined)
+        throw malformed('the recurrence says when the message comes, and delayMs or deliverAt too');
+      // Copied before the first await, as in publish.
+      const [draft, recurrence] = [draftOf(message), { ...when, ...(id !== undefined && { id }) }];
+      return on(async (delays) => {
+        await resources.topic(topic);
+        return dated(await delays.schedule({ ...draft, target: fullTopicName(topic, config.projectId) }, recurrence));
+      });
+    },
+  };
+}
+
+/** What a command unblocks runs at once if its subscription is handled in this process. */
+function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Transaction>): Toolkit['streams'] {
+  const commandsOf = (subscription: string) => {
+    const { consumer = shortName(subscription), sweep } =
+      [...subscriptions].find(({ name }) => shortName(name) === shortName(subscription)) ?? {};
+    return streamCommands(consumer, sweep && { sweep: (stream) => sweep(stream) });
+  };
+  return {
+    async blocked() {
+      const lists = [...subscriptions].map(async ({ name }) =>
+        (await (await commandsOf(name)).blocked()).map((status) => ({ subscription: shortName(name), ...status })),
+      );
+      return (await Promise.all(lists)).flat();
+    },
+    status: async (name, stream) => ({ subscription: shortName(name), ...(await (await commandsOf(name)).status(stream)) }),
+    skip: async (name, stream, sequence, how) =>
+      (await commandsOf(name)).skip(stream, sequence, how).catch((error: unknown) => {
+        if (!(error instanceof NoDeadLetterTopic)) throw error;
+        return { kind: 'refused', reason: `the message with sequence number ${sequence} would be lost: ${noTopic}` };
+      }),
+    resume: async (name, stream, how) => (await commandsOf(name)).resume(stream, how),
+    reset: async (name, stream, position) => (await commandsOf(name)).reset(stream, position),
+    replay: async (name, stream, from, how) => (await commandsOf(name)).replay(stream, from, how),
   };
 }

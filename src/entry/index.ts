@@ -1,11 +1,5 @@
-export {
-  type ConnectOptions,
-  connect,
-  type Subscribed,
-  type SubscribeOptions,
-  type Toolkit,
-  type TransactionHandler,
-} from '../connect/connect.ts';
+export type { ConnectOptions, Subscribed, SubscribeOptions, Toolkit, TransactionHandler } from '../connect/api.ts';
+export { connect } from '../connect/connect.ts';
 export type { ProcessedEvents } from '../documents/versioned.ts';
 export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
 export type { Delivered, Outgoing, Published } from '../runtime/message.ts';

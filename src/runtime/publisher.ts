@@ -1,77 +1,76 @@
-import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { instantOf } from '../shared/core/due.ts';
-import { errorCodeOf, malformed, ToolkitError } from '../shared/core/errors.ts';
+import { malformed, ToolkitError } from '../shared/core/errors.ts';
+import { lazy } from '../shared/core/lazy.ts';
 import { fittingKey, fullTopicName } from '../shared/core/message.ts';
-import type { Publisher, System } from '../shared/core/ports.ts';
 import { within } from '../shared/core/time.ts';
 import type { DelaysWithin, WrittenEntry } from '../shared/delay/transactional.ts';
-import { storeError } from '../shared/firestore/records.ts';
-import { hasWritten } from '../shared/firestore/transactions.ts';
-import { codeOf } from '../shared/google/grpc.ts';
 import { createBatches } from '../shared/outbox/batches.ts';
 import { numbered, type Unnumbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn, keyed, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
-import type { Sequencer } from '../shared/outbox/sequencer.ts';
-import type { StreamStore } from '../shared/outbox/store.ts';
+import { createSequencer } from '../shared/outbox/sequencer.ts';
+import type { Context } from './context.ts';
 import type { Outgoing, Published } from './message.ts';
 import { draftOf } from './message.ts';
+import { checkTopicName } from './resources.ts';
 
-/** What a message with a stream, a delay or a transaction needs. */
-export type Outboxes = {
-  readonly firestore: Firestore;
-  readonly streams: StreamStore<Transaction>;
-  readonly sequencer: Sequencer<Transaction>;
-};
-
-export type PublishingParts = {
-  readonly projectId: string;
-  readonly publisher: Publisher;
-  readonly system: System;
-  /** That of the sequencer. */
-  readonly mode: 'outbox' | 'compact';
-  readonly outboxes: () => Outboxes;
-  /** Resolves once the topic is known to exist. @throws NOT_FOUND, SERVICE_UNAVAILABLE */
-  readonly checkTopic?: (topic: string) => Promise<void>;
-  /** Opened with the first delayed message. */
-  readonly delays: () => Promise<DelaysWithin<Transaction>>;
-};
-
-/** When a message is due, by the name of the member that says so. */
+/** When a message is due. `name` is the member that says so, for errors. */
 type Delay = {
   readonly id: string;
   readonly when: { readonly inMs: number } | { readonly at: Date | string | number };
   readonly name: string;
 };
-/** `draft` is as it was given, with its key. */
+/** `draft` is the message as it was given, with its key. */
 type Prepared = { readonly draft: SequencedDraft; readonly unnumbered: Unnumbered; readonly delay: Delay | undefined };
 
-/** How long a transaction of our own may take. */
+/** How long the toolkit's own transaction may take. */
 const transactionMs = 15_000;
 
-/** Sends each message its way: at once to its topic, by its stream's sequencer, through the ledger of delays, or with the user's transaction. */
-export function createPublishing({ projectId, publisher, system, mode, outboxes, checkTopic, delays }: PublishingParts) {
+/**
+ * Routes each message: straight to its topic, through its stream's sequencer, through the delay ledger, or into the user's transaction.
+ * @param startRelay starts the relay, which publishes what a transaction or a failed publish leaves in the outbox
+ * @param delays called at the first delayed message
+ */
+export function createPublishing<Transaction>(
+  context: Context<Transaction>,
+  startRelay: () => Promise<void>,
+  delays: () => Promise<DelaysWithin<Transaction>>,
+) {
+  const {
+    config: { projectId, numbering: mode },
+    publisher,
+    resources,
+    system,
+    log,
+  } = context;
   const { clock } = system;
   const publishAtOnce = createBatches(publisher);
+  const outbox = lazy(async () => {
+    const store = await context.store();
+    await startRelay();
+    return { store, sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode }) };
+  });
+  /** Transactions in which something was published. A client may reuse the object when it retries. */
+  const publishedIn = new WeakSet<object>();
 
   /** @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
   const prepared = (topic: string, given: Outgoing, needsKey: boolean): Prepared => {
     const draft = { ...draftOf(given), topic: fullTopicName(topic, projectId) };
     if (needsKey) keyed(draft);
     const { stream } = given;
-    // A delayed message gets a number each time that it is published.
+    // A delayed message gets a new sequence number each time that it is published.
     const rules = { system, ...(!isDelayed(given) && { mode }) };
     const unnumbered = stream === undefined ? plain(draft, rules) : sequenced({ ...draft, stream }, rules);
     const keyedDraft = { ...draft, stream: stream ?? '', key: unnumbered.key };
     const delay = isDelayed(given) ? delayOf(given, topic, unnumbered.key) : undefined;
     if (!delay) return { draft: keyedDraft, unnumbered, delay };
-    // The ledger goes by the store's clock; this is what a consumer is told that waits for the number.
+    // The ledger uses the store's clock. This due time is for a consumer that waits for the sequence number.
     const dueAtMs = instantOf(delay.when, clock.nowMs(), delay.name);
     return { draft: keyedDraft, unnumbered: { ...unnumbered, dueAtMs }, delay };
   };
 
-  /** One commit for all: numbers, entries of the outbox and of the ledger. */
+  /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
   const publishWithin = async (transaction: Transaction, group: readonly Prepared[], isOwn: boolean) => {
-    const { streams } = outboxes();
+    const { streams } = (await outbox()).store;
     const delayed = group.flatMap(({ delay }) => delay ?? []);
     refuseSameId(delayed);
     const later = delayed.length > 0 ? await delays() : undefined;
@@ -104,79 +103,74 @@ export function createPublishing({ projectId, publisher, system, mode, outboxes,
     return { published, written };
   };
 
-  /** Delayed messages in a transaction of our own: once it has committed they come, whatever becomes of this process. */
+  /** Writes delayed messages in a transaction of the toolkit's own. After its commit they are delivered even if this process dies. */
   const publishLater = async (group: readonly Prepared[]): Promise<Published[]> => {
-    const { firestore } = outboxes();
+    const { store } = await outbox();
     const later = await delays();
     const untilMs = clock.monotonicMs() + transactionMs;
-    const work = firestore
-      .runTransaction(async (transaction) => {
-        // The client tries again by itself, also for a process that was frozen: by then the message may have been published by another, and moved or cancelled.
-        if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
-        return publishWithin(transaction, group, true);
-      })
-      .catch((error: unknown) => {
-        throw errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
-      });
-    const { published, written } = await within(clock, transactionMs, 'STORE_UNAVAILABLE', 'Firestore', work);
+    const work = store.transaction(async (transaction) => {
+      // A frozen process retries too. By then another process may have published the message, and moved or cancelled it.
+      if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
+      return publishWithin(transaction, group, true);
+    });
+    const { published, written } = await within(clock, transactionMs, 'STORE_UNAVAILABLE', store.name, work);
     await Promise.all(written.map((entry) => later.makeTask(entry)));
     return published;
   };
 
   const publishNumbered = async ({ draft }: Prepared): Promise<Published> => {
-    const { key, sequence, messageId } = await outboxes().sequencer.publish(draft);
+    const { key, sequence, messageId } = await (await outbox()).sequencer.publish(draft);
     return { key, sequence, ...(messageId !== undefined && { messageId }) };
   };
 
-  return async (topic: string, given: readonly Outgoing[], transaction: Transaction | undefined): Promise<Published[]> => {
+  /** `publish` must look up sequence numbers and ids, and Firestore reads nothing in a transaction after its first write. */
+  const checkReadable = async (transaction: Transaction): Promise<void> => {
+    if ((await outbox()).store.canRead?.(transaction) !== false) return;
+    throw new Error(
+      publishedIn.has(Object(transaction))
+        ? 'publish was called before in this transaction: give it all messages in one call, before your writes'
+        : 'this transaction has written already: publish comes after your reads and before your writes',
+    );
+  };
+
+  const publish = async (topic: string, given: readonly Outgoing[], transaction: Transaction | undefined): Promise<Published[]> => {
+    checkTopicName(topic);
     // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
     const group = given.map((one) => prepared(topic, one, Boolean(transaction)));
-    if (checkTopic) await checkTopic(topic);
+    await resources.topic(topic);
     if (transaction) {
-      refuseLate(transaction);
+      await checkReadable(transaction);
       const { published } = await publishWithin(transaction, group, false);
-      publishedIn.add(transaction);
+      publishedIn.add(Object(transaction));
       return published;
     }
-    const byWay: Record<Way, Prepared[]> = { atOnce: [], numbered: [], later: [] };
-    for (const one of group) byWay[wayOf(one)].push(one);
-    // All are tried before the first error is thrown: what could go out went out.
+    const byRoute: Record<Route, Prepared[]> = { atOnce: [], numbered: [], later: [] };
+    for (const one of group) byRoute[routeOf(one)].push(one);
+    // Every message is tried before the first error is thrown.
     const [atOnce, numbered, later] = await Promise.allSettled([
-      Promise.all(byWay.atOnce.map(({ unnumbered }) => publishAtOnce(unnumbered))),
-      Promise.all(byWay.numbered.map(publishNumbered)),
-      byWay.later.length > 0 ? publishLater(byWay.later) : [],
+      Promise.all(byRoute.atOnce.map(({ unnumbered }) => publishAtOnce(unnumbered))),
+      Promise.all(byRoute.numbered.map(publishNumbered)),
+      byRoute.later.length > 0 ? publishLater(byRoute.later) : [],
     ]);
-    const ended = { atOnce: endedWith(atOnce), numbered: endedWith(numbered), later: endedWith(later) };
-    return group.flatMap((one) => ended[wayOf(one)].shift() ?? []);
+    const results = { atOnce: publishedOf(atOnce), numbered: publishedOf(numbered), later: publishedOf(later) };
+    return group.flatMap((one) => results[routeOf(one)].shift() ?? []);
   };
+  return { publish, close: async () => (await outbox.opened())?.sequencer.close() };
 }
 
-type Way = 'atOnce' | 'numbered' | 'later';
-const wayOf = ({ unnumbered, delay }: Prepared): Way => (delay ? 'later' : unnumbered.stream === '' ? 'atOnce' : 'numbered');
+type Route = 'atOnce' | 'numbered' | 'later';
+const routeOf = ({ unnumbered, delay }: Prepared): Route => (delay ? 'later' : unnumbered.stream === '' ? 'atOnce' : 'numbered');
 
-function endedWith(result: PromiseSettledResult<Published[]>): Published[] {
+function publishedOf(result: PromiseSettledResult<Published[]>): Published[] {
   if (result.status === 'rejected') throw result.reason;
   return [...result.value];
-}
-
-/** Transactions in which something was published; the client takes the same one for each try. */
-const publishedIn = new WeakSet<Transaction>();
-
-/** Firestore reads nothing in a transaction after its first write, and `publish` has to look up numbers and ids. */
-function refuseLate(transaction: Transaction): void {
-  if (!hasWritten(transaction)) return;
-  throw new Error(
-    publishedIn.has(transaction)
-      ? 'publish was called before in this transaction: give it all messages in one call, before your writes'
-      : 'this transaction has written already: publish comes after your reads and before your writes',
-  );
 }
 
 const isDelayed = ({ id, delayMs, deliverAt }: Outgoing): boolean => id !== undefined || delayMs !== undefined || deliverAt !== undefined;
 
 function delayOf({ id, delayMs, deliverAt }: Outgoing, topic: string, key: string): Delay {
   if (delayMs !== undefined && deliverAt !== undefined) throw malformed('delayMs and deliverAt are both set');
-  // One message of a key, however often its publisher tries.
+  // One ledger entry for a key, however often its publisher retries.
   const own = id ?? fittingKey(`${topic}/${key}`);
   if (deliverAt !== undefined)
     return { id: own, when: { at: deliverAt instanceof Date ? new Date(deliverAt) : deliverAt }, name: 'deliverAt' };

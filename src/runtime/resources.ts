@@ -1,33 +1,17 @@
-import type { PubSub } from '@google-cloud/pubsub';
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { fullTopicName } from '../shared/core/message.ts';
-import type { Log } from '../shared/core/ports.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
 import { factsOf, type SubscriptionFacts } from '../shared/transports/subscription.ts';
+import type { Config } from './config.ts';
+import type { Ports } from './ports.ts';
 import { topicName } from './settings.ts';
 
-const permissionDenied = 7;
-
-export type ResourcesParts = {
-  readonly pubsub: PubSub;
-  readonly projectId: string;
-  /** Makes what is not there. */
-  readonly mayCreate: boolean;
-  /** Of subscriptions that are made: how long a message that was given back waits. Without it the message comes again at once. */
-  readonly retryPolicy:
-    | { readonly minimumBackoff: { readonly seconds: number }; readonly maximumBackoff: { readonly seconds: number } }
-    | undefined;
-  readonly log: Log;
-};
-
-/** What is known of a subscription that may be read. */
+/** What is known of a subscription that this account may read. */
 export type KnownSubscription = {
   readonly facts: SubscriptionFacts;
-  /** Where Pub/Sub itself sends messages that were given back too often. */
+  /** Where Pub/Sub itself sends messages that were nacked too often. */
   readonly deadLetterTopic: string | undefined;
 };
-
-export type Resources = ReturnType<typeof createResources>;
 
 /** The last part of a full name. */
 export const shortName = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
@@ -40,53 +24,52 @@ export function checkTopicName(given: string): void {
     );
 }
 
-/**
- * Topics and subscriptions, as they are first named. Where they may not be made, one that is not there is an error: a message that is numbered or
- * scheduled for it would wait for it for ever. Whoever may not look goes on without.
- */
-export function createResources({ pubsub, projectId, mayCreate, retryPolicy, log }: ResourcesParts) {
-  const known = new Map<string, Promise<void>>();
-  const once = (name: string, look: () => Promise<void>): Promise<void> => {
-    const looking = known.get(name) ?? look();
-    known.set(name, looking);
-    looking.catch(() => known.delete(name));
-    return looking;
-  };
+/** The back-off of a subscription that is created here. */
+const backOff = { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 600 } };
 
-  /** What the service knows; `missing`, or `unread` where this process may not ask. @throws SERVICE_UNAVAILABLE */
-  const read = async <T>(name: string, ask: () => Promise<[T, ...unknown[]]>): Promise<T | 'missing' | 'unread'> => {
+/**
+ * Checks topics, subscriptions and queues when they are first named, and creates them if it may. Otherwise a missing one is an error: a message that is
+ * numbered or scheduled for it would wait for ever. An account that may not read them goes on without the check.
+ */
+export function createResources({ projectId, mayCreate }: Config, { broker, tasks, log, emulator }: Omit<Ports<unknown>, 'store'>) {
+  // In manual time a back-off would not end by itself.
+  const retryPolicy = emulator && 'advance' in emulator.time ? undefined : backOff;
+  const topics = new Map<string, Promise<void>>();
+
+  /** What the service answers; `missing`; or `denied` if this account may not ask. @throws SERVICE_UNAVAILABLE */
+  const read = async <T>(name: string, ask: () => Promise<T>): Promise<T | 'missing' | 'denied'> => {
     try {
-      return (await ask())[0];
+      return await ask();
     } catch (error) {
       if (codeOf(error) === grpcCode.notFound) return 'missing';
-      if (codeOf(error) !== permissionDenied)
+      if (codeOf(error) !== grpcCode.permissionDenied)
         throw new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be looked up: ${textOf(error)}`, error);
       log.debug({ name }, 'not looked up: this account may not read it');
-      return 'unread';
+      return 'denied';
     }
   };
-  const unlessThere = async (name: string, make: () => Promise<unknown>): Promise<void> => {
-    try {
-      await make();
-    } catch (error) {
+  const readSubscription = (name: string) => read(`subscription ${name}`, async () => (await broker.subscription(name).getMetadata())[0]);
+  const created = (name: string, creating: Promise<unknown>): Promise<unknown> =>
+    creating.catch((error: unknown) => {
       if (codeOf(error) !== grpcCode.alreadyExists)
         throw new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be made: ${textOf(error)}`, error);
-    }
-  };
-  const missing = (what: string, name: string, make: string) =>
-    new ToolkitError(
-      'NOT_FOUND',
-      `${what} ${name} is not there. \`${make} --project=${projectId}\` makes it, and so does connect with create: true`,
-    );
+    });
+  const missing = (name: string, command: string, orElse = ', and so does connect with create: true') =>
+    new ToolkitError('NOT_FOUND', `${name} is not there. \`gcloud ${command} --project=${projectId}\` makes it${orElse}`);
 
+  /** Resolves once the topic is known to exist. @throws NOT_FOUND, SERVICE_UNAVAILABLE */
   const topic = (given: string): Promise<void> => {
     checkTopicName(given);
     const name = fullTopicName(given, projectId);
-    return once(name, async () => {
-      if ((await read(`topic ${given}`, () => pubsub.topic(name).getMetadata())) !== 'missing') return;
-      if (!mayCreate) throw missing('topic', given, `gcloud pubsub topics create ${shortName(name)}`);
-      await unlessThere(`topic ${given}`, () => pubsub.createTopic(name));
-    });
+    const check = async () => {
+      if ((await read(`topic ${given}`, () => broker.getTopic(name))) !== 'missing') return;
+      if (!mayCreate) throw missing(`topic ${given}`, `pubsub topics create ${shortName(name)}`);
+      await created(`topic ${given}`, broker.createTopic(name));
+    };
+    const checking = topics.get(name) ?? check();
+    topics.set(name, checking);
+    checking.catch(() => topics.delete(name));
+    return checking;
   };
 
   return {
@@ -94,27 +77,20 @@ export function createResources({ pubsub, projectId, mayCreate, retryPolicy, log
 
     /** The topic of a subscription's dead-letter policy, if it has one and may be read. Creates nothing. @throws SERVICE_UNAVAILABLE */
     async deadLetterPolicyTopic(name: string): Promise<string | undefined> {
-      const found = await read(`subscription ${name}`, () => pubsub.subscription(name).getMetadata());
+      const found = await readSubscription(name);
       return typeof found === 'string' ? undefined : found.deadLetterPolicy?.deadLetterTopic || undefined;
     },
 
-    /** @param of the topic that it must be of @throws NOT_FOUND, INVALID_SETTINGS */
+    /** @param of the topic that it must belong to @throws NOT_FOUND, INVALID_SETTINGS */
     async subscription(name: string, of: string | undefined): Promise<KnownSubscription | undefined> {
-      const subscription = pubsub.subscription(name);
-      const look = () => read(`subscription ${name}`, () => subscription.getMetadata());
-      let found = await look();
+      let found = await readSubscription(name);
       if (found === 'missing') {
         const wanted = of ?? shortName(name);
-        if (!mayCreate)
-          throw missing(
-            'subscription',
-            name,
-            `gcloud pubsub subscriptions create ${shortName(name)} --topic=${of === undefined ? 'TOPIC' : shortName(of)}`,
-          );
+        const command = `pubsub subscriptions create ${shortName(name)} --topic=${of === undefined ? 'TOPIC' : shortName(of)}`;
+        if (!mayCreate) throw missing(`subscription ${name}`, command);
         await topic(wanted);
-        const settings = retryPolicy && { retryPolicy };
-        await unlessThere(`subscription ${name}`, () => pubsub.createSubscription(fullTopicName(wanted, projectId), name, settings));
-        found = await look();
+        await created(`subscription ${name}`, broker.createSubscription(fullTopicName(wanted, projectId), name, retryPolicy));
+        found = await readSubscription(name);
       }
       if (typeof found === 'string') return undefined;
       if (of !== undefined && found.topic !== fullTopicName(of, projectId))
@@ -122,6 +98,16 @@ export function createResources({ pubsub, projectId, mayCreate, retryPolicy, log
       if (found.pushConfig?.pushEndpoint)
         throw invalid(`subscription ${name} pushes to ${new URL(found.pushConfig.pushEndpoint).origin}; subscribe pulls`);
       return { facts: factsOf(found), deadLetterTopic: found.deadLetterPolicy?.deadLetterTopic || undefined };
+    },
+
+    /** @throws NOT_FOUND, INVALID_SETTINGS */
+    async queue(name: string): Promise<void> {
+      const [, parent = '', location = '', id = ''] = /^(projects\/[^/]+\/locations\/([^/]+))\/queues\/([^/]+)$/.exec(name) ?? [];
+      if (id === '') throw invalid(`the queue is ${JSON.stringify(name)}; it must be a full name, projects/P/locations/L/queues/Q`);
+      // An account that may only create tasks cannot read the queue.
+      if ((await tasks.getQueue(name).then(() => undefined, codeOf)) !== grpcCode.notFound) return;
+      if (!mayCreate) throw missing(`queue ${name}`, `tasks queues create ${id} --location=${location}`, '');
+      await created(`queue ${name}`, tasks.createQueue(parent, name));
     },
   };
 }

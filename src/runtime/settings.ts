@@ -3,7 +3,7 @@ import { bare, type Environment } from '../shared/core/options.ts';
 
 export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine';
 /** A reader of these settings: a deployable, a CLI command, or the library's `connect`. */
-export type Program = Deployable | 'redrive' | 'relay' | 'fifoCommand' | 'delayCommand' | 'connect';
+export type Program = Deployable | 'redrive' | 'relay' | 'fifoCommand' | 'delayCommand' | 'doctor' | 'console' | 'connect';
 
 type Setting = {
   readonly about: string;

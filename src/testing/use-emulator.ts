@@ -1,4 +1,4 @@
-import type { ConnectOptions, Toolkit } from '../connect/connect.ts';
+import type { ConnectOptions, Toolkit } from '../connect/api.ts';
 import { startEmulator } from '../console/emulator.ts';
 import type { Time } from '../emulator/core/time.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
@@ -46,12 +46,15 @@ export function useEmulator<T extends Time = Time>(
   };
   hooks.beforeAll(async () => {
     // Loaded here, so that `ptk` is there at once.
-    const [started, { connected }] = await Promise.all([startEmulator(options), import('../connect/open.ts')]);
+    const [started, connectNow] = await Promise.all([
+      startEmulator(options),
+      import('../connect/open.ts').then(({ loadConnect }) => loadConnect()),
+    ]);
     restore = setEnvironment({ GOOGLE_CLOUD_PROJECT: process.env.GOOGLE_CLOUD_PROJECT || anyProject, ...started.env });
     running = Object.defineProperty(started, 'ptk', {
       get() {
         const projectId = connecting.projectId ?? process.env.GOOGLE_CLOUD_PROJECT ?? anyProject;
-        ptk ??= connected({ options: connecting, projectId, emulator: started, environment: process.env });
+        ptk ??= connectNow({ ...connecting, projectId }, { ...process.env, ...started.env }, started).toolkit;
         return ptk;
       },
     }) as EmulatorInUse<T>;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Toolkit } from '../../src/connect/connect.ts';
+import type { Toolkit } from '../../src/connect/api.ts';
 import { connections, recorder } from '../support/connected.ts';
 
 const { connected, connectedAnew, waitingKeys } = connections();

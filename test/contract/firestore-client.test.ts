@@ -1,9 +1,8 @@
 import { AggregateField, type Firestore, type Transaction } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../src/emulator/core/faults.ts';
-import { connectFirestore } from '../../src/runtime/clients.ts';
-import { readSettings } from '../../src/runtime/settings.ts';
 import { createInbox } from '../../src/shared/dedup/inbox.ts';
+import { loadFirestore } from '../../src/shared/firestore/open.ts';
 import { firestoreSettings } from '../../src/shared/firestore/settings.ts';
 import { firestoreInbox } from '../../src/shared/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
@@ -57,9 +56,8 @@ async function usedBefore(projectId: string): Promise<Firestore> {
   return db;
 }
 
-function ofDeployables(projectId: string): Promise<Firestore> {
-  const environment = { FIRESTORE_EMULATOR_HOST: databases.emulator.firestore.address };
-  return connectFirestore(readSettings('redrive', { GOOGLE_CLOUD_PROJECT: projectId, PROBE_TIMEOUT_MS: '60000' }), { environment });
+async function ofDeployables(projectId: string): Promise<Firestore> {
+  return (await loadFirestore(false))({ projectId, databaseId: '(default)', emulatorHost: databases.emulator.firestore.address });
 }
 
 /** As `firebase-admin` has one, made by itself. */

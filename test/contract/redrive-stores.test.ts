@@ -1,7 +1,7 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
-import { openDedupStore } from '../../src/runtime/dedup-store.ts';
-import { readSettings } from '../../src/runtime/settings.ts';
+import { configOf } from '../../src/runtime/config.ts';
+import { openRuntime } from '../../src/runtime/open.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
@@ -47,13 +47,9 @@ describe('redrive on the store that the settings name', () => {
     const consumers = await consumersStore(STORE, projectId, prefix);
     const { ask, deliver, deliverPublished, ran } = await withConflict({ store: consumers.store });
     const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', SINK: 'topic:none', COLLECTION_PREFIX: prefix };
-    const opened = await openDedupStore(
-      readSettings('dedup', { ...environment, STORE, REDIS_URL: inject('redisUrl'), PROBE_TIMEOUT_MS: '60000' }),
-      silentLog,
-      undefined,
-      emulator.env,
-    );
-    expect(await ask('accept-new', { store: opened.store, system })).toEqual({ accepted: 1, kept: 0, left: 0 });
+    const variables = { ...emulator.env, ...environment, STORE, REDIS_URL: inject('redisUrl'), PROBE_TIMEOUT_MS: '60000' };
+    const opened = openRuntime(configOf('redrive', variables), { log: silentLog });
+    expect(await ask('accept-new', { store: await opened.records(), system })).toEqual({ accepted: 1, kept: 0, left: 0 });
     await opened.close();
     expect(await deliverPublished()).toEqual(['processed']);
     expect(await deliver(keyed('m9', 'old'))).toBe('duplicate');

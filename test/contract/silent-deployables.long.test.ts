@@ -1,9 +1,10 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { connectFirestore, connectPublisher } from '../../src/runtime/clients.ts';
-import { connectRedis } from '../../src/runtime/dedup-store.ts';
-import { readSettings } from '../../src/runtime/settings.ts';
+import { configOf } from '../../src/runtime/config.ts';
+import { openRuntime } from '../../src/runtime/open.ts';
+import { loadFirestore } from '../../src/shared/firestore/open.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { keepalive } from '../../src/shared/google/grpc.ts';
+import { openRedis } from '../../src/shared/redis/open.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { patientSystem, stretchSystemTimeouts } from '../support/patient-system.ts';
@@ -14,18 +15,21 @@ const ways = await behindNetworks(['redis', 'cluster', 'firestore', 'pubsub']);
 
 /** Takes 16 s: the keepalives of these clients run on real timers that a test cannot set. */
 test('the clients of deployables replace a silent connection, and are set to do so within 20 s', async () => {
-  const environment = { GOOGLE_CLOUD_PROJECT: newProjectId(), STORE: 'redis' };
-  const settings = readSettings('redrive', { ...environment, REDIS_URL: url('redis') });
-  const emulators = {
-    FIRESTORE_EMULATOR_HOST: `127.0.0.1:${ways.firestore.port}`,
-    PUBSUB_EMULATOR_HOST: `127.0.0.1:${ways.pubsub.port}`,
+  const projectId = newProjectId();
+  const config = configOf('redrive', { GOOGLE_CLOUD_PROJECT: projectId, PUBSUB_EMULATOR_HOST: `127.0.0.1:${ways.pubsub.port}` });
+  const connectRedis = async (name: 'redis' | 'cluster') => {
+    const { client, connect } = await openRedis({ url: url(name), caFile: '', isCluster: name === 'cluster' }, silentLog);
+    await connect();
+    return client;
   };
   const restoreTimeouts = stretchSystemTimeouts();
-  const { pubsub, publisher } = await connectPublisher(settings, emulators);
-  const [single, cluster, db] = await Promise.all([
-    connectRedis(settings, silentLog),
-    connectRedis(readSettings('redrive', { ...environment, REDIS_URL: url('cluster'), REDIS_CLUSTER: 'on' }), silentLog),
-    connectFirestore(settings, { environment: emulators }),
+  const runtime = openRuntime(config, { log: silentLog });
+  const [pubsub, { publisher }] = [await runtime.pubsub(), runtime];
+  const db = (await loadFirestore(false))({ projectId, databaseId: '(default)', emulatorHost: `127.0.0.1:${ways.firestore.port}` });
+  const [single, cluster] = await Promise.all([
+    connectRedis('redis'),
+    connectRedis('cluster'),
+    db.doc('a/b').get(),
     pubsub.createTopic('orders'),
   ]);
   restoreTimeouts();

@@ -1,6 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { expect } from 'vitest';
-import type { Toolkit } from '../../src/connect/connect.ts';
+import type { Toolkit } from '../../src/connect/api.ts';
 import { sections } from '../../src/console/sections.ts';
 import type { Outgoing } from '../../src/runtime/message.ts';
 

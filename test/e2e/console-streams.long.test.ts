@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { SubscribeOptions, Toolkit } from '../../src/connect/connect.ts';
+import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';

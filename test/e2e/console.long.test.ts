@@ -1,6 +1,6 @@
 import type { Page } from 'playwright-core';
 import { describe, expect, test, vi } from 'vitest';
-import type { Toolkit } from '../../src/connect/connect.ts';
+import type { Toolkit } from '../../src/connect/api.ts';
 import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';

@@ -44,7 +44,14 @@ function offences(folder: string, except: readonly string[]): string[] {
 
 describe('time, chance and environment', () => {
   test('come into the library as arguments; only core/time.ts asks the machine', () => {
-    expect(offences('src/shared', ['src/shared/core/time.ts', 'src/shared/packages.ts', 'src/shared/google/rest.ts'])).toEqual([]);
+    expect(
+      offences('src/shared', [
+        'src/shared/core/time.ts',
+        'src/shared/packages.ts',
+        'src/shared/google/rest.ts',
+        'src/shared/firestore/open.ts',
+      ]),
+    ).toEqual([]);
   });
 
   test('of the emulator are its Time; ids that it gives, and when the event loop turns, are the machine’s', () => {

@@ -1,14 +1,12 @@
 import { posix } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { renderApi } from '../../scripts/api.ts';
-import { findReaders, options, pages, renderPage, tablesOf } from '../../scripts/readme.ts';
-import { variablesIn } from '../../scripts/settings-read.ts';
+import { options, pages, readers, renderPage, tablesOf } from '../../scripts/readme.ts';
 import { settings } from '../../src/runtime/settings.ts';
 import { errorCodes } from '../../src/shared/core/errors.ts';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
 const files = ourFiles();
-const readers = await findReaders();
 const tables = tablesOf(readers);
 
 /** The first cell of each row of a Markdown table, without its backticks. */
@@ -140,25 +138,6 @@ describe('documents', () => {
       expect(blocks.flatMap(([, marker, code = '']) => (marker || code.trimEnd().split('\n').length <= 3 ? [] : [code]))).toEqual([]);
     },
   );
-});
-
-describe('a variable counts as read', () => {
-  test.each([
-    ['where its text is used', 'start(settings.SINK);', ['SINK']],
-    ['where its text is taken apart from others', 'const { STORE, REDIS_URL: url } = settings;', ['STORE', 'REDIS_URL']],
-    [
-      'where the library takes its number from what a program read',
-      'const { leaseMs } = readOptions(delayOptions, parts.options); readOptions(delayOptions, {}, environment);',
-      ['DELAY_LEASE_MS'],
-    ],
-    ['where what was made of it is used', 'connect({ targets: settings.TARGET_TOPICS }); f(parts.targets);', ['TARGET_TOPICS']],
-    ['not where it is only passed on', 'connect({ targets: settings.TARGET_TOPICS });', []],
-    ['not where it is only told', 'fail("SINK is not set"); run({ SINK: 1 });', []],
-    ['not where the library takes a number that no program reads', 'const { leaseMs } = readOptions(delayOptions, parts.options);', []],
-    ['not where a program reads a number that nothing takes', 'const options = readOptions(delayOptions, {}, environment);', []],
-  ])('%s', (_, code, variables) => {
-    expect([...variablesIn(code)]).toEqual(variables);
-  });
 });
 
 test('no deployable replays results, so that none needs to know how large they may be', () => {

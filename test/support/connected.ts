@@ -1,8 +1,8 @@
 import { afterAll, afterEach, beforeAll, onTestFailed, vi } from 'vitest';
-import type { ConnectOptions, Toolkit } from '../../src/connect/connect.ts';
+import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 // Loaded with the file, and not in the time of its first test.
-import '../../src/connect/later.ts';
+import '@google-cloud/tasks';
 import type { Time } from '../../src/emulator/core/time.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/entry/emulator.ts';
 import type { Log } from '../../src/shared/core/ports.ts';

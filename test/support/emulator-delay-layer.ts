@@ -8,7 +8,7 @@ import { PubSub, type v1 } from '@google-cloud/pubsub';
 import express, { type Express } from 'express';
 import { afterAll, expect, onTestFinished, vi } from 'vitest';
 import { createApp } from '../../appengine/app.ts';
-import { pushFunction } from '../../functions/http.ts';
+import { httpFunction } from '../../functions/http.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { type EmulatorOptions, startEmulator } from '../../src/emulator/server.ts';
 import { calendar } from '../../src/shared/calendar.ts';
@@ -160,7 +160,7 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     let underWay = 0;
     const store = firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`);
     const push = createPush({ handle: createDelay({ ...parts, store, topicOf, ...given.delay }), deadLetters, log: silentLog });
-    const handle = pushFunction(push);
+    const handle = httpFunction({ push });
     const web = express();
     web.post('/', async (request, response) => {
       underWay += 1;

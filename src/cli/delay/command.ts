@@ -1,15 +1,11 @@
-import { connectPublisher } from '../../runtime/clients.ts';
-import { connectDelay } from '../../runtime/delay-parts.ts';
-import { lineLog } from '../../runtime/log.ts';
-import { readSettings, type Settings } from '../../runtime/settings.ts';
-import { calendar } from '../../shared/calendar.ts';
+import { configOf } from '../../runtime/config.ts';
+import type { DelayCommands } from '../../runtime/delays.ts';
+import type { Settings } from '../../runtime/settings.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { system } from '../../shared/core/time.ts';
-import { createDelays } from '../../shared/delay/client.ts';
-import { createRepair } from '../../shared/delay/repair.ts';
-import { createDelayStatus, isOnTime } from '../../shared/delay/status.ts';
+import { isOnTime } from '../../shared/delay/status.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { withRuntime } from '../command-line/with-runtime.ts';
 import { type ConnectedCommand, delayCommandOf } from './input.ts';
 import {
   lineOfCancelled,
@@ -42,16 +38,9 @@ export async function runDelay(invocation: Invocation<'delay'>, environment: Env
     report(plan, linesOfPlan(plan));
     return plan.isEnough ? 0 : 1;
   }
-  const settings = readSettings('delayCommand', environment);
-  if (command.verb === 'repair' || command.verb === 'reschedule') requireRelease(command.verb, settings);
-  const parts = await connectDelay(settings, environment);
-  const { pubsub, publisher } = await connectPublisher(settings, environment);
-  try {
-    const log = lineLog((line) => process.stderr.write(line), 'warn', settings.GOOGLE_CLOUD_PROJECT);
-    return await execute(command, { ...parts, publisher, calendar, system, log }, report);
-  } finally {
-    await Promise.all([parts.close(), pubsub.close()]);
-  }
+  const config = configOf('delayCommand', environment);
+  if (command.verb === 'repair' || command.verb === 'reschedule') requireRelease(command.verb, config.settings);
+  return withRuntime(config, async ({ delays }) => execute(command, await delays.commands(), report));
 }
 
 /**
@@ -64,22 +53,19 @@ function requireRelease(verb: string, { RELEASE_SERVICE, RELEASE_URL }: Settings
   throw invalid(`${missing}; set what the delay function has, or RELEASE_SERVICE=default`);
 }
 
-type Parts = Parameters<typeof createDelays>[0] & Parameters<typeof createDelayStatus>[0] & Parameters<typeof createRepair>[0];
-
-async function execute(command: ConnectedCommand, parts: Parts, report: Report): Promise<number> {
-  const delays = createDelays(parts);
+async function execute(command: ConnectedCommand, delays: DelayCommands, report: Report): Promise<number> {
   const refused = (id: string, outcome: keyof typeof refusals, line = refusals[outcome](id)) => {
     report({ outcome }, [line]);
     return 1;
   };
   switch (command.verb) {
     case 'status': {
-      const status = await createDelayStatus(parts)(command.hours);
+      const status = await delays.status(command.hours);
       report(status, linesOfStatus(status));
       return isOnTime(status) ? 0 : 1;
     }
     case 'repair': {
-      const repaired = await createRepair(parts)();
+      const repaired = await delays.repair();
       report(repaired, linesOfRepair(repaired));
       return repaired.failed + repaired.tooNew > 0 ? 1 : 0;
     }

@@ -1,17 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { PubSub } from '@google-cloud/pubsub';
-import { firestoreEmulatorIn, pubsubEmulatorIn } from '../../runtime/clients.ts';
-import { connectDelay } from '../../runtime/delay-parts.ts';
+import type { PubSub } from '@google-cloud/pubsub';
+import { configOf } from '../../runtime/config.ts';
+import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import type { Settings } from '../../runtime/settings.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system, within } from '../../shared/core/time.ts';
-import { createDelayStatus } from '../../shared/delay/status.ts';
-import { createFifoCommands } from '../../shared/fifo/commands.ts';
-import { firestoreClient } from '../../shared/firestore/client.ts';
-import { firestoreStore } from '../../shared/firestore/store.ts';
-import { codeOf, grpcCode, keepalive } from '../../shared/google/grpc.ts';
+import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { carriedBy } from '../../shared/outbox/decide.ts';
 import type { Store } from '../../shared/store/store.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
@@ -46,10 +42,9 @@ export async function gatherFacts({ sound, subscriptions: named, own, folder, sa
   const { settings, numbers, environment } = sound;
   const where = placeOf(settings, environment, own.folder);
   const place = { ...where, timeoutMs: Number(settings.PROBE_TIMEOUT_MS) };
-  const pubsub = new PubSub({ projectId: place.projectId, ...keepalive, ...pubsubEmulatorIn(environment) });
-  const db = firestoreClient({ projectId: place.projectId, databaseId: place.database, ...firestoreEmulatorIn(environment) });
+  const runtime = openRuntime(configOf('doctor', environment), { log: { debug() {}, info() {}, warn() {}, error() {} } });
   try {
-    const store = firestoreStore(db, system.clock, place.prefix);
+    const [pubsub, store] = await Promise.all([runtime.pubsub(), runtime.store()]);
     say('asking whether Pub/Sub and Firestore answer');
     const [pubsubReach, firestoreReach] = await Promise.all([
       reachOf('pubsub', place, () => pubsub.getTopics({ autoPaginate: false, pageSize: 1 })),
@@ -62,8 +57,8 @@ export async function gatherFacts({ sound, subscriptions: named, own, folder, sa
       isPubsub ? subscriptionsOf(pubsub, named, place) : [],
       isFirestore ? indexesOf(store, place) : [],
       isFirestore ? told(place, () => outboxOf(store)) : silent,
-      isFirestore ? streamsOf(store, place) : { blocked: silent, parked: silent },
-      isFirestore ? delayOf(settings, environment, place) : { status: silent, reach: undefined },
+      isFirestore ? streamsOf(runtime, place) : { blocked: silent, parked: silent },
+      isFirestore ? delayOf(runtime, place) : { status: silent, reach: undefined },
     ]);
     say('asking for topics');
     const pending = 'value' in outbox ? outbox.value : [];
@@ -98,7 +93,7 @@ export async function gatherFacts({ sound, subscriptions: named, own, folder, sa
       hasRelease: settings.RELEASE_SERVICE !== '' || settings.RELEASE_URL !== '',
     };
   } finally {
-    await within(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', Promise.all([pubsub.close(), db.terminate()])).catch(() => {});
+    await within(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', runtime.close()).catch(() => {});
   }
 }
 
@@ -239,17 +234,15 @@ async function first<T>(most: number, items: AsyncIterable<T>): Promise<readonly
   return found;
 }
 
-async function streamsOf({ cursors: store }: Store<unknown>, place: Asking): Promise<Pick<Facts, 'blocked' | 'parked'>> {
+async function streamsOf(runtime: OpenRuntime, place: Asking): Promise<Pick<Facts, 'blocked' | 'parked'>> {
   const { consumer } = place;
   if (consumer === '') {
     const unnamed = { unchecked: 'neither --consumer nor CONSUMER says whose' };
     return { blocked: unnamed, parked: unnamed };
   }
-  const log = { debug() {}, info() {}, warn() {}, error() {} };
-  const deadLetters = { publish: () => Promise.reject(new Error('nothing is changed')) };
-  const commands = createFifoCommands({ consumer, store, system, log, deadLetters });
+  const [{ cursors }, commands] = await Promise.all([runtime.store(), runtime.streamCommands(consumer)]);
   const parked = async () => {
-    const lowest = await first(mostStreams, store.due(consumer, system.clock.nowMs() + farMs));
+    const lowest = await first(mostStreams, cursors.due(consumer, system.clock.nowMs() + farMs));
     return await Promise.all(lowest.map(async ({ stream, dueAtMs }) => ({ status: await commands.status(stream), dueAtMs })));
   };
   const [blocked, others] = await Promise.all([told(place, () => commands.blocked()), told(place, parked)]);
@@ -257,21 +250,14 @@ async function streamsOf({ cursors: store }: Store<unknown>, place: Asking): Pro
 }
 
 async function delayOf(
-  settings: Settings,
-  environment: Environment,
+  { config, delays, tasks }: OpenRuntime,
   place: Asking,
 ): Promise<{ readonly status: Facts['delay']; readonly reach: Told<Reach> | undefined }> {
-  if (settings.TASK_QUEUES === '') return { reach: undefined, status: { unchecked: 'TASK_QUEUES is not set' } };
-  const connected = await told(place, () => connectDelay(settings, environment));
-  if ('unchecked' in connected) return { reach: undefined, status: connected };
-  const { scheduler, queues, close, ...parts } = connected.value;
-  try {
-    const reach = await reachOf('tasks', place, () => scheduler.stateOf(queues[0] ?? ''));
-    if (!answers(reach)) return { reach, status: { unchecked: 'Cloud Tasks was not reached' } };
-    return { reach, status: await told(place, () => createDelayStatus({ ...parts, scheduler, queues, system })(1)) };
-  } finally {
-    await within(system.clock, closeMs, 'SERVICE_UNAVAILABLE', 'closing', close()).catch(() => {});
-  }
+  const [queue] = config.delays.queues;
+  if (queue === undefined) return { reach: undefined, status: { unchecked: 'TASK_QUEUES is not set' } };
+  const [{ scheduler }, commands] = await Promise.all([delays.services(), delays.commands(), tasks.load()]);
+  const reach = await reachOf('tasks', place, () => scheduler.stateOf(queue));
+  return { reach, status: answers(reach) ? await told(place, () => commands.status(1)) : { unchecked: 'Cloud Tasks was not reached' } };
 }
 
 const clients = ['@google-cloud/firestore', '@google-cloud/pubsub', '@google-cloud/tasks'];

@@ -25,8 +25,7 @@ export function soundSettings(given: Environment) {
       }
     }
   };
-  // Of all programs the relay needs the fewest.
-  const texts = sound((environment) => readSettings('relay', environment));
+  const texts = sound((environment) => readSettings('doctor', environment));
   const numbers = {
     dedup: sound((environment) => readOptions(dedupOptions, {}, environment)),
     fifo: sound((environment) => readOptions(fifoOptions, {}, environment)),

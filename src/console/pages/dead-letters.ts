@@ -1,12 +1,9 @@
-import { openDedupStore } from '../../runtime/dedup-store.ts';
-import { redriveStores } from '../../runtime/redrive.ts';
+import { defaultDeadLetterTopic } from '../../runtime/dead-letters.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
-import type { RecordStore } from '../../shared/core/ports.ts';
-import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
+import { keyOfSetting } from '../../shared/keys/keys.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
-import { redrive } from '../../shared/redrive/redrive.ts';
 import { forEachDeadLetter } from '../../shared/redrive/scan.ts';
 import type { DeadLetterSubscription } from '../../shared/redrive/subscription.ts';
 import { type Html, html } from '../view/html.ts';
@@ -41,7 +38,7 @@ async function subscriptionsOf({ pubsub, settings }: View): Promise<readonly str
   const [all] = await pubsub.getSubscriptions({ autoPaginate: false, pageSize: 1_000 }).catch(() => [[]]);
   const idOf = (name = '') => name.slice(name.lastIndexOf('/') + 1);
   const topics = new Set([
-    'dead-letters',
+    defaultDeadLetterTopic,
     idOf(settings.DEAD_LETTER_TOPIC),
     ...all.map(({ metadata }) => idOf(metadata?.deadLetterPolicy?.deadLetterTopic ?? '')),
   ]);
@@ -141,13 +138,6 @@ function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly 
   };
 }
 
-/** Where the consumer of the letters keeps its keys. */
-async function openStore(view: View): Promise<{ readonly store: RecordStore<DedupRecord>; close(): Promise<void> }> {
-  const { settings, sources, log } = view;
-  if (settings.STORE !== 'firestore') return openDedupStore(settings, log);
-  return { store: sources.store.records, close: async () => {} };
-}
-
 /** Tries or does what was decided for the letters of a form. */
 const decided =
   (dryRun: boolean): Action =>
@@ -164,33 +154,28 @@ const decided =
     const about = { subscription, as, letters: ids.length };
     const refusal = ids.length === 0 ? 'The form names no letter.' : await refusalOf(view, subscription);
     if (refusal !== undefined) return { kind: 'refused', text: refusal, about };
-    const { publisher, system, log } = view;
-    const settings = { ...view.settings, ...(consumer !== '' && { CONSUMER: consumer }) };
-    const { store, close } = await openStore(view);
+    const { runtime, settings, system } = view;
     const fates: (readonly [DeadLetterInfo, string])[] = [];
-    try {
-      const counts = await redrive({
-        deadLetters: searched(deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
-        messageIds: new Set(ids),
-        limit: ids.length,
-        store,
-        publisher,
-        system,
-        as,
-        topic: topic || undefined,
-        dryRun,
-        report: (found, fate) => fates.push([found, fate]),
-        ...redriveStores({ settings, open: view.openDatabase, publisher, system, log }),
-      });
-      const again = {
-        action: 'letters.redrive',
-        label: as === 'accept-new' ? 'Send them again' : 'Drop them',
-        fields: { form: system.randomId(), as, subscription, topic, consumer, ids: ids.join(' ') },
-      };
-      const done = counts.accepted + counts.kept;
-      return {
-        kind: dryRun || done > 0 ? 'done' : 'nothing',
-        text: html`
+    const counts = await runtime.redrive({
+      deadLetters: searched(deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
+      messageIds: new Set(ids),
+      limit: ids.length,
+      consumer: consumer || settings.CONSUMER,
+      keyOf: keyOfSetting(settings.DEDUP_KEY),
+      as,
+      topic: topic || undefined,
+      dryRun,
+      report: (found, fate) => fates.push([found, fate]),
+    });
+    const again = {
+      action: 'letters.redrive',
+      label: as === 'accept-new' ? 'Send them again' : 'Drop them',
+      fields: { form: system.randomId(), as, subscription, topic, consumer, ids: ids.join(' ') },
+    };
+    const done = counts.accepted + counts.kept;
+    return {
+      kind: dryRun || done > 0 ? 'done' : 'nothing',
+      text: html`
 <p>${summary(fates.length, ids.length, dryRun ? 'Nothing is changed yet.' : `${plural(done, 'letter')} ${as === 'accept-new' ? 'sent again' : 'dropped'}.`)}</p>
 ${
   fates.length > 0 &&
@@ -200,11 +185,8 @@ ${
   )
 }
 ${dryRun && fates.some(([, fate]) => !fate.startsWith('left')) && html`<div class="buttons">${button(view, again, 'danger')}</div>`}`,
-        about: { ...about, ...(!dryRun && { after: counts }) },
-      };
-    } finally {
-      await close();
-    }
+      about: { ...about, ...(!dryRun && { after: counts }) },
+    };
   };
 
 /** A letter that does not come was decided by somebody else, or is held by a program. */

@@ -1,4 +1,3 @@
-import type { Emulator } from '../../emulator/server.ts';
 import { errorCodeOf, malformed, textOf } from '../../shared/core/errors.ts';
 import { stamped } from '../../shared/core/publishing.ts';
 import { type Html, html } from '../view/html.ts';
@@ -45,7 +44,8 @@ export const publish = oncePerForm(async (view, form) => {
 });
 
 async function published(view: View, form: URLSearchParams): Promise<Outcome> {
-  const emulator = emulatorOf(view);
+  // Throws outside an emulator.
+  emulatorOf(view);
   const text = (name: string) => (form.get(name) ?? '').trim();
   const [id, topic, key, due] = [text('form'), text('topic'), text('key'), text('due')];
   const draft = {
@@ -63,19 +63,10 @@ async function published(view: View, form: URLSearchParams): Promise<Outcome> {
     return { kind: 'done', text: html`Published as ${life}.`, about: { topic, messageId } };
   }
   if (!view.delays) return { kind: 'refused', text: 'No queue is known that could hold a message until it is due.' };
-  await makeQueue(view, emulator);
+  await Promise.all(view.runtime.config.delays.queues.map(view.runtime.resources.queue));
   const { dueAtMs } = await view.delays.schedule({ ...draft, target: topic }, { id, at: atOf(due) });
   const entry = linkTo('delayed', { id }, 'delayed');
   return { kind: 'done', text: html`It is ${entry}, and due at ${instant(dueAtMs)}.`, about: { topic, delayId: id, dueAtMs } };
-}
-
-/** As the first program would that delays a message. */
-async function makeQueue({ settings, place }: View, { tasks }: Emulator): Promise<void> {
-  const name = settings.TASK_QUEUES.split(',')[0] || `projects/${place.project}/locations/local/queues/ptk`;
-  if (tasks.queues().some((queue) => queue.name === name)) return;
-  const { cloudTasksClient } = await import('../../shared/google/tasks-client.ts');
-  const client = cloudTasksClient(place.project, tasks.address);
-  await client.createQueue({ parent: name.slice(0, name.indexOf('/queues/')), queue: { name } }).finally(() => client.close());
 }
 
 /** `name=value` on each line. @throws MALFORMED_MESSAGE */

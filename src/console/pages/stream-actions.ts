@@ -1,13 +1,11 @@
-import { bringer } from '../../runtime/bring.ts';
-import { createResources } from '../../runtime/resources.ts';
+import { NoDeadLetterTopic } from '../../runtime/dead-letters.ts';
 import { invalid, malformed } from '../../shared/core/errors.ts';
-import type { DeadLetters, Stored } from '../../shared/core/ports.ts';
+import type { Stored } from '../../shared/core/ports.ts';
 import { pause } from '../../shared/core/time.ts';
-import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../../shared/fifo/commands.ts';
+import type { CommandOutcome, FifoCommands } from '../../shared/fifo/commands.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
 import { heldMs } from '../../shared/fifo/decide.ts';
 import type { FifoStore } from '../../shared/fifo/store.ts';
-import { deadLetterTopic } from '../../shared/transports/dead-letters.ts';
 import type { Action, Outcome, View } from '../view/view.ts';
 
 /** What the page of a stream showed when its button was made; each form sends it back. */
@@ -126,24 +124,24 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<Outcome> {
   }
 }
 
-/** @returns `isSent`: what runs next was sent to its consumer once more */
-async function run(view: View, shown: Shown, plan: Plan, store: FifoStore) {
+/** @returns `isSent`: the next message was redelivered to its consumer */
+async function run({ runtime, log }: View, shown: Shown, plan: Plan, store: FifoStore) {
   let isSent = false;
-  const { system, log } = view;
-  const bring = bringer(view);
-  const commands = createFifoCommands({
-    consumer: shown.consumer,
+  const commands = await runtime.streamCommands(shown.consumer, {
     store,
-    system,
-    // An action leaves one line in the log, its own.
+    // An action logs one line of its own, and no others.
     log: { debug() {}, info() {}, warn: (fields, text) => log.warn(fields, text), error: (fields, text) => log.error(fields, text) },
-    deadLetters: deadLettersOf(view),
     async bring(message) {
-      await bring(message);
+      await runtime.redeliver(message);
       isSent = true;
     },
   });
-  return { outcome: await plan.run(commands, shown), isSent };
+  const outcome = await plan.run(commands, shown).catch((error: unknown) => {
+    throw error instanceof NoDeadLetterTopic
+      ? invalid('its message is parked, and DEAD_LETTER_TOPIC does not say where that should go')
+      : error;
+  });
+  return { outcome, isSent };
 }
 
 function nowOf(current: Stored<Cursor> | undefined, { stream, version }: Shown): Now {
@@ -182,19 +180,3 @@ function asLookedAt(store: FifoStore, current: Stored<Cursor> | undefined): Fifo
     waiting: async () => 0,
   };
 }
-
-/** Where a number that is skipped goes if its message is parked. On an emulator there is a topic for it, as `connect` makes it. */
-function deadLettersOf({ settings, place, pubsub, publisher, log }: View): DeadLetters {
-  const topic = settings.DEAD_LETTER_TOPIC;
-  if (topic !== '') return deadLetterTopic(publisher, topic);
-  return {
-    async publish(message, verdict) {
-      if (place.kind === 'project') throw invalid('its message is parked, and DEAD_LETTER_TOPIC does not say where that should go');
-      const resources = createResources({ pubsub, projectId: place.project, mayCreate: true, retryPolicy: undefined, log });
-      await resources.subscription(ownLetters, ownLetters);
-      await deadLetterTopic(publisher, ownLetters).publish(message, verdict);
-    },
-  };
-}
-
-const ownLetters = 'dead-letters';

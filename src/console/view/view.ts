@@ -1,6 +1,6 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../../emulator/server.ts';
-import type { StoresParts } from '../../runtime/redrive.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
 import type { Settings } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
@@ -21,7 +21,7 @@ export type Place = {
 export type Connection = {
   readonly place: Place;
   readonly sources: Sources;
-  readonly openDatabase: StoresParts['open'];
+  readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;
   readonly publisher: Publisher;
   /** `undefined` where no queue is known. */

@@ -1,6 +1,9 @@
 import { ToolkitError } from '../core/errors.ts';
 import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports.ts';
 import type { Rest } from '../google/rest.ts';
+import type { KeyStore } from '../store/store.ts';
+import { duplicatesInDocuments } from './duplicates.ts';
+import type { FirestoreAddress } from './open.ts';
 import { checkedRecord, fieldsOf, fromWire, guarded, isConflict, writeError } from './records.ts';
 
 type Fields = Readonly<Record<string, Value>>;
@@ -123,4 +126,15 @@ function decode(value: Value): unknown {
   if (value.arrayValue) return (value.arrayValue.values ?? []).map(decode);
   if (value.mapValue) return mapValues(value.mapValue.fields ?? {}, decode);
   return value.stringValue ?? value.booleanValue ?? ('nullValue' in value ? null : new OpaqueValue(value));
+}
+
+/** What deduplication keeps in Firestore, without Google's client. */
+export function restKeyStore(
+  rest: Rest,
+  { projectId, databaseId }: FirestoreAddress,
+  clock: Pick<Clock, 'nowMs'>,
+  prefix: string,
+): KeyStore {
+  const db = restDatabase(rest, projectId, databaseId, clock);
+  return { records: db.records(`${prefix}ptk-dedup`), duplicates: duplicatesInDocuments(db.set, prefix) };
 }

@@ -21,6 +21,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
   const keys = `${prefix}ptk-dedup`;
   return {
     records: firestoreRecordStore(db, clock, keys),
+    name: 'Firestore',
     location: `${db.databaseId}/${prefix}`,
     duplicates: duplicatesInFirestore(() => db, prefix),
     inbox: firestoreInbox(db, clock, keys),

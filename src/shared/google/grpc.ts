@@ -9,7 +9,27 @@ export const keepalive: Readonly<Record<`grpc.${string}`, number>> = {
 };
 
 /** Codes of a gRPC status that decide what becomes of a call. */
-export const grpcCode = { invalidArgument: 3, notFound: 5, alreadyExists: 6, failedPrecondition: 9, aborted: 10 } as const;
+export const grpcCode = {
+  invalidArgument: 3,
+  notFound: 5,
+  alreadyExists: 6,
+  permissionDenied: 7,
+  failedPrecondition: 9,
+  aborted: 10,
+} as const;
 
 /** The status of an error that a client of Google's threw; `undefined` where it threw before it sent anything. */
 export const codeOf = (error: unknown): unknown => (error as { code?: unknown } | null | undefined)?.code;
+
+/** Otherwise gRPC keeps statistics of every call, for a diagnostic service that nothing here serves. */
+export const withoutChannelz: typeof keepalive = { 'grpc.enable_channelz': 0 };
+
+const connectMs = 5_000;
+
+/** Opens the connection of one of Google's generated clients, which would otherwise wait for its first call. */
+export async function untilConnected(client: { initialize(): Promise<unknown> }, clock: { nowMs(): number }): Promise<void> {
+  const stub = (await client.initialize()) as { waitForReady(untilMs: number, done: (error?: Error) => void): void };
+  await new Promise<void>((resolve, reject) =>
+    stub.waitForReady(clock.nowMs() + connectMs, (error) => (error ? reject(error) : resolve())),
+  );
+}

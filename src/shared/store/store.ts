@@ -21,6 +21,8 @@ export interface KeyStore {
  * @typeParam Transaction the database client's own transaction, which handlers receive and `publish` accepts
  */
 export interface Store<Transaction> extends KeyStore {
+  /** The database product, for error messages. */
+  readonly name: string;
   /** Equal for two stores exactly if they hold the same data within a project. */
   readonly location: string;
   readonly inbox: InboxStore<Transaction>;

@@ -18,11 +18,12 @@ export type ReadSubscription = { readonly name: string; getMetadata(): Promise<r
 type Maybe<T> = T | null | undefined;
 
 export type SubscriptionMetadata = {
+  readonly topic?: Maybe<string>;
   readonly ackDeadlineSeconds?: Maybe<number>;
   readonly messageRetentionDuration?: unknown;
   readonly topicMessageRetentionDuration?: unknown;
   readonly retainAckedMessages?: Maybe<boolean>;
-  readonly deadLetterPolicy?: Maybe<{ readonly maxDeliveryAttempts?: Maybe<number> }>;
+  readonly deadLetterPolicy?: Maybe<{ readonly maxDeliveryAttempts?: Maybe<number>; readonly deadLetterTopic?: Maybe<string> }>;
   readonly retryPolicy?: Maybe<{ readonly minimumBackoff?: unknown; readonly maximumBackoff?: unknown }>;
   readonly enableExactlyOnceDelivery?: Maybe<boolean>;
   readonly enableMessageOrdering?: Maybe<boolean>;

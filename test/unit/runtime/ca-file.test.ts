@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as tls from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { readCaFile } from '../../../src/runtime/dedup-store.ts';
+import { readCaFile } from '../../../src/shared/redis/open.ts';
 
 const pem = (name: string) => readFileSync(new URL(`../../support/redis-tls/${name}.pem`, import.meta.url), 'utf8');
 const folder = mkdtempSync(join(tmpdir(), 'ptk-ca-'));

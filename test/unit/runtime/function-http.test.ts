@@ -5,7 +5,7 @@ import { http } from '@google-cloud/functions-framework';
 import { getFunction, getTestServer } from '@google-cloud/functions-framework/testing';
 import { beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { keepBodyBytes } from '../../../functions/body-bytes.ts';
-import { pushFunction } from '../../../functions/http.ts';
+import { httpFunction } from '../../../functions/http.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import { createPush } from '../../../src/shared/transports/push.ts';
@@ -35,7 +35,7 @@ beforeAll(async () => {
     return isReady;
   };
   keepBodyBytes();
-  http('pushed', pushFunction(push, { '/sweep': sweep }, ready));
+  http('pushed', httpFunction({ push, commands: { '/sweep': sweep }, isReady: ready }));
   const server = getTestServer('pushed').listen(0, '127.0.0.1');
   await once(server, 'listening');
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

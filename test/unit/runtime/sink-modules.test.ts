@@ -2,8 +2,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { dedupedSink } from '../../../functions/dedup.ts';
-import { connectBase } from '../../../src/runtime/clients.ts';
+import { loadSink } from '../../../functions/sink.ts';
+import { openDeployable } from '../../../src/runtime/deployable.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 let folder = '';
@@ -16,8 +16,8 @@ beforeAll(async () => {
 async function verdictOf(name: string, text: string) {
   await writeFile(join(folder, `${name}.mjs`), text);
   const settings = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: `module:./${name}.mjs`, DEDUP_MODE: 'off' };
-  const base = connectBase('dedup', settings);
-  const handle = await dedupedSink(base, folder);
+  const runtime = openDeployable('dedup', settings);
+  const handle = await runtime.consumer({ name: 'c', mode: 'off', dedup: {} }, (await loadSink(runtime, folder)).handle);
   return handle(testMessage(), { signal: new AbortController().signal });
 }
 

@@ -1,15 +1,16 @@
 import { expect } from 'vitest';
-import { openDedupStore } from '../../src/runtime/dedup-store.ts';
-import { readSettings } from '../../src/runtime/settings.ts';
+import { configOf } from '../../src/runtime/config.ts';
+import { openRuntime } from '../../src/runtime/open.ts';
 import type { Environment } from '../../src/shared/core/options.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
 
 /** Opens the store that the settings name, as a deployable does, and claims a key in it. */
 export async function claimedWith(environment: Environment, warnings: object[] = []) {
-  const settings = readSettings('redrive', { GOOGLE_CLOUD_PROJECT: 'ptk-shell', STORE: 'redis', ...environment });
-  const { store, close } = await openDedupStore(settings, { ...silentLog, warn: (fields) => void warnings.push(fields) });
+  const config = configOf('redrive', { GOOGLE_CLOUD_PROJECT: 'ptk-stores', STORE: 'redis', ...environment });
+  const { records, close } = openRuntime(config, { log: { ...silentLog, warn: (fields) => void warnings.push(fields) } });
   try {
+    const store = await records();
     const record = dedupRecord();
     await store.put('c~k', record, 'absent', 60_000);
     expect((await store.get('c~k'))?.record).toEqual(record);

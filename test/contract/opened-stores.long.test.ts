@@ -6,7 +6,7 @@ import { describe, test } from 'vitest';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { startSecureNode } from '../support/redis-cluster.ts';
 import { nameAuthority, testAuthority } from '../support/redis-server.ts';
-import { claimedWith } from './shell-stores.ts';
+import { claimedWith } from './opened-stores.ts';
 
 /** Each cluster takes two seconds until it is ready. */
 describe('the store that a deployable opens', () => {

@@ -7,7 +7,7 @@ import type { Environment } from '../../src/shared/core/options.ts';
 import { takeOverSystemTimers } from '../support/patient-system.ts';
 import { startRedisCluster } from '../support/redis-cluster.ts';
 import { addressAuthority, startRedisServer, startSecureRedisServer, testAuthority } from '../support/redis-server.ts';
-import { claimedWith } from './shell-stores.ts';
+import { claimedWith } from './opened-stores.ts';
 
 let time: ManualTime;
 beforeEach(() => {

@@ -1,9 +1,8 @@
 import { type RunningWork, startDueWork } from '../shared/core/due-work.ts';
 import { inTimeOf, timed } from '../shared/core/time.ts';
 import { delayOptions } from '../shared/delay/options.ts';
-import { firestoreDelayTransactions } from '../shared/firestore/task-marks.ts';
-import { queuesOf } from './queues.ts';
-import type { Base } from './toolkit.ts';
+import type { Store } from '../shared/store/store.ts';
+import type { Context } from './context.ts';
 
 /** A running publisher creates its own tasks within this time. */
 const graceMs = 2_000;
@@ -17,9 +16,11 @@ const storeTimeoutMs = delayOptions.storeTimeoutMs.default;
  *
  * @param startCreatingTasks called at the first such message
  */
-export function watchAbandonedDelays(base: Base, startCreatingTasks: () => Promise<unknown>): RunningWork {
-  const { system, log, prefix } = base;
-  const transactions = firestoreDelayTransactions(base.firestore(), system.clock, prefix);
+export function watchAbandonedDelays<Transaction>(
+  { config, system, log }: Context<Transaction>,
+  { delayTransactions: transactions }: Store<Transaction>,
+  startCreatingTasks: () => Promise<unknown>,
+): RunningWork {
   const { clock } = inTimeOf(transactions, system);
   const { marks } = timed(transactions, clock, storeTimeoutMs);
   let isReported = false;
@@ -49,7 +50,7 @@ export function watchAbandonedDelays(base: Base, startCreatingTasks: () => Promi
     name: 'the check for delayed messages without a task',
     async pass(signal) {
       if (!(await isAnyAbandoned(signal))) return false;
-      if (queuesOf(base).length > 0) await startCreatingTasks();
+      if (config.delays.queues.length > 0) await startCreatingTasks();
       else if (!isReported) {
         isReported = true;
         log.warn({}, 'a delayed message has no task, and this process cannot create it: give connect queues, or set TASK_QUEUES');

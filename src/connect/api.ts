@@ -1,0 +1,145 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Firestore, Transaction as FirestoreTransaction } from '@google-cloud/firestore';
+import type { PubSub } from '@google-cloud/pubsub';
+import type { Emulator } from '../emulator/server.ts';
+import type { Delivered, Outgoing, Published } from '../runtime/message.ts';
+import type { Context } from '../shared/core/delivery.ts';
+import type { Options } from '../shared/core/options.ts';
+import type { Log, Meter, RecordStore, Recurrence } from '../shared/core/ports.ts';
+import type { DedupRecord } from '../shared/dedup/decide.ts';
+import type { InboxContext } from '../shared/dedup/inbox.ts';
+import type { dedupOptions } from '../shared/dedup/options.ts';
+import type { Delayed } from '../shared/delay/client.ts';
+import type { DelayState } from '../shared/delay/ledger.ts';
+import type { ReleaseTarget } from '../shared/delay/tasks.ts';
+import type { CommandOutcome, Forced, StreamStatus } from '../shared/fifo/commands.ts';
+import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
+import type { RedisClient } from '../shared/redis/client.ts';
+import type { pullOptions } from '../shared/transports/pull.ts';
+
+/** Every option has a default: a variable of the environment, as the deployables have it, or a client that `connect` makes. */
+export type ConnectOptions = {
+  /** Else `GOOGLE_CLOUD_PROJECT`, or the project that Google's clients find. */
+  readonly projectId?: string | undefined;
+  /** `true`: an emulator in this process, which ends with the connection. Or one that runs, as `startEmulator` gives it. */
+  readonly emulator?: boolean | Emulator | undefined;
+  /** Clients of your own, which you close. */
+  readonly pubsub?: PubSub | undefined;
+  readonly firestore?: Firestore | undefined;
+  /** A connected client of the package `redis`, or what `ioredisClient` makes; dedup keys are kept there then. */
+  readonly redis?: RedisClient | undefined;
+  /** Where dedup keys are kept: `firestore` (default), `redis`, `two-tier` (Redis in front, Firestore decides), or a store of your own. */
+  readonly store?: 'firestore' | 'redis' | 'two-tier' | RecordStore<DedupRecord> | undefined;
+  readonly log?: Log | undefined;
+  readonly meter?: Meter | undefined;
+  /** Where messages go that can never be handled. Without one they stay on their subscription, and each delivery is an error in the log. */
+  readonly deadLetterTopic?: string | undefined;
+  /** Full names of the queues of Cloud Tasks that hold delayed messages. */
+  readonly queues?: readonly string[] | undefined;
+  /** Whom the tasks call: an App Engine service (default), or a URL where `release` is mounted, in the name of a service account. */
+  readonly release?: ReleaseTarget | undefined;
+  /** Makes topics, subscriptions and queues that are not there; an emulator's are always made. */
+  readonly create?: boolean | undefined;
+  /** `false`: what dead publishers and transactions left is published by other processes. */
+  readonly relay?: boolean | undefined;
+  /** `compact`: messages of streams take half the writes, where you use a key in one stream only (`docs/in-order.md`). */
+  readonly numbering?: 'outbox' | 'compact' | undefined;
+};
+
+/** How a subscription is handled; every option has a default. */
+export type SubscribeOptions = {
+  /** The topic that the subscription must be of; made by the name of the subscription where none is given. */
+  readonly topic?: string | undefined;
+  /** The handler's writes and the record that its message is done commit together: context has `transaction` and `send`. */
+  readonly transaction?: boolean | undefined;
+  /** Under whose name keys and positions are kept; by default the name of the subscription. */
+  readonly consumer?: string | undefined;
+  /** How many messages are handled at once. */
+  readonly concurrency?: number | undefined;
+  readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
+  readonly fifo?: (Partial<Options<typeof fifoOptions>> & Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>) | undefined;
+  readonly pull?: Partial<Options<typeof pullOptions>> | undefined;
+};
+
+/** A subscription that is being handled. */
+export type Subscribed = {
+  /** Takes no more messages, and waits for those that are being handled. */
+  close(): Promise<void>;
+};
+
+/** A handler whose writes commit with the record that its message is done. */
+export type TransactionHandler<Transaction = FirestoreTransaction> = (message: Delivered, context: InboxContext<Transaction>) => unknown;
+
+type PublishWithin<Transaction> = { readonly transaction?: Transaction | undefined };
+type When = Date | string | number | { readonly delayMs: number } | { readonly deliverAt: Date | string | number };
+type DelayedOne = Delayed & { readonly dueAt: Date };
+type NamedStream = StreamStatus & { readonly subscription: string };
+
+/** What `connect` returns. `Transaction` is the database's own transaction. */
+export type Toolkit<Transaction = FirestoreTransaction> = {
+  readonly projectId: string;
+  /** The clients in use. */
+  readonly pubsub: PubSub;
+  readonly firestore: Firestore;
+  /**
+   * Resolves once the messages are in their topic, or in Firestore, from where they go there whatever becomes of this process. After an error publish
+   * again, with the same keys.
+   *
+   * With a `transaction` they are published exactly if it commits. It is one call with all messages, each with its key, after your reads and before your
+   * writes.
+   *
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE; NOT_FOUND for a topic or queue that is not there; SERVICE_UNAVAILABLE, STORE_UNAVAILABLE
+   */
+  publish(topic: string, message: Outgoing, how?: PublishWithin<Transaction>): Promise<Published>;
+  publish(topic: string, messages: readonly Outgoing[], how?: PublishWithin<Transaction>): Promise<Published[]>;
+  /**
+   * Handles each message once, and those of a stream in order, until it is closed.
+   * @throws NOT_FOUND for a subscription that is not there; INVALID_SETTINGS for one that does not fit
+   */
+  subscribe(
+    subscription: string,
+    handle: (message: Delivered, context: Context) => unknown,
+    options?: SubscribeOptions & { readonly transaction?: false | undefined },
+  ): Promise<Subscribed>;
+  subscribe(
+    subscription: string,
+    handle: TransactionHandler<Transaction>,
+    options: SubscribeOptions & { readonly transaction: true },
+  ): Promise<Subscribed>;
+  readonly delays: {
+    /** `cancelled`: it is never published, and never was. `tooLate`: it was published, or is about to be. */
+    cancel(id: string): Promise<'cancelled' | 'tooLate'>;
+    /** Moves what is delayed to another instant, or a time from now. */
+    reschedule(id: string, when: When): Promise<'rescheduled' | 'tooLate' | 'cancelled' | 'unknown'>;
+    get(id: string): Promise<DelayedOne | undefined>;
+    /** Those that wait, the earliest first; or those in another state. */
+    list(state?: DelayState): AsyncIterable<DelayedOne>;
+    /** Publishes a message again and again, until it is cancelled by its id. */
+    schedule(
+      topic: string,
+      message: Outgoing,
+      when: { readonly cron: string; readonly timeZone?: string } | Extract<Recurrence, { everyMs: number }>,
+    ): Promise<DelayedOne>;
+  };
+  /** What operators do to streams; each call but `blocked` names the subscription first. */
+  readonly streams: {
+    /** Those that stand still, of every subscription of this connection. */
+    blocked(): Promise<NamedStream[]>;
+    status(subscription: string, stream: string): Promise<NamedStream>;
+    /** Skips the next sequence number; its message becomes a dead letter. Refused if the message is parked and there is no dead-letter topic. */
+    skip(subscription: string, stream: string, sequence: number, how?: Forced): Promise<CommandOutcome>;
+    /** Lets a stream go on with the number at which it stopped. */
+    resume(subscription: string, stream: string, how?: Forced): Promise<CommandOutcome>;
+    reset(
+      subscription: string,
+      stream: string,
+      position: { readonly epoch?: number; readonly to?: number } & Forced,
+    ): Promise<CommandOutcome>;
+    /** Has the numbers from one on handled again, as a seek of the subscription after this brings them. */
+    replay(subscription: string, stream: string, from: number, how?: Forced): Promise<CommandOutcome>;
+  };
+  /** Answers the tasks that release delayed messages: `app.post('/tasks/release', ptk.release)`. */
+  release(request: IncomingMessage & { readonly body?: unknown }, response: ServerResponse): Promise<void>;
+  /** Ends the subscriptions, what is being published, and the clients that it made. What an embedded emulator holds is gone. */
+  close(): Promise<void>;
+};

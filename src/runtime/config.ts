@@ -1,0 +1,149 @@
+import { invalid } from '../shared/core/errors.ts';
+import { fullTopicName } from '../shared/core/message.ts';
+import type { Environment } from '../shared/core/options.ts';
+import type { RecordStore } from '../shared/core/ports.ts';
+import type { DedupRecord } from '../shared/dedup/decide.ts';
+import type { ReleaseTarget } from '../shared/delay/tasks.ts';
+import { type Program, readSettings, type SettingName, type Settings, settings as table } from './settings.ts';
+
+/** Everything in which a deployed function and `connect` differ. */
+export type Preset = {
+  /** Defaults of numeric options, by the names of their variables. */
+  readonly defaults: Environment;
+  /** Whether it takes its numeric options from the environment, and refuses an invalid variable that only other programs use. */
+  readonly ownsEnvironment: boolean;
+  /** Whether a store must answer, and pass its self-test, when it is opened. */
+  readonly checksStores: boolean;
+  /** Whether timers run the relay and other background work. A function has no CPU between requests. */
+  readonly hasTimers: boolean;
+  /** Whether it needs no setup on an emulator: it creates topics, subscriptions and a queue, and releases delayed messages itself. */
+  readonly setsUpEmulator: boolean;
+  /** What happens to a dead letter without a topic: it is logged and acked, or stays where it is. */
+  readonly withoutDeadLetterTopic: 'drop' | 'keep';
+  /** Where messages wait that arrive faster than their stream runs. */
+  readonly bursts: 'park' | 'wait';
+  /** Whether a delayed message may go to any topic: yes where the program names the topic, no where a publisher does. */
+  readonly allowsAnyTarget: boolean;
+};
+
+export const presets = {
+  function: {
+    // The platform ends a request after an hour.
+    defaults: { DEDUP_MAX_RUN_MS: '3600000' },
+    ownsEnvironment: true,
+    checksStores: true,
+    hasTimers: false,
+    setsUpEmulator: false,
+    withoutDeadLetterTopic: 'drop',
+    bursts: 'park',
+    allowsAnyTarget: false,
+  },
+  connect: {
+    // A pulled message can wait in memory for its predecessor, which saves parking it.
+    defaults: { FIFO_HOLD_MS: '5000' },
+    ownsEnvironment: false,
+    checksStores: false,
+    hasTimers: true,
+    setsUpEmulator: true,
+    withoutDeadLetterTopic: 'keep',
+    bursts: 'wait',
+    allowsAnyTarget: true,
+  },
+} as const satisfies Record<string, Preset>;
+
+const all = Object.keys(table) as SettingName[];
+const location = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX'] as const;
+const command = [...location, 'PROBE_TIMEOUT_MS'] as const;
+const deployable = [...command, 'DEAD_LETTER_TOPIC', 'LOG_LEVEL'] as const;
+const keys = ['STORE', 'REDIS_URL', 'REDIS_CLUSTER', 'REDIS_CA_FILE'] as const;
+const tasks = ['TASK_QUEUES', 'FINAL_TOPIC', 'RELEASE_SERVICE', 'RELEASE_URL', 'RELEASE_ACCOUNT'] as const;
+const dedup = [...deployable, ...keys, ...all.filter((name) => /^(CONSUMER|SUBSCRIPTION|SINK|DEDUP_)/.test(name))];
+
+/** The preset of each program, and the variables that have an effect on it. */
+export const programs: Readonly<Record<Program, { readonly preset: Preset; readonly variables: readonly SettingName[] }>> = {
+  dedup: { preset: presets.function, variables: dedup },
+  fifo: { preset: presets.function, variables: [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))] },
+  delay: { preset: presets.function, variables: [...deployable, ...tasks, 'SUBSCRIPTION', 'TARGET_TOPICS', 'DELAY_LEDGER', 'DELAY_MODE'] },
+  appengine: { preset: presets.function, variables: [...deployable, ...keys, ...tasks, 'DRAINING_QUEUES'] },
+  relay: { preset: presets.function, variables: command },
+  redrive: { preset: presets.function, variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY'] },
+  delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
+  // An operator's skip must not lose the message.
+  fifoCommand: {
+    preset: { ...presets.function, withoutDeadLetterTopic: 'keep' },
+    variables: [...command, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
+  },
+  // It reports a store that does not answer, and goes on.
+  doctor: { preset: { ...presets.function, checksStores: false }, variables: all },
+  connect: { preset: presets.connect, variables: [...location, ...tasks, 'DRAINING_QUEUES', 'DEAD_LETTER_TOPIC', 'LOG_LEVEL'] },
+  console: { preset: presets.connect, variables: [...location, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC', 'DEDUP_KEY'] },
+};
+
+/** The `host:port` of each emulator; a service without one is Google Cloud's. */
+type Emulators = { readonly [Service in 'pubsub' | 'firestore' | 'tasks']: string | undefined };
+
+const emulatorsIn = (environment: Environment): Emulators => ({
+  pubsub: environment.PUBSUB_EMULATOR_HOST || undefined,
+  firestore: environment.FIRESTORE_EMULATOR_HOST || undefined,
+  tasks: environment.CLOUD_TASKS_EMULATOR_HOST || undefined,
+});
+
+/** What a program sets in code. It takes precedence over the environment. */
+export type Overrides = {
+  readonly store?: string | RecordStore<DedupRecord> | undefined;
+  readonly redis?: unknown;
+  readonly deadLetterTopic?: string | undefined;
+  readonly queues?: readonly string[] | undefined;
+  readonly release?: ReleaseTarget | undefined;
+  readonly create?: boolean | undefined;
+  readonly relay?: boolean | undefined;
+  readonly numbering?: 'outbox' | 'compact' | undefined;
+};
+
+export type Config = ReturnType<typeof configOf>;
+
+/** Turns variables and options into the runtime's configuration. @throws INVALID_SETTINGS */
+export function configOf(program: Program, environment: Environment, overrides: Overrides = {}) {
+  const { preset, variables } = programs[program];
+  if (preset.ownsEnvironment) readSettings(program, environment);
+  const settings: Settings = readSettings(program, Object.fromEntries(variables.map((name) => [name, environment[name]])));
+  const { GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC, RELEASE_URL, RELEASE_ACCOUNT, RELEASE_SERVICE } = settings;
+  const { numbering = 'outbox' } = overrides;
+  if (numbering !== 'outbox' && numbering !== 'compact') throw invalid(`numbering is "${numbering}"; it must be outbox or compact`);
+  const emulators = emulatorsIn(environment);
+  const isLocal = preset.setsUpEmulator && emulators.pubsub !== undefined;
+  const full = (topic: string) => fullTopicName(topic, projectId);
+  const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
+  const release: ReleaseTarget = RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };
+  return {
+    preset,
+    settings,
+    projectId,
+    emulators,
+    /** On an emulator that the runtime sets up itself. */
+    isLocal,
+    /** The variables of numeric options, for `readOptions`. */
+    tuning: { ...preset.defaults, ...(preset.ownsEnvironment && environment) } as Environment,
+    /** Where dedup records are kept. */
+    keyStore: overrides.store ?? (overrides.redis ? 'redis' : settings.STORE),
+    /** A program that brings another place for its keys may have no database. */
+    hasDatabase: !overrides.redis && typeof overrides.store !== 'object',
+    deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
+    mayCreate: overrides.create ?? isLocal,
+    /** Whether this process finishes, in the background, what transactions and other processes left. */
+    relays: preset.hasTimers && overrides.relay !== false,
+    numbering,
+    delays: {
+      queues: queues.length === 0 && isLocal ? [`projects/${projectId}/locations/local/queues/ptk`] : queues,
+      /** These get no new tasks, but their old tasks are still released. */
+      drainingQueues: listOf(settings.DRAINING_QUEUES),
+      finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
+      targets: preset.allowsAnyTarget ? ('any' as const) : listOf(settings.TARGET_TOPICS).map(full),
+      release: overrides.release ?? release,
+      /** App Engine removes its own headers from outside requests, so there they prove that a task is calling. */
+      isOnAppEngine: program === 'appengine' || Boolean(environment.GAE_SERVICE),
+    },
+  };
+}
+
+const listOf = (text: string): readonly string[] => text.split(',').filter((item) => item !== '');

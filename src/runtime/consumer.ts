@@ -1,0 +1,77 @@
+import { type Handler, type VerdictHandler, verdictOf, verdictOfError } from '../shared/core/delivery.ts';
+import { type Options, readOptions } from '../shared/core/options.ts';
+import type { DeadLetters } from '../shared/core/ports.ts';
+import { createDedup, type DedupParts, type KeyRules } from '../shared/dedup/dedup.ts';
+import { createInbox } from '../shared/dedup/inbox.ts';
+import { dedupOptions } from '../shared/dedup/options.ts';
+import { createDedupFifo } from '../shared/fifo/dedup-fifo.ts';
+import { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
+import { createInboxFifo } from '../shared/fifo/inbox-fifo.ts';
+import { type FifoParts, fifoOptions, type Gaps } from '../shared/fifo/options.ts';
+import { createOutbox } from '../shared/outbox/outbox.ts';
+import type { Context } from './context.ts';
+import { deadLettersOf } from './dead-letters.ts';
+
+export type FifoConfig = Partial<Pick<FifoParts, 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'options'> & Pick<Gaps, 'onMissing'>>;
+
+/** The options of `subscribe` and the variables of a function both become this. */
+export type ConsumerConfig = {
+  /** The name under which keys and stream positions are kept. */
+  readonly name: string;
+  /** `lease`: claim the key, run, record the result. `inbox`: the handler writes in the transaction that records the message. */
+  readonly mode: 'lease' | 'inbox' | 'off';
+  readonly dedup: Partial<Options<typeof dedupOptions>>;
+  readonly keys?: KeyRules;
+  readonly lease?: Pick<DedupParts, 'shadow' | 'onMissingKey' | 'onOutage' | 'effects' | 'reconcile' | 'tombstones'>;
+  /** Absent where sequence numbers are ignored. */
+  readonly fifo?: FifoConfig | undefined;
+};
+
+/** The user's handler. In mode `inbox` its context also has `transaction` and `send`. */
+export type Sink = Handler;
+
+/** `sweep` is there if the consumer keeps streams in order. */
+export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
+
+/** Puts the layers in front of a sink: each message once, and those of a stream in order. @throws INVALID_SETTINGS */
+export async function createConsumer<Transaction>(
+  context: Context<Transaction>,
+  { name, mode, keys, lease, fifo, dedup }: ConsumerConfig,
+  sink: Sink,
+  deadLetters: DeadLetters = deadLettersOf(context),
+): Promise<Consumer> {
+  const { config, publisher, system, log, meter } = context;
+  const layer = { consumer: name, system, log, meter };
+  const options = readOptions(dedupOptions, dedup, config.tuning);
+  const leaseParts = async () => ({ ...layer, ...keys, ...lease, options, store: await context.records() });
+  if (!fifo && mode !== 'inbox') return mode === 'off' ? withoutDedup(sink) : createDedup(await leaseParts())(sink);
+
+  const { inbox, cursors, cursorTransactions: transactions, streams } = await context.store();
+  const inboxParts = { ...layer, ...keys, outbox: createOutbox({ streams, system }) };
+  if (!fifo) return createInbox({ ...inboxParts, options, store: inbox })(sink);
+
+  const { onMissing, ...rules } = fifo;
+  const fifoParts: FifoParts = {
+    ...layer,
+    ...rules,
+    deadLetters,
+    store: cursors,
+    gaps: { ledger: streams, publisher, ...(onMissing && { onMissing }) },
+    // Whoever limits how many messages may wait has the others parked.
+    bursts: fifo.options?.holdMessages === undefined ? config.preset.bursts : 'park',
+    options: readOptions(fifoOptions, fifo.options, config.tuning),
+  };
+  if (mode === 'inbox') return createInboxFifo({ ...fifoParts, ...inboxParts, dedup: options, inbox, transactions })(sink);
+  return mode === 'off' ? createFifo(fifoParts)(withoutDedup(sink)) : createDedupFifo(fifoParts, await leaseParts())(sink);
+}
+
+/** A module in plain JavaScript may return anything, or throw synchronously. */
+const withoutDedup =
+  (sink: Sink): VerdictHandler =>
+  async (message, context) => {
+    try {
+      return verdictOf(await sink(message, context));
+    } catch (error) {
+      return verdictOfError(error);
+    }
+  };

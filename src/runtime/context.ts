@@ -1,0 +1,67 @@
+import { invalid } from '../shared/core/errors.ts';
+import { lazy } from '../shared/core/lazy.ts';
+import type { RecordStore } from '../shared/core/ports.ts';
+import type { DedupRecord } from '../shared/dedup/decide.ts';
+import { storedDuplicates } from '../shared/dedup/duplicates.ts';
+import { notingLongRuns } from '../shared/dedup/long-runs.ts';
+import { checkStore } from '../shared/dedup/store-check.ts';
+import { twoTierRecordStore } from '../shared/dedup/two-tier.ts';
+import type { KeyStore } from '../shared/store/store.ts';
+import type { Config } from './config.ts';
+import type { Ports } from './ports.ts';
+import { createResources } from './resources.ts';
+
+export type Context<Transaction = unknown> = ReturnType<typeof createContext<Transaction>>;
+
+/** What the parts of a runtime share: its configuration, and its ports with each store opened at most once. */
+export function createContext<Transaction>(config: Config, ports: Ports<Transaction>) {
+  const { keyStore, preset } = config;
+  const { broker, system, log } = ports;
+  const store = lazy(async () => {
+    const opened = await ports.store();
+    if (config.mayCreate) await opened.migrate?.();
+    return opened;
+  });
+  const redis = lazy(async () => {
+    if (!ports.redis) throw invalid(`store "${keyStore}" needs redis: a connected client`);
+    return ports.redis();
+  });
+  /** Where the records are kept for good. With Redis alone there may be no database. */
+  const keys = lazy<KeyStore>(async () => (keyStore === 'redis' ? redis() : ((await ports.lightStore?.()) ?? store())));
+
+  const openRecords = async (): Promise<RecordStore<DedupRecord>> => {
+    if (typeof keyStore === 'object') return keyStore;
+    if (!['firestore', 'redis', 'two-tier'].includes(keyStore))
+      throw invalid(`store is "${keyStore}"; it must be firestore, redis, two-tier, or a record store`);
+    const { records } = await keys();
+    if (keyStore === 'redis') return records;
+    const truth = notingLongRuns(records, system.clock);
+    return keyStore === 'two-tier' ? twoTierRecordStore({ fast: (await redis()).done, truth, system, log }) : truth;
+  };
+
+  return {
+    config,
+    broker,
+    publisher: broker.publisher,
+    tasks: ports.tasks,
+    system,
+    log,
+    emulator: ports.emulator,
+    store,
+    redis,
+    /** The dedup records. @throws INVALID_SETTINGS */
+    records: lazy(async () => {
+      const records = await openRecords();
+      if (preset.checksStores) await checkStore(records, system);
+      return records;
+    }),
+    /** Also counts duplicates beside the records, for the console. A user's own record store has no place for that. */
+    meter: storedDuplicates({
+      keep: async (hour) => (typeof keyStore === 'object' ? undefined : (await keys()).duplicates(hour)),
+      system,
+      log,
+      meter: ports.meter,
+    }),
+    resources: createResources(config, ports),
+  };
+}

@@ -1,0 +1,14 @@
+import type { Environment } from '../shared/core/options.ts';
+import { otelMeter } from '../shared/otel.ts';
+import { configOf } from './config.ts';
+import { type LogLevel, lineLog } from './log.ts';
+import { type OpenRuntime, openRuntime } from './open.ts';
+import type { Deployable } from './settings.ts';
+
+/** The runtime of a function or of the App Engine app: it logs to standard output, and reports to OpenTelemetry. @throws INVALID_SETTINGS */
+export function openDeployable(deployable: Deployable, environment: Environment): OpenRuntime {
+  const config = configOf(deployable, environment);
+  const log = lineLog((line) => process.stdout.write(line), config.settings.LOG_LEVEL as LogLevel, config.projectId);
+  // Only dedup can do without Google's clients.
+  return openRuntime(config, { log, meter: otelMeter(), restIn: deployable === 'dedup' ? environment : undefined });
+}

@@ -1,0 +1,113 @@
+import type { PubSub } from '@google-cloud/pubsub';
+import { invalid, textOf } from '../shared/core/errors.ts';
+import { lazy } from '../shared/core/lazy.ts';
+import type { Environment } from '../shared/core/options.ts';
+import { system as machine, within } from '../shared/core/time.ts';
+import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
+import { restKeyStore } from '../shared/firestore/rest.ts';
+import { firestoreStore } from '../shared/firestore/store.ts';
+import { pubsubBroker, pubsubSettings } from '../shared/google/broker.ts';
+import { restOf } from '../shared/google/rest.ts';
+import { cloudTaskQueues } from '../shared/google/task-queues.ts';
+import { loadClient } from '../shared/packages.ts';
+import type { RedisClient } from '../shared/redis/client.ts';
+import { openRedis } from '../shared/redis/open.ts';
+import { checkRedis } from '../shared/redis/records.ts';
+import { redisStore } from '../shared/redis/store.ts';
+import type { Config } from './config.ts';
+import type { Ports } from './ports.ts';
+import { createRuntime } from './runtime.ts';
+
+export type Given = Pick<Ports<unknown>, 'log' | 'meter' | 'emulator'> & {
+  /** Clients that the caller closes. */
+  readonly pubsub?: PubSub | undefined;
+  readonly database?: (() => FirestoreClient) | undefined;
+  readonly redis?: RedisClient | undefined;
+  /** With it, calls go by REST where this environment allows: a dedup function then starts in half the time. */
+  readonly restIn?: Environment | undefined;
+};
+
+export type OpenRuntime = ReturnType<typeof openRuntime>;
+
+/** A runtime on Google's services, or on their emulators. Each client is loaded and created at its first use. */
+export function openRuntime(config: Config, given: Given) {
+  const { projectId, settings, emulators, preset } = config;
+  const { log, meter, emulator, restIn } = given;
+  const { COLLECTION_PREFIX: prefix, RELEASE_ACCOUNT: account } = settings;
+  // Timestamps are the emulator's; timeouts run in real time.
+  const system = emulator ? { ...machine, clock: { ...machine.clock, nowMs: () => emulator.time.nowMs() } } : machine;
+  const closers: (() => unknown)[] = [];
+
+  /** @throws INVALID_SETTINGS if the service does not answer in time */
+  const reach = (service: string, probe: Promise<unknown>) =>
+    within(machine.clock, Number(settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', service, probe).catch((error: unknown) => {
+      throw invalid(`${service} cannot be reached: ${textOf(error)}`);
+    });
+
+  const pubsub = lazy(async () => {
+    if (given.pubsub) return given.pubsub;
+    const { PubSub } = await loadClient('pubsub', () => import('@google-cloud/pubsub'));
+    const client = new PubSub(pubsubSettings(projectId, emulators.pubsub));
+    closers.push(() => client.close());
+    return client;
+  });
+
+  const store = async () => {
+    if (given.database) return firestoreStore(given.database(), system.clock, prefix);
+    const db = (await loadFirestore(settings.DEDUP_MODE === 'inbox'))(databaseOf(config));
+    const opened = firestoreStore(db, system.clock, prefix);
+    if (preset.checksStores) await reach('Firestore', opened.ready());
+    closers.push(() => closeFirestore(db));
+    return opened;
+  };
+
+  const lightStore = async () => {
+    const rest = restIn && settings.DEDUP_MODE !== 'inbox' && restOf('firestore', restIn);
+    if (!rest) return undefined;
+    const opened = restKeyStore(rest, databaseOf(config), system.clock, prefix);
+    await reach('Firestore', opened.records.get('ready'));
+    return opened;
+  };
+
+  const ownRedis = async () => {
+    const address = { url: settings.REDIS_URL, caFile: settings.REDIS_CA_FILE, isCluster: settings.REDIS_CLUSTER === 'on' };
+    const { client, connect } = await openRedis(address, log);
+    await reach('Redis', connect());
+    closers.push(() => client.destroy());
+    const policy = preset.checksStores ? await checkRedis(client, `${prefix}ptk:check:`) : undefined;
+    if (policy !== undefined && policy !== 'noeviction')
+      log.warn({ policy }, 'Redis evicts keys before their time when it is full: set maxmemory-policy to noeviction');
+    return client;
+  };
+  const redis = given.redis || settings.REDIS_URL ? async () => redisStore(given.redis ?? (await ownRedis()), prefix) : undefined;
+
+  const url = emulators.pubsub ? `http://${emulators.pubsub}` : 'https://pubsub.googleapis.com';
+  const tasks = cloudTaskQueues({ projectId, emulatorHost: emulators.tasks, system, ...(account && { publishing: { url, account } }) });
+  const broker = pubsubBroker({ projectId, client: pubsub, rest: restIn && restOf('pubsub', restIn), system: machine });
+  const close = async () => void (await Promise.all([tasks.close(), ...closers.map((closeClient) => closeClient())]));
+  return Object.assign(createRuntime(config, { store, lightStore, redis, broker, tasks, system, log, meter, emulator, close }), { pubsub });
+}
+
+/** @throws INVALID_SETTINGS */
+export function databaseOf({ projectId, settings, emulators, isLocal }: Config) {
+  // A test's records would end up among the users' records.
+  if (isLocal && !emulators.firestore)
+    throw invalid('Pub/Sub is an emulator and Firestore is not: set FIRESTORE_EMULATOR_HOST, or give connect firestore');
+  return { projectId, databaseId: settings.FIRESTORE_DATABASE, emulatorHost: emulators.firestore };
+}
+
+/** The project of a program that names none. An emulator accepts any project. @throws INVALID_SETTINGS */
+export async function findProject(environment: Environment, pubsub?: PubSub): Promise<string> {
+  const named = environment.GOOGLE_CLOUD_PROJECT?.trim() || environment.GCLOUD_PROJECT?.trim();
+  if (named) return named;
+  if (pubsub?.projectId && !pubsub.projectId.includes('{')) return pubsub.projectId;
+  if (environment.PUBSUB_EMULATOR_HOST) return 'local';
+  const client = pubsub ?? new (await import('@google-cloud/pubsub')).PubSub();
+  try {
+    return (await client.auth.getProjectId()) ?? '';
+  } catch (error) {
+    throw invalid(`no project is known: give connect projectId, or set GOOGLE_CLOUD_PROJECT (${textOf(error)})`);
+  } finally {
+    if (!pubsub) await client.close();
+  }
+}

@@ -1,0 +1,30 @@
+import type { Log, Meter, System } from '../shared/core/ports.ts';
+import type { Broker } from '../shared/google/broker.ts';
+import type { TaskQueues } from '../shared/google/task-queues.ts';
+import type { RedisStore } from '../shared/redis/store.ts';
+import type { KeyStore, Store } from '../shared/store/store.ts';
+
+/** The world outside a runtime. A store is asked for once, when the runtime first needs it. */
+export type Ports<Transaction> = {
+  readonly store: () => Promise<Store<Transaction>>;
+  /** The store's dedup records by a route that starts faster; `undefined` where there is none. */
+  readonly lightStore?: () => Promise<KeyStore | undefined>;
+  readonly redis?: (() => Promise<RedisStore>) | undefined;
+  readonly broker: Broker;
+  readonly tasks: TaskQueues;
+  readonly system: System;
+  readonly log: Log;
+  readonly meter?: Meter | undefined;
+  /** An emulator in this process. */
+  readonly emulator?: EmbeddedEmulator | undefined;
+  /** Closes the clients, after the runtime's last call. */
+  readonly close?: () => Promise<void>;
+};
+
+/** Which tasks of an emulator a release server takes. */
+export type ReleaseScope = { readonly queues: readonly string[]; readonly service: string; readonly standby: boolean };
+
+export type EmbeddedEmulator = {
+  readonly time: { nowMs(): number };
+  readonly tasks: { serveAppEngine(url: string, scope: ReleaseScope): void; leaveAppEngine(url: string): void };
+};

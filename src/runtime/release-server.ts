@@ -1,0 +1,76 @@
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { textOf } from '../shared/core/errors.ts';
+import type { Context } from './context.ts';
+import type { ReleaseScope } from './ports.ts';
+import type { TaskAnswer, TaskCall } from './task-calls.ts';
+
+/** Takes a request of Node's `http`, or of Express, which may have read the body already. */
+export type ReleaseListener = (request: IncomingMessage & { readonly body?: unknown }, response: ServerResponse) => Promise<void>;
+
+export function releaseListener(answer: (call: TaskCall) => Promise<TaskAnswer>): ReleaseListener {
+  const answerTo = async (request: Parameters<ReleaseListener>[0]): Promise<TaskAnswer> => {
+    if (request.method !== 'POST') return { status: 405, text: 'only POST is answered' };
+    const body = request.body ?? (await bodyOf(request));
+    return body === undefined ? { status: 413, text: 'no task is so large' } : answer({ headers: request.headers, body });
+  };
+  return async (request, response) => {
+    const { status, text = '' } = await answerTo(request);
+    response.writeHead(status, { 'content-type': 'text/plain' }).end(text);
+  };
+}
+
+/** Larger than any task. */
+const maxBodyBytes = 2_000_000;
+
+async function bodyOf(request: IncomingMessage): Promise<string | undefined> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > maxBodyBytes) return undefined;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks).toString();
+}
+
+const registerTimeoutMs = 10_000;
+
+export type ReleaseServer = { close(): Promise<void> };
+
+/** Releases delayed messages for an emulator, which has no App Engine. A server on standby takes only the tasks that no other server takes. */
+export async function serveReleases(
+  { config, emulator, log }: Pick<Context, 'config' | 'emulator' | 'log'>,
+  listener: ReleaseListener,
+  scope: ReleaseScope,
+): Promise<ReleaseServer> {
+  const server = createServer((request, response) => {
+    listener(request, response).catch((error: unknown) => {
+      log.warn({ reason: textOf(error) }, 'not released');
+      response.writeHead(500).end();
+    });
+  });
+  await new Promise<void>((resolve, reject) => server.once('error', reject).listen(0, '127.0.0.1', resolve));
+  if (scope.standby) server.unref();
+  const address = server.address();
+  const url = `http://127.0.0.1:${typeof address === 'object' && address ? address.port : 0}`;
+  const register = async (method: 'PUT' | 'DELETE'): Promise<void> => {
+    if (emulator) return method === 'PUT' ? emulator.tasks.serveAppEngine(url, scope) : emulator.tasks.leaveAppEngine(url);
+    const request = { method, body: JSON.stringify({ url, ...scope }), signal: AbortSignal.timeout(registerTimeoutMs) };
+    const response = await fetch(`http://${config.emulators.tasks}/app-engine`, request);
+    if (!response.ok) throw new Error(`it answered ${response.status}`);
+  };
+  await register('PUT').catch((error: unknown) =>
+    // A process on standby may never meet a delayed message.
+    log[scope.standby ? 'debug' : 'warn'](
+      { reason: textOf(error) },
+      'the emulator of Cloud Tasks was not told who releases delayed messages; start it with the URL of an app that does',
+    ),
+  );
+  return {
+    async close() {
+      await register('DELETE').catch(() => {});
+      server.closeAllConnections();
+      await new Promise((resolve) => server.close(resolve));
+    },
+  };
+}

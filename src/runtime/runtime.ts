@@ -1,0 +1,86 @@
+import { ToolkitError } from '../shared/core/errors.ts';
+import { createBackground } from './background.ts';
+import type { Config } from './config.ts';
+import { type ConsumerConfig, createConsumer, type Sink } from './consumer.ts';
+import { createContext } from './context.ts';
+import { createDelayParts } from './delays.ts';
+import { createOperations } from './operations.ts';
+import type { Ports } from './ports.ts';
+import { createPublishing } from './publisher.ts';
+import { createReadiness } from './readiness.ts';
+import { type RunningSubscription, type SubscriptionConfig, subscribe } from './subscribe.ts';
+
+export type Runtime<Transaction = unknown> = ReturnType<typeof createRuntime<Transaction>>;
+
+/** Assembles the product from a configuration and its ports. Nothing is opened or sent before the first call. */
+export function createRuntime<Transaction>(config: Config, ports: Ports<Transaction>) {
+  const context = createContext(config, ports);
+  const { store, records, system, log } = context;
+  const delays = createDelayParts(context);
+  const background = createBackground(context, delays);
+  const publishing = createPublishing(context, background.start, delays.transactional);
+  const { streamCommands, redeliver, redrive } = createOperations(context);
+  const subscriptions = new Set<RunningSubscription>();
+  const inFlight = new Set<Promise<unknown>>();
+  let isClosed = false;
+  let closing: Promise<void> | undefined;
+
+  /** Makes a call that `close` waits for. @throws SERVICE_UNAVAILABLE after `close` */
+  const whileOpen = async <T>(call: () => Promise<T>): Promise<T> => {
+    if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
+    const work = call();
+    inFlight.add(work);
+    try {
+      return await work;
+    } finally {
+      inFlight.delete(work);
+    }
+  };
+
+  const shutDown = async (): Promise<void> => {
+    // Handlers may publish until they are done.
+    await Promise.all([...subscriptions].map((subscription) => subscription.close()));
+    isClosed = true;
+    await Promise.allSettled(inFlight);
+    // The background work may be opening the delays, so they close after it.
+    await Promise.all([context.meter.close(), publishing.close(), background.stop().then(delays.close)]);
+    await ports.close?.();
+  };
+
+  const probes = [async () => (await store.opened())?.ready(), async () => (await records.opened())?.get('ready')];
+  return {
+    ...context,
+    streamCommands,
+    redeliver,
+    redrive,
+    delays,
+    whileOpen,
+    subscriptions: subscriptions as ReadonlySet<RunningSubscription>,
+    relayOnce: background.relayOnce,
+    startBackground: background.start,
+    runBackground: background.run,
+    /** Whether the stores that this runtime has opened answer. */
+    isReady: createReadiness(probes, system.clock, log),
+    publish: (...call: Parameters<typeof publishing.publish>) => whileOpen(() => publishing.publish(...call)),
+    /** The layers in front of a sink, for a transport of the caller's. */
+    consumer: (consumer: ConsumerConfig, sink: Sink) => createConsumer(context, consumer, sink),
+    /** Pulls a subscription until it is closed. */
+    subscribe: (subscription: SubscriptionConfig, sink: Sink) =>
+      whileOpen(async () => {
+        delays.standBy();
+        const running = await subscribe(context, subscription, sink, background.start);
+        subscriptions.add(running);
+        return {
+          async close() {
+            await running.close();
+            subscriptions.delete(running);
+          },
+        };
+      }),
+    /** Ends the subscriptions, then the calls in flight, then the background work, then the clients. */
+    close() {
+      closing ??= shutDown();
+      return closing;
+    },
+  };
+}

@@ -1,0 +1,147 @@
+import { textOf } from '../shared/core/errors.ts';
+import type { OutgoingMessage } from '../shared/core/message.ts';
+import { readOptions } from '../shared/core/options.ts';
+import { dedupOptions } from '../shared/dedup/options.ts';
+import type { Reconcile } from '../shared/dedup/run.ts';
+import { createDelay } from '../shared/delay/on-message.ts';
+import { createLateness } from '../shared/delay/status.ts';
+import { fifoOptions } from '../shared/fifo/options.ts';
+import { codeOf, grpcCode } from '../shared/google/grpc.ts';
+import { readingOfSettings } from '../shared/keys/keys.ts';
+import { createPush } from '../shared/transports/push.ts';
+import { checkedFifoSubscription, checkedSubscription } from '../shared/transports/subscription.ts';
+import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consumer.ts';
+import { deadLettersOf } from './dead-letters.ts';
+import type { Runtime } from './runtime.ts';
+import { doubtAbout } from './settings.ts';
+
+/** A deployed function without its HTTP glue. */
+export type PushService = {
+  readonly push: ReturnType<typeof createPush>;
+  /** By the paths that a schedule posts to. */
+  readonly commands?: Readonly<Record<string, () => Promise<object>>>;
+  readonly isReady?: () => Promise<boolean>;
+};
+
+export type LoadedSink = { readonly handle: Sink; readonly reconcile?: Reconcile | undefined };
+
+/** Runs the sink once per message. With a topic as sink, a sequence number whose message ends here is passed on as a tombstone. */
+export async function dedupService<Transaction>(runtime: Runtime<Transaction>, sink: LoadedSink): Promise<PushService> {
+  const topic = sinkTopicOf(runtime);
+  const consumer = await checkedConsumer(runtime, sink);
+  const tombstones = topic && { tombstones: async (message: OutgoingMessage) => void (await runtime.publisher.publish(topic, [message])) };
+  return pushService(runtime, await runtime.consumer({ ...consumer, lease: { ...consumer.lease, ...tombstones } }, sink.handle));
+}
+
+/** Runs the sink in order and once. `/relay` publishes what dead publishers left, and `/sweep` runs the parked messages of dead processes. */
+export async function fifoService<Transaction>(runtime: Runtime<Transaction>, sink: LoadedSink): Promise<PushService> {
+  const { config, publisher, log } = runtime;
+  const { settings } = config;
+  const onPoison = {
+    block: 'block',
+    'dead-letter': 'deadLetter',
+    divert: { divert: { publisher, topic: settings.FIFO_LANE_TOPIC } },
+  } as const;
+  const fifo = {
+    options: readOptions(fifoOptions, {}, config.tuning),
+    early: settings.FIFO_EARLY === 'nack' ? 'nack' : 'park',
+    onPoison: onPoison[settings.FIFO_ON_POISON as keyof typeof onPoison],
+    onNewEpoch: settings.FIFO_ON_NEW_EPOCH === 'follow' ? 'follow' : 'block',
+    startAt: settings.FIFO_START_AT === 'first-seen' ? 'firstSeen' : Number(settings.FIFO_START_AT),
+    onMissing: settings.FIFO_ON_GAP === 'skip' ? 'skip' : 'report',
+  } satisfies FifoConfig;
+  const subscription = pushSubscriptionOf(runtime);
+  if (subscription) await checkedFifoSubscription(subscription, { early: fifo.early, leaseMs: fifo.options.leaseMs, log });
+  const consumer = await checkedConsumer(runtime, sink);
+  const relay = await runtime.relayOnce();
+  const handle = await runtime.consumer({ ...consumer, fifo }, sink.handle);
+  return { ...pushService(runtime, handle), commands: { '/relay': relay, ...(handle.sweep && { '/sweep': handle.sweep }) } };
+}
+
+/** Turns messages with a due time into tasks. */
+export async function delayService<Transaction>(runtime: Runtime<Transaction>): Promise<PushService> {
+  const { DELAY_LEDGER, DELAY_MODE } = runtime.config.settings;
+  const [parts] = await Promise.all([runtime.delays.services(), runtime.tasks.load()]);
+  const topicOf = topicsOf(runtime);
+  // Only for its warnings. Where no variable names the subscription, the first message does.
+  void topicOf(pushSubscriptionOf(runtime)?.name ?? '');
+  const handlerless = DELAY_MODE === 'handler-less';
+  // A handler-less function keeps the store out of a message's path, so a message that waits here may be published twice.
+  const store = !handlerless && { store: (await runtime.store()).records };
+  return pushService(runtime, createDelay({ ...parts, ...store, ledgerAll: DELAY_LEDGER === 'all', handlerless, topicOf }));
+}
+
+/** Publishes delayed messages when their tasks are due, and counts how late. */
+export async function releaseService<Transaction>(runtime: Runtime<Transaction>) {
+  const { delays, broker, tasks, system, log, isReady } = runtime;
+  const [{ lateness: store }] = await Promise.all([delays.services(), tasks.load(), broker.load()]);
+  const lateness = createLateness({ store, system, log });
+  const warmUp = () => Promise.all([tasks.warmUp(), broker.warmUp()]);
+  return { ...(await delays.taskCalls({ onPublished: lateness.add })), warmUp, isReady, flush: lateness.close };
+}
+
+/** The consumer that the variables describe. @throws INVALID_SETTINGS if its subscription does not fit */
+async function checkedConsumer<Transaction>(runtime: Runtime<Transaction>, { reconcile }: LoadedSink): Promise<ConsumerConfig> {
+  const { config, log } = runtime;
+  const { CONSUMER: name, DEDUP_MODE: mode, DEDUP_MISSING_KEY, DEDUP_ON_OUTAGE, DEDUP_EFFECTS } = config.settings;
+  const dedup = readOptions(dedupOptions, {}, config.tuning);
+  const keys = readingOfSettings(config.settings);
+  const doubt = doubtAbout(config.settings);
+  if (doubt) log.warn({ consumer: name }, doubt);
+  const subscription = pushSubscriptionOf(runtime);
+  if (subscription && mode !== 'off') await checkedSubscription(subscription, { options: dedup, log });
+  // Every message will need the client, and the first one would wait for it under its lease.
+  if (sinkTopicOf(runtime)) await runtime.broker.load();
+  const lease = {
+    shadow: mode === 'shadow',
+    onMissingKey: DEDUP_MISSING_KEY === 'run' ? 'run' : 'deadLetter',
+    onOutage: DEDUP_ON_OUTAGE === 'open' ? 'open' : 'closed',
+    effects: DEDUP_EFFECTS === 'external' ? 'external' : 'internal',
+    ...(reconcile && { reconcile }),
+  } as const;
+  return { name, mode: mode === 'inbox' || mode === 'off' ? mode : 'lease', dedup, keys, lease };
+}
+
+type Shared = Pick<Runtime, 'config' | 'broker' | 'publisher' | 'resources' | 'system' | 'log' | 'isReady'>;
+
+const sinkTopicOf = ({ config }: Shared): string | undefined => /^topic:(.+)$/s.exec(config.settings.SINK)?.[1];
+
+/** The subscription that pushes here, if a variable names it. */
+function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared) {
+  const { SUBSCRIPTION: name } = settings;
+  return name === '' ? undefined : broker.subscription(name.includes('/') ? name : `projects/${projectId}/subscriptions/${name}`);
+}
+
+function pushService(runtime: Shared, handle: Consumer): PushService {
+  const { system, log, isReady } = runtime;
+  const deadLetters = deadLettersOf(runtime);
+  const strays = deadLetters.topic === undefined ? undefined : deadLetters;
+  return { push: createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name }), isReady };
+}
+
+/** A warning and no error: with a filter such a topic works. */
+const isFinalToo =
+  'FINAL_TOPIC is the topic of SUBSCRIPTION, which pushes here: without a filter its consumers get a delayed message at once, and drop it when it is due';
+
+/** Looks up the topic of a subscription, once for each. A subscription that may not be read has none. */
+function topicsOf({ config, broker, log }: Shared): (subscription: string) => Promise<string | undefined> {
+  const known = new Map<string, Promise<string | undefined>>();
+  const read = async (subscription: string) => {
+    try {
+      const [{ topic }] = await broker.subscription(subscription).getMetadata();
+      if (topic === config.delays.finalTopic) log.warn({ subscription, topic }, isFinalToo);
+      return topic ?? undefined;
+    } catch (error) {
+      const reason = textOf(error);
+      log.warn({ subscription, reason }, 'subscription not read, so whether a message is already where it is to go is not known');
+      if (codeOf(error) !== grpcCode.permissionDenied) known.delete(subscription);
+      return undefined;
+    }
+  };
+  return async (subscription) => {
+    if (subscription === '') return undefined;
+    const topic = known.get(subscription) ?? read(subscription);
+    known.set(subscription, topic);
+    return topic;
+  };
+}

@@ -1,0 +1,86 @@
+import { nack, type VerdictHandler } from '../shared/core/delivery.ts';
+import { invalid } from '../shared/core/errors.ts';
+import type { Options } from '../shared/core/options.ts';
+import { dedupOptions } from '../shared/dedup/options.ts';
+import { type pullOptions, startPull } from '../shared/transports/pull.ts';
+import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
+import { type Consumer, type ConsumerConfig, createConsumer, type Sink } from './consumer.ts';
+import type { Context } from './context.ts';
+import { deadLettersOf, noTopic } from './dead-letters.ts';
+import type { KnownSubscription } from './resources.ts';
+
+export type SubscriptionConfig = {
+  readonly name: string;
+  /** The topic that the subscription must belong to. */
+  readonly topic: string | undefined;
+  readonly consumer: ConsumerConfig;
+  readonly pull: Partial<Options<typeof pullOptions>>;
+};
+
+export type RunningSubscription = Pick<Consumer, 'sweep'> & { readonly name: string; readonly consumer: string; close(): Promise<void> };
+
+/**
+ * Checks a subscription, and pulls its messages into a consumer.
+ * @param startBackground starts the relay, which publishes what handlers send
+ * @throws NOT_FOUND, INVALID_SETTINGS
+ */
+export async function subscribe<Transaction>(
+  context: Context<Transaction>,
+  { name, topic, consumer, pull: options }: SubscriptionConfig,
+  sink: Sink,
+  startBackground: () => Promise<void>,
+): Promise<RunningSubscription> {
+  const { broker, resources, log, meter } = context;
+  const known = await resources.subscription(name, topic);
+  const deadLetters = deadLettersOf(context, known?.deadLetterTopic);
+  if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
+  const dedup = { ...lifetimesFor(known), ...consumer.dedup };
+  if (known) checkFits(context, name, known.facts, dedup);
+  const layers = await createConsumer(context, { ...consumer, dedup }, sink, deadLetters);
+  await startBackground();
+  const sweeping = layers.sweep && { sweep: layers.sweep };
+  const handle = deadLetters.refuses ? Object.assign(keepingDeadLetters(context, layers), sweeping) : layers;
+  // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
+  const pull = startPull({ ...(await broker.pull(name)), handle, deadLetters, log, meter, options });
+  return { name, consumer: consumer.name, ...sweeping, close: () => pull.close() };
+}
+
+const defaults = { leaseMs: dedupOptions.leaseMs.default, ttlSeconds: dedupOptions.ttlSeconds.default };
+/** For so long a dead letter is retained, and may be sent again. */
+const deadLetterSeconds = 2_678_400;
+
+/** The lease covers the ack deadline, and a record outlives every delivery of its message. */
+function lifetimesFor(known: KnownSubscription | undefined): typeof defaults {
+  if (!known) return defaults;
+  const { ackDeadlineSeconds, retentionSeconds, topicRetentionSeconds = 0 } = known.facts;
+  const withDeadLetters = known.deadLetterTopic === undefined ? 0 : retentionSeconds + deadLetterSeconds;
+  const ttlSeconds = Math.max(defaults.ttlSeconds, retentionSeconds, topicRetentionSeconds, withDeadLetters);
+  return {
+    leaseMs: Math.max(defaults.leaseMs, ackDeadlineSeconds * 1_000),
+    ttlSeconds: Math.min(Math.ceil(ttlSeconds), dedupOptions.ttlSeconds.max),
+  };
+}
+
+/** @throws INVALID_SETTINGS with every reason why messages would be lost, duplicated or stuck */
+function checkFits({ log, config }: Pick<Context, 'log' | 'config'>, name: string, facts: SubscriptionFacts, rules: typeof defaults): void {
+  const findings = [...checkSubscription(facts, rules), ...checkFifoSubscription(facts, { early: 'park', leaseMs: rules.leaseMs })];
+  const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));
+  if (refused.length > 0) throw invalid(`subscription ${name} does not fit: ${refused.join('; and ')}`);
+  if (!config.isLocal) for (const { text } of findings) log.warn({ subscription: name, reason: text }, 'subscription does not fit');
+}
+
+/** The back-off of a dead letter that has no topic to go to: it would otherwise be redelivered at once. */
+const keptMs = 60_000;
+
+const keepingDeadLetters =
+  ({ log }: Pick<Context, 'log'>, handle: VerdictHandler): VerdictHandler =>
+  async (message, context) => {
+    const verdict = await handle(message, context);
+    if (verdict.kind !== 'deadLetter') return verdict;
+    const { reason, detail } = verdict;
+    log.error(
+      { messageId: message.messageId, reason, detail },
+      `message kept on its subscription: it can never be handled, and ${noTopic}`,
+    );
+    return nack('failed', keptMs);
+  };

@@ -1,0 +1,69 @@
+import type { PubSub } from '@google-cloud/pubsub';
+import type { Publisher, System } from '../core/ports.ts';
+import type { PulledSubscription, ReadSubscription } from '../transports/pubsub-client.ts';
+import { keepalive, untilConnected, withoutChannelz } from './grpc.ts';
+import { publisherOver } from './pubsub.ts';
+import { publisherClientOf } from './pubsub-internals.ts';
+import { restPublisher, restSubscription } from './pubsub-rest.ts';
+import type { Rest } from './rest.ts';
+
+export type RetryPolicy = { readonly [Limit in 'minimumBackoff' | 'maximumBackoff']: { readonly seconds: number } };
+
+/** Topics and subscriptions. Apart from `publisher`, calls fail with the gRPC status of the service. */
+export interface Broker {
+  readonly publisher: Publisher;
+  getTopic(name: string): Promise<unknown>;
+  createTopic(name: string): Promise<unknown>;
+  subscription(name: string): ReadSubscription;
+  createSubscription(topic: string, name: string, retryPolicy: RetryPolicy | undefined): Promise<unknown>;
+  /** A new streaming pull, and the clock by which it stamps the deliveries that it receives. */
+  pull(name: string): Promise<{ readonly subscription: PulledSubscription; readonly system: System }>;
+  /** Loads the code that the first publish would wait for. */
+  load(): Promise<unknown>;
+  /** Opens the connection that the first publish would wait for. */
+  warmUp(): Promise<unknown>;
+}
+
+/** Options of a `PubSub` client. By itself the client finds an emulator only in `process.env`. */
+export const pubsubSettings = (projectId: string, emulatorHost: string | undefined) => ({
+  projectId,
+  ...keepalive,
+  ...withoutChannelz,
+  ...(emulatorHost && { apiEndpoint: emulatorHost, emulatorMode: true }),
+});
+
+export type PubsubBrokerParts = {
+  readonly projectId: string;
+  /** Called at each use. Many functions publish nothing but a rare dead letter, and never load the client. */
+  readonly client: () => Promise<PubSub>;
+  /** Publishes and reads subscriptions without the client, where that is possible. */
+  readonly rest?: Rest | undefined;
+  /** The machine's, whatever time an emulator keeps. */
+  readonly system: System;
+};
+
+export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerParts): Broker {
+  // A short topic name is in the project of the client, which a user may have brought.
+  let pubsub: PubSub | undefined;
+  const publishing = async () => {
+    pubsub = await client();
+    if (!pubsub.isOpen) throw new Error('the Pub/Sub client is closed');
+    return publisherClientOf(pubsub);
+  };
+  const byClient = publisherOver(() => pubsub?.projectId ?? projectId, publishing);
+  return {
+    publisher: rest ? restPublisher(rest, projectId, byClient) : byClient,
+    getTopic: async (name) => (await client()).topic(name).getMetadata(),
+    createTopic: async (name) => (await client()).createTopic(name),
+    subscription: (name) =>
+      // A URL would change % and + in a name.
+      rest && !/[%+]/.test(name)
+        ? restSubscription(rest, name)
+        : { name, getMetadata: async () => (await client()).subscription(name).getMetadata() },
+    createSubscription: async (topic, name, retryPolicy) =>
+      (await client()).createSubscription(topic, name, retryPolicy && { retryPolicy }),
+    pull: async (name) => ({ subscription: (await client()).subscription(name), system }),
+    load: async () => rest ?? client(),
+    warmUp: async () => untilConnected(await publishing(), system.clock),
+  };
+}

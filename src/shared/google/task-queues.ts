@@ -1,0 +1,47 @@
+import { lazy } from '../core/lazy.ts';
+import type { Scheduler, System } from '../core/ports.ts';
+import type { ReleaseTarget } from '../delay/tasks.ts';
+import { loadClient } from '../packages.ts';
+import { untilConnected, withoutChannelz } from './grpc.ts';
+import { type CloudTasksParts, cloudTasksScheduler, type TasksClient, tasksSettings } from './tasks.ts';
+
+/** The queues that hold delayed messages. `getQueue` and `createQueue` fail with the gRPC status of the service. */
+export interface TaskQueues {
+  /** Creates tasks that call this release. */
+  schedulerFor(release: ReleaseTarget): Scheduler;
+  getQueue(name: string): Promise<unknown>;
+  createQueue(parent: string, name: string): Promise<unknown>;
+  /** Loads the code that the first call would wait for. */
+  load(): Promise<unknown>;
+  /** Opens the connection that the first call would wait for. */
+  warmUp(): Promise<unknown>;
+}
+
+export type CloudTaskQueuesParts = Pick<CloudTasksParts, 'publishing'> & {
+  readonly projectId: string;
+  readonly emulatorHost: string | undefined;
+  readonly system: System;
+};
+
+/** Cloud Tasks, whose client is loaded at the first call. */
+export function cloudTaskQueues({ projectId, emulatorHost, ...parts }: CloudTaskQueuesParts): TaskQueues & { close(): Promise<void> } {
+  const loaded = lazy(async () => {
+    const installed = async () => ({ ...(await import('@google-cloud/tasks')), grpc: await import('@grpc/grpc-js') });
+    const { CloudTasksClient, grpc } = await loadClient('tasks', installed);
+    return new CloudTasksClient({ ...withoutChannelz, ...tasksSettings(projectId, emulatorHost, grpc) });
+  });
+  const client: TasksClient = {
+    createTask: async (request, options) => (await loaded()).createTask(request, options),
+    getTask: async (request, options) => (await loaded()).getTask(request, options),
+    deleteTask: async (request, options) => (await loaded()).deleteTask(request, options),
+    getQueue: async (request, options) => (await loaded()).getQueue(request, options),
+  };
+  return {
+    schedulerFor: (release) => cloudTasksScheduler({ ...parts, client, release }),
+    getQueue: (name) => client.getQueue({ name }, {}),
+    createQueue: async (parent, name) => (await loaded()).createQueue({ parent, queue: { name } }),
+    load: loaded,
+    warmUp: async () => untilConnected(await loaded(), parts.system.clock),
+    close: async () => (await loaded.opened())?.close(),
+  };
+}
