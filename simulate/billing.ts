@@ -1,16 +1,18 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
-import { attribute } from '../src/shared/core/message.ts';
+import type { Context } from '../src/shared/core/delivery.ts';
+import { attribute, type Message } from '../src/shared/core/message.ts';
 import { pause } from '../src/shared/core/time.ts';
-import type { Machine } from './machine.ts';
 import { type Bill, bookOf, type Run } from './outcome.ts';
-import type { ProgramParts } from './process.ts';
+import type { Host } from './ports.ts';
 import type { World } from './world.ts';
+
+export type Handle = (message: Pick<Message, 'attributes'>, context: Context & { readonly transaction?: Transaction }) => Promise<void>;
 
 /** A message that is never given up takes so many processes down; then the run may end. */
 const mostDeaths = 15;
 
 /** The user's handler in one process. It takes its time, fails, hangs, and its process is stopped just before or after its effect. */
-export function billingOn(world: World, machine: Machine, place: number): ProgramParts['handle'] {
+export function billingOn(world: World, { machine, firestore: db }: Host, place: number): Handle {
   const { plan, seen, sinceMs, isTroubled, strike, tell } = world;
   const { clock } = machine.system;
   const dice = world.diceOf(`handler of ${machine.name}`);
@@ -42,7 +44,7 @@ export function billingOn(world: World, machine: Machine, place: number): Progra
     return true;
   };
 
-  return async (message, { transaction, signal, fence }, db) => {
+  return async (message, { transaction, signal, fence }) => {
     const { [attribute.key]: key = '', [attribute.stream]: stream, [attribute.sequence]: seq = '0' } = message.attributes;
     const bill = { key, seq: Number(seq), round: 0, ...(stream !== undefined && { stream, round: world.cursorOf(stream)?.round ?? 0 }) };
     const run: Run = { ...bill, beganAtMs: sinceMs(), machine, fence: signal.aborted ? undefined : fence };

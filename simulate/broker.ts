@@ -1,20 +1,25 @@
 import { basename } from 'node:path';
-import { nack, type Verdict, type VerdictHandler } from '../src/shared/core/delivery.ts';
 import { attribute, type Message, type OutgoingMessage } from '../src/shared/core/message.ts';
-import type { DeadLetters, Publisher } from '../src/shared/core/ports.ts';
+import type { Publisher } from '../src/shared/core/ports.ts';
+import type { SubscriptionMetadata } from '../src/shared/transports/pubsub-client.ts';
 import type { Dice } from './chance.ts';
 import type { Machine } from './machine.ts';
 import type { VirtualTime } from './time.ts';
 
-/** What takes the messages of a subscription: one of several processes with the same program. */
-export type Worker = { readonly machine: Machine; readonly handle: VerdictHandler; readonly deadLetters: DeadLetters };
+/** A streaming pull or a push endpoint on one machine. */
+export type Receiver = {
+  readonly machine: Machine;
+  /** For how long a pull extends the ack deadline of a delivery. */
+  readonly extendsForMs?: number;
+  receive(message: Message, answer: (kind: 'ack' | 'nack', reason: string | undefined) => void): void;
+};
 
 export type BrokerTrouble = {
   /** Of a message: that it is delivered twice at the same time. */
   readonly duplicate: number;
   /** Of a delivery: that it comes seconds later than others. */
   readonly detour: number;
-  /** Of an ack: that it does not reach the broker. */
+  /** Of an ack, a nack or an extension of the ack deadline: that it does not reach the broker. */
   readonly lostAck: number;
 };
 
@@ -22,22 +27,32 @@ export type BrokerParts = {
   readonly time: VirtualTime;
   readonly dice: Dice;
   readonly trouble: () => BrokerTrouble;
+  /** During an outage no ack deadline is extended. */
+  readonly isDown: () => boolean;
   /** Told of each ack that reaches the broker. */
-  readonly onAck: (subscription: string, key: string, reason: Verdict['reason']) => void;
+  readonly onAck: (subscription: string, key: string, reason: string | undefined) => void;
   readonly tell: (text: () => string) => void;
 };
 
-export type Subscription = { readonly topic: string; readonly name: string; readonly workers: () => readonly Worker[] };
+export type Subscription = {
+  readonly topic: string;
+  readonly name: string;
+  readonly isPush: boolean;
+  /** A delivery that is neither answered nor extended within this time is repeated. */
+  readonly ackDeadlineMs: number;
+  readonly filter?: (attributes: OutgoingMessage['attributes']) => boolean;
+};
 
-/** A subscription's deadline: whoever gives no answer until then loses the delivery. */
-const ackDeadlineMs = 60_000;
-
-/** After so many deliveries a message that is given back waits longer. */
+/** After so many deliveries a nacked message has a longer back-off. */
 const quickAttempts = 6;
+const longestBackOffMs = 60_000;
 
 export type Broker = {
   readonly publisher: Publisher;
   subscribe(subscription: Subscription): void;
+  metadataOf(subscription: string): SubscriptionMetadata;
+  /** Delivers a subscription's messages to this receiver too, while its machine is alive. @returns detaches the receiver */
+  attach(subscription: string, receiver: Receiver): () => void;
   /** Has a subscription deliver everything again. */
   seek(subscription: string): void;
   keyOf(stream: string, seq: number): string;
@@ -46,24 +61,15 @@ export type Broker = {
 
 type Published = { readonly topic: string; readonly outgoing: OutgoingMessage; readonly messageId: string; readonly publishTimeMs: number };
 
-/** As a transport does it: a dead letter is published before its delivery is acked. */
-async function verdictOf({ handle, deadLetters }: Worker, message: Message): Promise<Verdict> {
-  const verdict = await handle(message, { signal: new AbortController().signal });
-  if (verdict.kind !== 'deadLetter') return verdict;
-  return deadLetters.publish(message, verdict).then(
-    () => verdict,
-    () => nack('failed'),
-  );
-}
-
 /** Topics and subscriptions that deliver at least once, in any order. */
-export function createBroker({ time, dice, trouble, onAck, tell }: BrokerParts): Broker {
+export function createBroker({ time, dice, trouble, isDown, onAck, tell }: BrokerParts): Broker {
   const subscriptions: Subscription[] = [];
   const log: Published[] = [];
+  let attached: { readonly subscription: string; readonly receiver: Receiver }[] = [];
   let waiting = 0;
 
   const take = (subscription: Subscription, { topic, outgoing, messageId, publishTimeMs }: Published) => {
-    if (topic !== subscription.topic) return;
+    if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false) return;
     const key = outgoing.attributes[attribute.key] ?? '';
     let isOver = false;
     let attempts = 0;
@@ -71,26 +77,40 @@ export function createBroker({ time, dice, trouble, onAck, tell }: BrokerParts):
     const deliver = (afterMs: number) =>
       void time.at(time.nowMs() + afterMs, () => {
         if (isOver) return;
-        const alive = subscription.workers().filter(({ machine }) => machine.isAlive());
-        const worker = alive[dice.below(alive.length)];
-        if (!worker) return deliver(1_000);
+        const alive = attached.filter((one) => one.subscription === subscription.name && one.receiver.machine.isAlive());
+        const receiver = alive[dice.below(alive.length)]?.receiver;
+        if (!receiver) return deliver(1_000);
+        const { machine, extendsForMs = 0 } = receiver;
         attempts += 1;
         const about = { deliveryAttempt: attempts, subscription: subscription.name, messageId, publishTimeMs };
         const message: Message = { ...about, data: outgoing.data, attributes: { ...outgoing.attributes }, orderingKey: '' };
-        const cancel = time.at(time.nowMs() + ackDeadlineMs, () => deliver(0));
-        const answered = (verdict: Verdict) => {
-          if (!worker.machine.isAlive()) return;
-          tell(() => `${worker.machine.name}: ${key} from ${basename(subscription.name)} ends with ${verdict.kind} (${verdict.reason})`);
-          if (dice.strikes('ack lost', trouble().lostAck)) return;
+        const extendedUntilMs = time.nowMs() + extendsForMs;
+        let isExpired = false;
+        const atDeadline = () => {
+          const isExtending = time.nowMs() < extendedUntilMs && machine.isRunning() && !isDown();
+          isExpired = !isExtending || dice.strikes('extension lost', trouble().lostAck);
+          if (isExpired) redeliver();
+          else cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
+        };
+        let cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
+        const answer: Parameters<Receiver['receive']>[1] = (kind, reason) => {
+          if (!machine.isAlive()) return;
+          tell(() => `${machine.name}: ${key} from ${basename(subscription.name)} ends with ${kind} (${reason})`);
           cancel();
-          if (verdict.kind === 'nack') return deliver(100 + dice.below(attempts > quickAttempts ? ackDeadlineMs : 5_000));
+          // Without its answer a delivery is no longer extended either.
+          const isLost = dice.strikes('ack lost', trouble().lostAck);
+          if (isLost && !isExpired) time.at(time.nowMs() + subscription.ackDeadlineMs, redeliver);
+          if (isLost) return;
+          // An expired delivery has been repeated already. Its ack may still count.
+          if (kind === 'nack') return isExpired ? undefined : redeliver();
           if (isOver) return;
           isOver = true;
           waiting -= 1;
-          onAck(subscription.name, key, verdict.reason);
+          onAck(subscription.name, key, reason);
         };
-        worker.machine.here(() => void verdictOf(worker, message).then(answered));
+        machine.here(() => receiver.receive(message, answer));
       });
+    const redeliver = () => deliver(100 + dice.below(attempts > quickAttempts ? longestBackOffMs : 5_000));
     const onItsWay = () => (dice.strikes('detour', trouble().detour) ? dice.below(20_000) : dice.below(50));
     deliver(onItsWay());
     if (dice.strikes('duplicate', trouble().duplicate)) deliver(onItsWay());
@@ -115,6 +135,23 @@ export function createBroker({ time, dice, trouble, onAck, tell }: BrokerParts):
         .map(({ outgoing }) => outgoing.attributes)
         .find((one) => one[attribute.stream] === stream && one[attribute.sequence] === String(seq))?.[attribute.key] ?? '',
     subscribe: (subscription) => void subscriptions.push(subscription),
+    metadataOf(name) {
+      const found = subscriptions.find((subscription) => subscription.name === name);
+      if (!found) throw Object.assign(new Error(`5 NOT_FOUND: ${name}`), { code: 5 });
+      return {
+        topic: found.topic,
+        ackDeadlineSeconds: found.ackDeadlineMs / 1_000,
+        retryPolicy: { minimumBackoff: { nanos: 100e6 }, maximumBackoff: { seconds: longestBackOffMs / 1_000 } },
+        pushConfig: found.isPush ? { pushEndpoint: 'https://function.invalid' } : {},
+      };
+    },
+    attach(subscription, receiver) {
+      const added = { subscription, receiver };
+      attached = [...attached.filter((one) => one.receiver.machine.isAlive()), added];
+      return () => {
+        attached = attached.filter((one) => one !== added);
+      };
+    },
     waiting: () => waiting,
   };
 }

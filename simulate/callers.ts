@@ -1,7 +1,8 @@
 import type { Outgoing } from '../src/runtime/message.ts';
 import { createPublisher } from '../src/shared/core/publishing.ts';
 import { type Act, minute, type Sent, startMs } from './plan.ts';
-import { type Program, topics } from './process.ts';
+import type { Program } from './process.ts';
+import { topics } from './shop.ts';
 import type { World } from './world.ts';
 
 /** Has the shop's processes publish, cancel and move messages, each at its instant of the plan. */
@@ -30,14 +31,15 @@ async function publish(world: World, sent: Sent): Promise<void> {
   const text = `order ${key}`;
   const due = dueMs === undefined ? {} : { deliverAt: new Date(startMs + dueMs) };
   let tries = 0;
-  await untilDone(world, `publisher of ${key}`, async ({ machine, publish: publishAll, firestore }) => {
+  await untilDone(world, `publisher of ${key}`, async ({ machine, toolkit, publish: publishDirectly }) => {
     const { system } = machine;
+    const { firestore } = toolkit;
     tries += 1;
     // A tracer gives each try attributes of its own, which 0.1.0 took for another message.
     const traced = !plan.setup.mixesVersions && dueMs === undefined && { attributes: { span: system.randomId() } };
-    const outgoing: Outgoing = { key, data: Buffer.from(text), ...due, ...traced, ...(stream !== undefined && { stream }) };
+    const outgoing: Outgoing = { key, text, ...due, ...traced, ...(stream !== undefined && { stream }) };
     tell(() => `${machine.name}: publishes ${key}`);
-    if (way === 'direct') return publishAll('orders', [outgoing], undefined);
+    if (way === 'direct') return publishDirectly(outgoing);
     if (way === 'function') {
       const publisher = machine.reach(services.publisher, 'SERVICE_UNAVAILABLE');
       return createPublisher({ publisher, topic: topics.delayed, system })({ key, data: text, deliverAtMs: startMs + (dueMs ?? 0) });
@@ -47,7 +49,7 @@ async function publish(world: World, sent: Sent): Promise<void> {
     return firestore
       .runTransaction(async (transaction) => {
         if ((await transaction.get(order)).exists) return;
-        await publishAll('orders', [outgoing], transaction);
+        await toolkit.publish('orders', outgoing, { transaction });
         transaction.set(order, { text });
         if (way === 'regretted') throw regret;
       })
@@ -65,7 +67,7 @@ async function change(world: World, act: Act): Promise<void> {
   const { key, kind, toMs } = act;
   while (!seen.accepted.has(key)) await time.pause(minute);
   const id = `orders/${key}`;
-  const { outcome } = await untilDone(world, `operator of ${key}`, async ({ delays }) =>
+  const outcome = await untilDone(world, `operator of ${key}`, async ({ toolkit: { delays } }) =>
     kind === 'cancel' ? delays.cancel(id) : delays.reschedule(id, startMs + toMs),
   );
   seen.told.push({ ...act, answer: outcome });

@@ -21,6 +21,10 @@ export type Machine = {
   readonly name: string;
   readonly system: System;
   isAlive(): boolean;
+  /** Alive and not frozen. */
+  isRunning(): boolean;
+  /** Resolves when it is killed. */
+  readonly killed: Promise<undefined>;
   /** When it was stopped, for a while or for good. */
   readonly stops: readonly number[];
   /** How many timers of its program are set: each holds what it is to work on in memory. */
@@ -69,6 +73,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
   let frozenUntilMs = 0;
   const stops: number[] = [];
   const timers = new Set<() => void>();
+  const killed = Promise.withResolvers<undefined>();
   let ids = 0;
 
   /** Runs on this machine at an instant, or when it thaws; never, where it is dead by then. */
@@ -140,10 +145,13 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
     name,
     system: { clock, randomId: () => `${name}-${++ids}`, random: () => dice.next() },
     isAlive: () => !isDead,
+    isRunning: () => !isDead && time.nowMs() >= frozenUntilMs,
+    killed: killed.promise,
     stops,
     timers: () => timers.size,
     kill() {
       isDead = true;
+      killed.resolve(undefined);
       stops.push(time.nowMs());
     },
     freeze,

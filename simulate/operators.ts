@@ -1,22 +1,21 @@
-import { redriveStores } from '../src/runtime/redrive.ts';
-import { readSettings } from '../src/runtime/settings.ts';
-import { keyOrIdOf } from '../src/shared/core/message.ts';
-import { forwarded } from '../src/shared/core/onward.ts';
-import { type CommandOutcome, createFifoCommands, type FifoCommands } from '../src/shared/fifo/commands.ts';
-import { firestoreFifoStore } from '../src/shared/firestore/fifo.ts';
-import { redrive } from '../src/shared/redrive/redrive.ts';
-import type { Machine } from './machine.ts';
+import type { Toolkit } from '../src/connect/api.ts';
+import { configOf } from '../src/runtime/config.ts';
+import { createRuntime } from '../src/runtime/runtime.ts';
+import type { CommandOutcome, FifoCommands } from '../src/shared/fifo/commands.ts';
 import { type Command, minute } from './plan.ts';
-import { clientsOf, consumer, gapTimeoutMs, projectId, subscriptions, topics } from './process.ts';
+import type { Host } from './ports.ts';
+import { billingEnvironment, consumer, environment, subscriptions } from './shop.ts';
 import type { World } from './world.ts';
 
-const settings = readSettings('redrive', { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: consumer });
+const fifoCommand = configOf('fifoCommand', { ...environment, CONSUMER: consumer });
 
 /** How likely a command is to be broken off half way, while things go wrong. */
 const brokenOff = 0.2;
+/** How likely a command is to go through `toolkit.streams`, where billing runs in the app. */
+const throughApp = 0.4;
 const lookEveryMs = 3 * minute;
 
-/** Operators give the commands of the plan, let blocked streams go on, and send dead letters again. Each command is a process of its own. */
+/** Operators give the commands of the plan, let blocked streams go on, and send dead letters again. Each CLI command is a process of its own. */
 export function startOperators(world: World): void {
   void giveCommands(world);
   for (const stream of new Set(world.plan.commands.map((command) => command.stream))) seekWhenSetBack(world, stream);
@@ -24,44 +23,54 @@ export function startOperators(world: World): void {
   for (const [index, atMs] of world.plan.redrivesAtMs.entries()) void redriveFrom(world, `redrive ${index + 1}`, atMs);
 }
 
-/** Runs the commands of one operator; one that fails or is killed answers `undefined`. */
-function terminalOf({ diceOf, machineOf, isTroubled, time, tell }: World, name: string) {
+/** Runs the commands of one operator; one that fails or is killed answers `undefined`. @param takesMs about how long a command takes */
+function terminalOf({ diceOf, startHost, isTroubled, time, tell }: World, name: string, takesMs = 120) {
   const dice = diceOf(name);
   let count = 0;
-  return <T>(work: (machine: Machine) => Promise<T>): Promise<T | undefined> =>
+  return <T>(work: (host: Host) => Promise<T>): Promise<T | undefined> =>
     new Promise((resolve) => {
-      const machine = machineOf(`${name}.${++count}`, 0);
+      const host = startHost(`${name}.${++count}`, 0);
+      const { machine } = host;
       const end = (answer?: T) => {
         machine.kill();
         resolve(answer);
       };
       if (isTroubled() && dice.strikes('broken off', brokenOff))
-        time.at(time.nowMs() + dice.below(120), () => {
+        time.at(time.nowMs() + dice.below(takesMs), () => {
           if (machine.isAlive()) tell(() => `${machine.name} is killed`);
           end();
         });
-      work(machine).then(end, () => end());
+      work(host).then(end, () => end());
     });
 }
 
-/** As `pubsub-toolkit fifo` makes them. */
-function commandsOn({ services, plan, logOf }: World, machine: Machine): FifoCommands {
-  const { system } = machine;
-  const log = logOf(machine);
-  const { db, publisher, deadLetters } = clientsOf({ machine, services, setup: plan.setup, log });
-  return createFifoCommands({
-    ...{ consumer, system, log, deadLetters, options: { gapTimeoutMs } },
-    store: firestoreFifoStore(db, system.clock),
-    bring: async (message) => void (await publisher.publish(topics.orders, [forwarded(message, keyOrIdOf(message))])),
-  });
+/** The commands of `pubsub-toolkit fifo`. */
+function commandsOn({ ports }: Host): Promise<FifoCommands> {
+  const runtime = createRuntime(fifoCommand, ports);
+  return runtime.streamCommands(consumer, { bring: runtime.redeliver });
 }
 
+type Changes = Pick<FifoCommands, 'resume' | 'skip' | 'reset' | 'replay'>;
+
+const changesOf = ({ streams }: Toolkit): Changes => ({
+  resume: (...call) => streams.resume(subscriptions.billing, ...call),
+  skip: (...call) => streams.skip(subscriptions.billing, ...call),
+  reset: (...call) => streams.reset(subscriptions.billing, ...call),
+  replay: (...call) => streams.replay(subscriptions.billing, ...call),
+});
+
 async function giveCommands(world: World): Promise<void> {
-  const { plan, seen, time, sinceMs, tell } = world;
+  const { plan, seen, time, programs, sinceMs, tell } = world;
   const terminal = terminalOf(world, 'command');
-  const give = async (words: string, call: (commands: FifoCommands) => Promise<CommandOutcome>) => {
-    tell(() => `an operator says: fifo ${words}`);
-    const outcome = await terminal((machine) => call(commandsOn(world, machine)));
+  const dice = world.diceOf('route of commands');
+  const give = async (words: string, call: (commands: Changes) => Promise<CommandOutcome>) => {
+    const isInApp = plan.setup.billedBy === 'connect' && dice.isBelow(throughApp);
+    const running = isInApp ? programs.filter(({ machine }) => machine.isRunning()) : [];
+    const app = running[dice.below(running.length)];
+    tell(() => `an operator says${app ? ` to ${app.machine.name}` : ''}: fifo ${words}`);
+    const outcome = await (app
+      ? Promise.race([call(changesOf(app.toolkit)).catch(() => undefined), app.machine.killed])
+      : terminal(async (host) => call(await commandsOn(host))));
     tell(() => `fifo ${words}: ${outcome?.kind === 'refused' ? outcome.reason : (outcome?.kind ?? 'no answer')}`);
     return outcome?.kind === 'done' ? outcome.status : undefined;
   };
@@ -108,8 +117,8 @@ async function resumeBlocked(world: World): Promise<never> {
   const terminal = terminalOf(world, 'watch');
   for (;;) {
     await time.pause(lookEveryMs);
-    await terminal(async (machine) => {
-      const commands = commandsOn(world, machine);
+    await terminal(async (host) => {
+      const commands = await commandsOn(host);
       for (const { stream, state, last } of await commands.blocked()) {
         seen.listedAtMs.set(stream, sinceMs());
         if (state !== 'blocked') continue;
@@ -123,21 +132,17 @@ async function resumeBlocked(world: World): Promise<never> {
 
 /** As `pubsub-toolkit redrive --as accept-new`, each minute in which there are dead letters. */
 async function redriveFrom(world: World, name: string, atMs: number): Promise<never> {
-  const { services, letters, plan, time, logOf, tell } = world;
-  const terminal = terminalOf(world, name);
+  const { letters, plan, time, tell } = world;
+  // The command tests its store before it pulls.
+  const terminal = terminalOf(world, name, 200);
   for (await time.pause(atMs); ; await time.pause(minute)) {
     if (letters.waiting() === 0) continue;
-    await terminal((machine) => {
-      const { system } = machine;
-      const log = logOf(machine);
-      const { db, publisher, store, records } = clientsOf({ machine, services, setup: plan.setup, log });
-      return redrive({
-        ...{ publisher, system, as: 'accept-new', dryRun: false, messageIds: new Set(), limit: Number.POSITIVE_INFINITY },
-        ...redriveStores({ settings, open: async () => db, publisher, system, log }),
-        store: plan.setup.transaction ? records : store,
+    await terminal(({ machine, ports }) =>
+      createRuntime(configOf('redrive', billingEnvironment(plan.setup)), ports).redrive({
+        ...{ consumer, keyOf: undefined, as: 'accept-new', dryRun: false, messageIds: new Set(), limit: Number.POSITIVE_INFINITY },
         deadLetters: machine.reach(letters.box, 'SERVICE_UNAVAILABLE'),
         report: ({ key, reason }, fate) => tell(() => `${machine.name}: the dead letter of ${key} (${reason}) is ${fate}`),
-      });
-    });
+      }),
+    );
   }
 }

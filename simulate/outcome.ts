@@ -46,13 +46,15 @@ export type Seen = {
   /** Every process of the shop that there was, and those of them that ran version 0.1.0. */
   readonly machines: Machine[];
   readonly released: Machine[];
+  /** How many timers each of them may keep while it is idle. */
+  readonly timersAtRest: Map<Machine, number>;
 };
 
 export const nothingSeen = (): Seen => ({
   ...{ accepted: new Map(), delayedAnew: [], runs: [], busyUntilMs: [], effects: [], stopped: [], hung: [], deadly: [] },
   ...{ acked: [], ackedUndone: [], begunAgain: [], deadLetters: [], givenUp: [] },
   ...{ told: [], commands: [], replays: [], loggedAtMs: new Map(), listedAtMs: new Map(), standstills: [] },
-  ...{ failovers: [], machines: [], released: [] },
+  ...{ failovers: [], machines: [], released: [], timersAtRest: new Map() },
 });
 
 /** What is left of a run once nothing was wrong any more, and everything had time to end. */

@@ -39,8 +39,19 @@ export type Disaster = {
   readonly forMs: number;
 };
 
-/** How the consumer is set up. */
-export type Setup = {
+/** Which of the product's programs the shop runs. Its app always publishes through `connect`. */
+export type Deployment = {
+  /** Billing pulls with `subscribe`, or its messages are pushed to the fifo function. */
+  readonly billedBy: 'connect' | 'functions';
+  /** Messages without a stream have a subscription of their own. With functions it pushes to the dedup function. */
+  readonly splitsPlain: boolean;
+  readonly releasedBy: 'connect' | 'appengine';
+  /** Which processes of the app relay. With `none` only the schedule of the fifo function does. */
+  readonly relays: 'one' | 'all' | 'none';
+};
+
+/** How the shop is set up. */
+export type Setup = Deployment & {
   readonly store: 'firestore' | 'redis' | 'two-tier';
   /** The handler's writes commit with the record that its message is done. */
   readonly transaction: boolean;
@@ -103,6 +114,33 @@ export const minute = 60_000;
 const places = 3;
 
 export function planOf(seed: number): Plan {
+  const plan = eventsOf(seed);
+  const dice = createDice(seed, 'deployment', { spared: new Set(), struck: [] });
+  const { store, isCompact, mixesVersions } = plan.setup;
+  const billedBy = dice.isBelow(0.5) ? 'connect' : 'functions';
+  // An app that is given Redis starts its relay only at its first `subscribe` or its first write to the outbox.
+  const mayRelease = billedBy === 'connect' || store === 'firestore';
+  const releasedBy = mayRelease && dice.isBelow(billedBy === 'connect' ? 0.75 : 0.5) ? 'connect' : 'appengine';
+  const splitsPlain = isCompact || dice.isBelow(billedBy === 'connect' ? 0.1 : 0.4);
+  const relays = billedBy === 'functions' && !mixesVersions && dice.isBelow(0.2) ? 'none' : dice.isBelow(0.15) ? 'all' : 'one';
+  const deployed: Plan = { ...plan, setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays } };
+  return relays === 'none' ? withoutOwnDelays(deployed) : deployed;
+}
+
+/** Only a relaying app creates the tasks that a publisher did not, so without one every delayed message goes through the delay function. */
+const withoutOwnDelays = (plan: Plan): Plan => ({
+  ...plan,
+  acts: [],
+  messages: plan.messages.map((sent): Sent => {
+    const { stream: _, ...unordered } = sent;
+    return sent.dueMs === undefined ? sent : { ...unordered, way: 'function' };
+  }),
+});
+
+/** A plan before its deployment is chosen. */
+type Events = Omit<Plan, 'setup'> & { readonly setup: Omit<Setup, keyof Deployment> };
+
+function eventsOf(seed: number): Events {
   const dice = createDice(seed, 'plan', { spared: new Set(), struck: [] });
   const troubledMs = (2 + dice.below(8)) * minute;
   const some = <T>(most: number, make: (index: number) => T): T[] =>
@@ -139,7 +177,7 @@ export function planOf(seed: number): Plan {
   ];
   const leaseMs = pick(10_000, 10_000, 60_000);
   const delayed = messages.filter(({ dueMs, way }) => dueMs !== undefined && way !== 'function');
-  const plan: Plan = {
+  const plan: Events = {
     ...{ seed, messages, troubledMs, spared: [], commands: [] },
     redrivesAtMs: dice.isBelow(0.7) ? some(2, when) : [],
     setup: {
@@ -211,7 +249,7 @@ export function planOf(seed: number): Plan {
 }
 
 /** Most messages are given up, and some of their letters are refused. */
-const withDeadLetters = (plan: Plan): Plan => ({
+const withDeadLetters = (plan: Events): Events => ({
   ...plan,
   setup: { ...plan.setup, onPoison: 'deadLetter', maxAttempts: 2 },
   calls: { ...plan.calls, refused: 0.08 },
@@ -219,7 +257,7 @@ const withDeadLetters = (plan: Plan): Plan => ({
 });
 
 /** 0.1.0 is known to break promises where writes land late and processes freeze (`CHANGELOG.md`), so a run with it has neither. */
-const withReleased = (plan: Plan): Plan => ({
+const withReleased = (plan: Events): Events => ({
   ...plan,
   setup: { ...plan.setup, mixesVersions: true },
   disasters: plan.disasters.map((disaster) => (disaster.kind === 'failover' ? disaster : { ...disaster, kind: 'kill' })),

@@ -40,8 +40,6 @@ function attemptsBy({ key, atMs }: Outcome['givenUp'][number], { runs, machines,
   return runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length + stops.length + outages.length;
 }
 
-/** A process at rest has a timer for its sweep; the one that relays also those of its relay and its making of tasks. */
-const timersAtRest = (name: string): number => (name.startsWith('A') ? 6 : 1);
 /** These hold one document for each stream. */
 const lasting = ['ptk-streams', 'ptk-cursors'];
 
@@ -241,14 +239,14 @@ export const promises: readonly SimulatedPromise[] = [
   },
   {
     row: 'What the toolkit keeps of a finished message has an end',
-    check({ stored, machines }) {
+    check({ stored, machines, timersAtRest }) {
       const documents = each(
         stored,
         ({ collection, expires }) => !expires && !lasting.includes(collection) && `a document of ${collection} stays for ever`,
       );
       const timers = each(
         machines.filter((machine) => machine.isAlive()),
-        ({ name, timers }) => timers() > timersAtRest(name) && `${name} has ${timers()} timers at rest`,
+        (machine) => machine.timers() > (timersAtRest.get(machine) ?? 0) && `${machine.name} has ${machine.timers()} timers at rest`,
       );
       return { tests: documents.tests + timers.tests, broken: [...documents.broken, ...timers.broken] };
     },

@@ -1,6 +1,8 @@
 import type { PutResult, RecordStore, Stored } from '../src/shared/core/ports.ts';
 import type { DedupRecord } from '../src/shared/dedup/decide.ts';
+import type { DuplicatesHour } from '../src/shared/dedup/duplicates.ts';
 import type { DoneCache } from '../src/shared/dedup/two-tier.ts';
+import type { RedisStore } from '../src/shared/redis/store.ts';
 
 type Kept = Pick<Stored<DedupRecord>, 'record' | 'version' | 'writtenAtMs'> & { readonly endsAtMs: number };
 
@@ -8,6 +10,7 @@ type Kept = Pick<Stored<DedupRecord>, 'record' | 'version' | 'writtenAtMs'> & { 
 export type SimulatedRedis = {
   readonly records: RecordStore<DedupRecord>;
   readonly done: DoneCache;
+  readonly counts: Pick<RedisStore, 'duplicates' | 'duplicatesIn'>;
   /** Another server takes over, without what was written since the instant. */
   forget(sinceMs: number): void;
 };
@@ -15,6 +18,7 @@ export type SimulatedRedis = {
 export function createRedis(nowMs: () => number): SimulatedRedis {
   const records = new Map<string, Kept>();
   const done = new Map<string, Kept>();
+  const hours = new Map<string, DuplicatesHour>();
   const storedIn = (kept: Map<string, Kept>, key: string): Stored<DedupRecord> | undefined => {
     const there = kept.get(key);
     return there && there.endsAtMs > nowMs() ? { ...there, record: { ...there.record }, nowMs: nowMs() } : undefined;
@@ -39,6 +43,10 @@ export function createRedis(nowMs: () => number): SimulatedRedis {
         const there = storedIn(done, key);
         if (!there || there.record.rev < record.rev) write(done, key, record, writtenAtMs === 'now' ? nowMs() : writtenAtMs, record.ttlMs);
       },
+    },
+    counts: {
+      duplicates: async (hour) => void hours.set(`${hour.counter} ${hour.hourAtMs}`, hour),
+      duplicatesIn: async (atMs) => [...hours.values()].filter(({ hourAtMs }) => hourAtMs === atMs),
     },
     forget(sinceMs) {
       for (const kept of [records, done]) for (const [key, { writtenAtMs }] of kept) if (writtenAtMs >= sinceMs) kept.delete(key);

@@ -1,6 +1,5 @@
-import { attribute, type OutgoingMessage } from '../src/shared/core/message.ts';
+import { attribute, fullTopicName, type OutgoingMessage } from '../src/shared/core/message.ts';
 import type { Log, Publisher } from '../src/shared/core/ports.ts';
-import { pause } from '../src/shared/core/time.ts';
 import type { DedupRecord } from '../src/shared/dedup/decide.ts';
 import { type Cursor, cursorKeyOf } from '../src/shared/fifo/cursor.ts';
 import type { Counter, Entry } from '../src/shared/outbox/decide.ts';
@@ -14,9 +13,13 @@ import { createMachine, type Machine } from './machine.ts';
 import { startOperators } from './operators.ts';
 import { type Bill, nothingSeen, type Outcome, type Seen } from './outcome.ts';
 import { type Disaster, minute, type Plan, startMs } from './plan.ts';
-import { consumer, type Program, type Services, startProgram, subscriptions, topics } from './process.ts';
+import { startSchedule } from './platform.ts';
+import { type Host, hostOf, type Services } from './ports.ts';
+import { type Program, startProgram } from './process.ts';
 import { createRedis } from './redis.ts';
 import { released } from './released.ts';
+import { startReleasedProgram } from './released-process.ts';
+import { billingSubscriptions, consumer, projectId, subscriptions, topics } from './shop.ts';
 import { createQueue } from './tasks.ts';
 import { type VirtualTime, virtualTime } from './time.ts';
 
@@ -32,8 +35,7 @@ export type World = {
   sinceMs(): number;
   isTroubled(): boolean;
   diceOf(name: string): Dice;
-  machineOf(name: string, skewMs: number): Machine;
-  logOf(machine: Machine): Log;
+  startHost(name: string, skewMs: number): Host;
   tell(text: () => string): void;
   strike(disaster: Omit<Disaster, 'atMs'>): void;
   seek(subscription: string): void;
@@ -53,6 +55,10 @@ const forgottenMs = 1_000;
 const toldAfterMinutes = 10;
 /** After so long an operator restarts a process whose handler hangs in a stream. */
 const restartAfterMs = 13 * minute;
+/** A duplicate is counted in the store, which leaves a timer for up to twice ten seconds. */
+const settleMs = 30_000;
+/** The timers of the relay and of the creation of tasks. */
+const relayTimers = 5;
 
 /** The toolkit's own code in as many processes as production has, on one virtual clock, through a plan of disasters. */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
@@ -68,15 +74,17 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const seen = nothingSeen();
   const programs: Program[] = [];
   let downUntilMs = 0;
+  const isDown = () => time.nowMs() < downUntilMs;
 
   const documents = createDocuments(time.nowMs);
   const all = <T>(collection: string) => [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T);
   const redis = createRedis(time.nowMs);
   const trouble = () => (isTroubled() ? plan.broker : calmBroker);
   const broker = createBroker({
-    ...{ time, dice: diceOf('broker'), tell, trouble },
-    onAck(subscription, key, reason) {
-      if (subscription !== subscriptions.billing || (reason !== 'processed' && reason !== 'duplicate')) return;
+    ...{ time, dice: diceOf('broker'), tell, trouble, isDown },
+    // An ack for which no reason was logged must pass the check too.
+    onAck(subscription, key, reason = 'processed') {
+      if (subscription === subscriptions.delay || (reason !== 'processed' && reason !== 'duplicate')) return;
       seen.acked.push(key);
       const isBilled = [...seen.effects, ...all<Bill>('bills')].some((bill) => bill.key === key);
       // Redis may have forgotten it already.
@@ -87,19 +95,30 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   });
   const letters = createLetters(time.nowMs, (subscription) => (subscription === subscriptions.delay ? topics.delayed : topics.orders));
   const publisher: Publisher = {
-    publish: async (topic, messages) => (topic === topics.dead ? messages.map(bury) : broker.publisher.publish(topic, messages)),
+    async publish(name, messages) {
+      const topic = fullTopicName(name, projectId);
+      return topic === topics.dead ? messages.map(bury) : broker.publisher.publish(topic, messages);
+    },
   };
-  const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers: () => programs.map(({ releaser }) => releaser) });
-  const services = { documents, redis, publisher, scheduler: queue.scheduler };
+  const releasers = () => programs.map(({ machine, release }) => ({ machine, answer: release }));
+  const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers });
+  const services = { documents, redis, broker, publisher, queue };
   const world: World = {
-    ...{ plan, time, seen, services, letters, programs, sinceMs, isTroubled, diceOf, machineOf, logOf, tell, strike },
+    ...{ plan, time, seen, services, letters, programs, sinceMs, isTroubled, diceOf, startHost, tell, strike },
     ...{ seek: broker.seek, keyOf: broker.keyOf },
     cursorOf: (stream) => documents.get('ptk-cursors', cursorKeyOf(consumer, stream))?.fields as Cursor | undefined,
   };
 
+  const { billedBy, splitsPlain, leaseMs, relays } = plan.setup;
+  // The longest ack deadline that the lease allows.
+  const billing = { topic: topics.orders, isPush: billedBy === 'functions', ackDeadlineMs: leaseMs };
+  for (const name of billingSubscriptions(plan.setup)) {
+    const filter = (attributes: object) => attribute.stream in attributes === (name === subscriptions.billing);
+    broker.subscribe({ ...billing, name, ...(splitsPlain && { filter }) });
+  }
+  broker.subscribe({ topic: topics.delayed, name: subscriptions.delay, isPush: true, ackDeadlineMs: minute });
   for (const place of plan.skewsMs.keys()) boot(place, 1);
-  broker.subscribe({ topic: topics.orders, name: subscriptions.billing, workers: () => programs.map(({ billing }) => billing) });
-  broker.subscribe({ topic: topics.delayed, name: subscriptions.delay, workers: () => programs.map(({ delay }) => delay) });
+  if (billedBy === 'functions') startSchedule(world);
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
   startCallers(world);
   startOperators(world);
@@ -120,7 +139,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   let standing = new Map<string, number>();
   await time.runUntil(startMs + plan.troubledMs);
   // What is repeated is repeated once a lease is over, so the run goes on for some minutes in which nothing is left.
-  for (let quiet = 0; (quiet < 3 || sinceMs() <= lastCallMs) && sinceMs() < longestMs; ) {
+  for (let quiet = 0; (quiet < 3 || sinceMs() <= lastCallMs + settleMs) && sinceMs() < longestMs; ) {
     await time.runUntil(time.nowMs() + minute);
     noteStandstills();
     restartHung();
@@ -147,9 +166,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     });
   }
 
-  function machineOf(name: string, skewMs: number): Machine {
-    const isDown = () => time.nowMs() < downUntilMs;
-    return createMachine({ name, time, dice: diceOf(name), skewMs, trouble: () => (isTroubled() ? plan.calls : calm), isDown, tell });
+  function startHost(name: string, skewMs: number): Host {
+    const trouble = () => (isTroubled() ? plan.calls : calm);
+    const machine = createMachine({ name, time, dice: diceOf(name), skewMs, trouble, isDown, tell });
+    return hostOf(machine, services, logOf(machine));
   }
 
   function logOf({ name }: Machine): Log {
@@ -168,16 +188,16 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   function boot(place: number, life: number): void {
     const name = `${'ABC'[place]}${life}`;
     const skewMs = plan.skewsMs[place] ?? 0;
-    const machine = machineOf(name, skewMs);
-    // Compact streams need a relay that knows them.
-    const mayBeOld = plan.setup.mixesVersions && !(plan.setup.isCompact && place === 0);
-    const old = mayBeOld && diceOf(`version of ${name}`).strikes('0.1.0', 0.5) ? released() : undefined;
+    const host = startHost(name, skewMs);
+    const { machine } = host;
+    const old = plan.setup.mixesVersions && diceOf(`version of ${name}`).strikes('0.1.0', 0.5) ? released() : undefined;
     seen.machines.push(machine);
     if (old) seen.released.push(machine);
-    const handle = billingOn(world, machine, place);
-    const program = startProgram({ machine, services, setup: plan.setup, isRelay: place === 0, log: logOf(machine), handle }, old);
+    const isRelay = relays === 'all' || (relays === 'one' && place === 0);
+    const parts = { host, services, setup: plan.setup, isRelay, handle: billingOn(world, host, place) };
+    const program = old ? startReleasedProgram(parts, old) : startProgram(parts);
     programs[place] = program;
-    void sweepEachMinute(program);
+    seen.timersAtRest.set(machine, program.sweepTimers + (isRelay ? relayTimers : 0));
     tell(() => `${name} begins${old ? ' with version 0.1.0' : ''}${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
   }
 
@@ -226,12 +246,5 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     for (const { stream, machine, beganAtMs } of seen.hung)
       if (stream !== undefined && machine.isAlive() && sinceMs() >= Math.max(beganAtMs, plan.troubledMs) + restartAfterMs)
         strike({ kind: 'kill', place: programs.findIndex((program) => program.machine === machine), forMs: 0 });
-  }
-}
-
-async function sweepEachMinute({ machine, sweep }: Program): Promise<never> {
-  for (;;) {
-    await pause(machine.system.clock, minute);
-    await sweep().catch(() => {});
   }
 }

@@ -1,0 +1,49 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { ConnectOptions, SubscribeOptions, Toolkit } from '../src/connect/api.ts';
+import { configOfOptions, toolkitOf } from '../src/connect/toolkit.ts';
+import { createRuntime } from '../src/runtime/runtime.ts';
+import type { Handle } from './billing.ts';
+import type { Setup } from './plan.ts';
+import { untilStarted } from './platform.ts';
+import type { Host } from './ports.ts';
+import { billingSubscriptions, consumer, dedupAttemptsOf, environment, gapTimeoutMs, maxExtensionMs, maxRunMs, projectId } from './shop.ts';
+import type { Releaser } from './tasks.ts';
+
+/** `connect` on the ports of a simulated machine. The app runs on App Engine, so its tasks need no token. */
+export function connectOn(
+  { ports, firestore }: Host,
+  { store, ...options }: Pick<ConnectOptions, 'store' | 'relay' | 'numbering'>,
+): Toolkit {
+  // The runtime reaches Redis and Pub/Sub through its ports, and calls neither of these clients.
+  const unused = {} as never;
+  const keys = store !== undefined && store !== 'firestore' && { store, redis: unused };
+  const config = configOfOptions({ projectId, ...options, ...keys }, { ...environment, GAE_SERVICE: 'default' });
+  return toolkitOf(createRuntime(config, ports), { pubsub: unused, firestore: () => firestore }).toolkit;
+}
+
+/** Subscribes billing's handler to each of its subscriptions. */
+export function subscribeBilling(host: Host, toolkit: Toolkit, setup: Setup, handle: Handle): void {
+  const { transaction, leaseMs, storeTimeoutMs, maxAttempts, commitEvery, onPoison } = setup;
+  for (const name of billingSubscriptions(setup)) {
+    const options = {
+      consumer,
+      topic: 'orders',
+      dedup: { leaseMs, storeTimeoutMs, maxRunMs, maxAttempts: dedupAttemptsOf(setup, name) },
+      fifo: { leaseMs, storeTimeoutMs, maxAttempts, commitEvery, gapTimeoutMs, onPoison },
+      pull: { maxExtensionMs },
+    } satisfies SubscribeOptions;
+    void untilStarted(host, 'subscribe', () =>
+      transaction ? toolkit.subscribe(name, handle, { ...options, transaction }) : toolkit.subscribe(name, handle, options),
+    );
+  }
+}
+
+/** `toolkit.release` behind a web framework, which has read the body and answers 500 if a route rejects. */
+export const releaseRouteOf =
+  (toolkit: Toolkit): Releaser['answer'] =>
+  ({ headers, body }) =>
+    new Promise((resolve) => {
+      const request = { method: 'POST', headers, body } as unknown as IncomingMessage;
+      const response = { writeHead: (status: number) => ({ end: () => resolve({ status }) }) } as unknown as ServerResponse;
+      toolkit.release(request, response).catch(() => resolve({ status: 500 }));
+    });

@@ -1,0 +1,76 @@
+import type { Transaction } from '@google-cloud/firestore';
+import { configOf } from '../src/runtime/config.ts';
+import { createRuntime, type Runtime } from '../src/runtime/runtime.ts';
+import { dedupService, delayService, fifoService, type PushService, releaseService } from '../src/runtime/services.ts';
+import type { Deployable } from '../src/runtime/settings.ts';
+import { createTaskCalls } from '../src/runtime/task-calls.ts';
+import { lazy } from '../src/shared/core/lazy.ts';
+import type { Environment } from '../src/shared/core/options.ts';
+import { envelopeOf } from '../src/shared/transports/push.ts';
+import type { Handle } from './billing.ts';
+import type { Receiver } from './broker.ts';
+import type { Setup } from './plan.ts';
+import { untilStarted } from './platform.ts';
+import type { Host } from './ports.ts';
+import { billingEnvironment, dedupAttemptsOf, environment, gapTimeoutMs, keysIn, maxRunMs, subscriptions } from './shop.ts';
+import type { Releaser } from './tasks.ts';
+
+/** An instance of a deployed function. Its first request starts it, and waits for the start. */
+export type Instance<Service> = () => Promise<Service>;
+
+const instanceOf = <Service>(
+  host: Host,
+  deployable: Deployable,
+  variables: Environment,
+  serve: (runtime: Runtime<Transaction>) => Promise<Service>,
+): Instance<Service> => lazy(() => untilStarted(host, deployable, () => serve(createRuntime(configOf(deployable, variables), host.ports))));
+
+const dedupVariables = (setup: Setup, subscription: string): Environment => ({
+  ...billingEnvironment(setup),
+  SUBSCRIPTION: subscription,
+  SINK: 'module:./billing.js',
+  DEDUP_MODE: setup.transaction ? 'inbox' : 'lease',
+  DEDUP_LEASE_MS: String(setup.leaseMs),
+  DEDUP_STORE_TIMEOUT_MS: String(setup.storeTimeoutMs),
+  DEDUP_MAX_ATTEMPTS: String(dedupAttemptsOf(setup, subscription)),
+  DEDUP_MAX_RUN_MS: String(maxRunMs),
+});
+
+export const dedupFunction = (host: Host, setup: Setup, handle: Handle): Instance<PushService> =>
+  instanceOf(host, 'dedup', dedupVariables(setup, subscriptions.plain), (runtime) => dedupService(runtime, { handle }));
+
+export function fifoFunction(host: Host, setup: Setup, handle: Handle): Instance<PushService> {
+  const variables = {
+    ...dedupVariables(setup, subscriptions.billing),
+    FIFO_LEASE_MS: String(setup.leaseMs),
+    FIFO_STORE_TIMEOUT_MS: String(setup.storeTimeoutMs),
+    FIFO_MAX_ATTEMPTS: String(setup.maxAttempts),
+    FIFO_COMMIT_EVERY: String(setup.commitEvery),
+    FIFO_GAP_TIMEOUT_MS: String(gapTimeoutMs),
+    FIFO_ON_POISON: setup.onPoison === 'block' ? 'block' : 'dead-letter',
+  };
+  return instanceOf(host, 'fifo', variables, (runtime) => fifoService(runtime, { handle }));
+}
+
+export const delayFunction = (host: Host, { ledgerAll }: Setup): Instance<PushService> =>
+  instanceOf(host, 'delay', { ...environment, SUBSCRIPTION: subscriptions.delay, DELAY_LEDGER: ledgerAll ? 'all' : 'ids' }, delayService);
+
+/** The App Engine app that releases delayed messages. */
+export function releaseApp(host: Host, { store }: Setup): Releaser['answer'] {
+  const variables = { ...environment, ...keysIn(store) };
+  const instance = instanceOf(host, 'appengine', variables, async (runtime) => createTaskCalls(await releaseService(runtime)));
+  return async (call) => (await instance())(call);
+}
+
+/** The statuses that ack a push. */
+const acks = new Set([102, 200, 201, 202, 204]);
+
+/** A function as the endpoint of a push subscription. */
+export const pushEndpoint = ({ machine, reasonFor }: Host, instance: Instance<PushService>): Receiver => ({
+  machine,
+  async receive(message, answer) {
+    const { push } = await instance();
+    const { status } = await push({ headers: { 'content-type': 'application/json' }, body: envelopeOf(message) });
+    answer(acks.has(status) ? 'ack' : 'nack', reasonFor(message.messageId));
+  },
+});
