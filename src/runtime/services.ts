@@ -74,7 +74,8 @@ export async function delayService<Transaction>(runtime: Runtime<Transaction>): 
 /** Publishes delayed messages when their tasks are due, and counts how late. */
 export async function releaseService<Transaction>(runtime: Runtime<Transaction>) {
   const { delays, broker, tasks, system, log, isReady } = runtime;
-  const [{ lateness: store }] = await Promise.all([delays.services(), tasks.load(), broker.load()]);
+  // Cloud Tasks is loaded by the warm-up, or by the first recurrence or hop.
+  const [{ lateness: store }] = await Promise.all([delays.services(), broker.load()]);
   const lateness = createLateness({ store, system, log });
   const warmUp = () => Promise.all([tasks.warmUp(), broker.warmUp()]);
   return { ...(await delays.taskCalls({ onPublished: lateness.add })), warmUp, isReady, flush: lateness.close };

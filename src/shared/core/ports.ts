@@ -2,7 +2,7 @@ import type { DeadLetter } from './dead-letter.ts';
 import type { Message, OutgoingMessage } from './message.ts';
 import type { MetricName } from './metrics.ts';
 
-/** Time as the library sees it. Only shells and the emulator hold a real one. */
+/** Time as the library sees it. `system` has the machine's clock. */
 export type Clock = {
   /** Wall clock, ms since 1970. Never compared with an instant that a store wrote. */
   nowMs(): number;

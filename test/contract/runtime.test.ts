@@ -1,0 +1,77 @@
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { configOf, type Overrides } from '../../src/runtime/config.ts';
+import { createRuntime } from '../../src/runtime/runtime.ts';
+import type { Program } from '../../src/runtime/settings.ts';
+import { firestoreStore } from '../../src/shared/firestore/store.ts';
+import type { Store } from '../../src/shared/store/store.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { firestoreDatabases } from '../support/databases.ts';
+import { patientSystem } from '../support/patient-system.ts';
+import { recordingPublisher } from '../support/recording-publisher.ts';
+import { until } from '../support/until.ts';
+
+const databases = await firestoreDatabases();
+
+/** A runtime on a store with more members than Firestore's, as a SQL store has them. */
+function runtimeOn(program: Program, more: Partial<Store<unknown>>, overrides: Overrides = {}, failures = 0) {
+  const { projectId, client } = databases.open();
+  const publisher = recordingPublisher();
+  const events: string[] = [];
+  const runtime = createRuntime(configOf(program, { GOOGLE_CLOUD_PROJECT: projectId }, overrides), {
+    async store() {
+      if (events.push('opened') <= failures) throw new Error('the database is down');
+      return { ...firestoreStore(client(), patientSystem.clock), ...more } as Store<unknown>;
+    },
+    broker: { publisher, getTopic: async () => ({}) } as never,
+    tasks: {} as never,
+    system: patientSystem,
+    log: silentLog,
+    close: async () => void events.push('closed'),
+  });
+  onTestFinished(runtime.close);
+  return { runtime, publisher, events };
+}
+
+describe('a runtime', () => {
+  test('opens its store at the first call that needs it, once, and again after a failure', async () => {
+    const { runtime, publisher, events } = runtimeOn('connect', {}, { relay: false }, 1);
+    await runtime.publish('orders', [{ text: 'plain' }], undefined);
+    expect(events).toEqual([]);
+    const inStream = (text: string) => runtime.publish('orders', [{ text, stream: 's' }], undefined);
+    await expect(inStream('lost')).rejects.toThrow('the database is down');
+    const published = await Promise.all(['a', 'b', 'c'].map(inStream));
+    expect(published.flat().map(({ sequence }) => sequence)).toEqual([1, 2, 3]);
+    await runtime.close();
+    expect([events, publisher.numbers('s')]).toEqual([
+      ['opened', 'opened', 'closed'],
+      [1, 2, 3],
+    ]);
+  });
+
+  test.each([
+    [true, 1],
+    [false, 0],
+  ])('with create: %s migrates its store %i times', async (create, expected) => {
+    let migrations = 0;
+    const { runtime } = runtimeOn('connect', { migrate: async () => void ++migrations }, { create });
+    await Promise.all([runtime.store(), runtime.records()]);
+    expect(migrations).toBe(expected);
+  });
+
+  test('with timers deletes expired rows, batch after batch', async () => {
+    let batchesLeft = 3;
+    const { runtime } = runtimeOn('connect', { expire: async () => --batchesLeft > 0 });
+    await runtime.startBackground();
+    await until('the last batch', () => batchesLeft === 0);
+    await runtime.close();
+    expect(batchesLeft).toBe(0);
+  });
+
+  test('without timers deletes one batch with each pass of the relay', async () => {
+    let batches = 0;
+    const { runtime } = runtimeOn('relay', { expire: async () => ++batches > 0 });
+    await runtime.startBackground();
+    await (await runtime.relayOnce())();
+    expect(batches).toBe(1);
+  });
+});

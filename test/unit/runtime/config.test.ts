@@ -1,0 +1,85 @@
+import { describe, expect, test } from 'vitest';
+import { configOf, presets } from '../../../src/runtime/config.ts';
+import { deadLettersOf } from '../../../src/runtime/dead-letters.ts';
+import type { Program } from '../../../src/runtime/settings.ts';
+import { readOptions } from '../../../src/shared/core/options.ts';
+import { dedupOptions } from '../../../src/shared/dedup/options.ts';
+import { fifoOptions } from '../../../src/shared/fifo/options.ts';
+import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
+import { recordingPublisher } from '../../support/recording-publisher.ts';
+
+const queue = 'projects/p/locations/l/queues/q';
+const required = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: 'topic:out', TASK_QUEUES: queue, FINAL_TOPIC: 'due' };
+const emulated = { PUBSUB_EMULATOR_HOST: '127.0.0.1:1' };
+
+describe('the configuration', () => {
+  test('is the same whether an option or a variable says it', () => {
+    const release = { url: 'https://release.example', account: 'tasks@p.example' };
+    const variables = { DEAD_LETTER_TOPIC: 'dead', TASK_QUEUES: queue, RELEASE_URL: release.url, RELEASE_ACCOUNT: release.account };
+    const byVariables = configOf('connect', { GOOGLE_CLOUD_PROJECT: 'p', ...variables });
+    const byOptions = configOf('connect', { GOOGLE_CLOUD_PROJECT: 'p' }, { deadLetterTopic: 'dead', queues: [queue], release });
+    expect({ ...byOptions, settings: {} }).toEqual({ ...byVariables, settings: {} });
+    expect(byOptions).toMatchObject({ deadLetterTopic: 'dead', delays: { queues: [queue], release } });
+  });
+
+  test('has the numeric defaults of its preset, and only a function takes numbers from the environment', () => {
+    const numbersOf = (program: Program, environment = {}) => {
+      const { tuning } = configOf(program, { ...required, ...environment });
+      return [readOptions(fifoOptions, {}, tuning).holdMs, readOptions(dedupOptions, {}, tuning).maxRunMs];
+    };
+    expect(numbersOf('fifo')).toEqual([0, 3_600_000]);
+    expect(numbersOf('connect')).toEqual([5_000, dedupOptions.maxRunMs.default]);
+    expect(numbersOf('fifo', { FIFO_HOLD_MS: '7' })[0]).toBe(7);
+    expect(numbersOf('connect', { FIFO_HOLD_MS: '7' })[0]).toBe(5_000);
+  });
+
+  test('ignores the variables of other programs, which a function still validates', () => {
+    const redis = { ...required, STORE: 'redis', REDIS_URL: 'redis://127.0.0.1:1' };
+    expect((['dedup', 'delay', 'connect'] as const).map((program) => configOf(program, redis).keyStore)).toEqual([
+      'redis',
+      'firestore',
+      'firestore',
+    ]);
+    expect(() => configOf('delay', { ...required, STORE: 'mongo' })).toThrow('STORE is "mongo"');
+    expect(configOf('connect', { ...required, STORE: 'mongo' }).preset).toBe(presets.connect);
+  });
+
+  test('creates resources and a queue on an emulator for connect, and never for a function', () => {
+    expect(configOf('connect', { GOOGLE_CLOUD_PROJECT: 'p', ...emulated })).toMatchObject({
+      mayCreate: true,
+      relays: true,
+      delays: { queues: ['projects/p/locations/local/queues/ptk'] },
+    });
+    expect(configOf('dedup', { ...required, ...emulated })).toMatchObject({ mayCreate: false, relays: false, delays: { queues: [] } });
+  });
+});
+
+describe('a dead letter', () => {
+  const policy = 'of-policy';
+  test.each<[Program, string, Record<string, string>, string | undefined, string]>([
+    ['connect', 'a topic and a policy', { DEAD_LETTER_TOPIC: 'named' }, policy, 'named'],
+    ['connect', 'a policy, on an emulator', emulated, policy, policy],
+    ['connect', 'nothing, on an emulator', emulated, undefined, 'dead-letters, created'],
+    ['connect', 'nothing', {}, undefined, 'refused'],
+    ['console', 'nothing, on an emulator', emulated, undefined, 'dead-letters, created'],
+    ['console', 'nothing', {}, undefined, 'refused'],
+    ['fifoCommand', 'a policy', {}, policy, policy],
+    ['fifoCommand', 'nothing, on an emulator', emulated, undefined, 'refused'],
+    ['fifo', 'a topic', { DEAD_LETTER_TOPIC: 'named' }, undefined, 'named'],
+    ['fifo', 'nothing, on an emulator', emulated, undefined, 'logged'],
+  ])('of %s with %s', async (program, _, variables, policyTopic, expected) => {
+    const publisher = recordingPublisher();
+    const events: string[] = [];
+    const deadLetters = deadLettersOf(
+      {
+        config: configOf(program, { ...required, ...variables }),
+        publisher,
+        resources: { subscription: async () => void events.push('created') } as never,
+        log: { ...silentLog, error: () => void events.push('logged') },
+      },
+      policyTopic,
+    );
+    await deadLetters.publish(testMessage(), { kind: 'deadLetter', reason: 'skipped', detail: '' }).catch(() => events.push('refused'));
+    expect([...publisher.published.map(({ topic }) => topic), ...events].join(', ')).toBe(expected);
+  });
+});
