@@ -234,8 +234,7 @@ type RunningHere = { readonly delivery: Delivery; readonly verdict: Promise<Verd
  * its own delivery lasts, and not for a run that has taken more than `maxRunMs`: whether that one's key is free is for the store to say.
  */
 export function createJoining(parts: OutcomeParts, { clock }: Pick<System, 'clock'>, maxRunMs: number, deliver: Deliver): Deliver {
-  // No Map, whose old tables keep the new ones from the collector where entries come and go, and no texts as keys, which V8 interns.
-  const running: Record<number, RunningHere> = Object.create(null);
+  const running = new Map<string, RunningHere>();
   const joined = async (first: RunningHere, delivery: Delivery): Promise<Verdict> => {
     const verdict = await unlessAborted(delivery.context.signal, first.verdict);
     if (verdict.kind !== 'ack') return verdict;
@@ -244,16 +243,16 @@ export function createJoining(parts: OutcomeParts, { clock }: Pick<System, 'cloc
     return await duplicateOf(parts, { ...first.delivery.claim, result: null, firstSeenAtMs: first.delivery.claim.seenAtMs }, delivery);
   };
   return (delivery) => {
-    const slot = slotOf(delivery);
-    const first = running[slot];
+    const { documentId } = delivery;
+    const first = running.get(documentId);
     const sinceMs = clock.monotonicMs();
     const isHung = first !== undefined && sinceMs - first.sinceMs >= maxRunMs;
     if (first && !isHung) return isCopy(first.delivery, delivery) ? joined(first, delivery) : deliver(delivery);
     const verdict = deliver(delivery);
     const mine: RunningHere = { delivery, verdict, sinceMs };
-    running[slot] = mine;
+    running.set(documentId, mine);
     const forget = () => {
-      if (running[slot] === mine) delete running[slot];
+      if (running.get(documentId) === mine) running.delete(documentId);
     };
     verdict.then(forget, forget);
     return verdict;
@@ -268,15 +267,6 @@ const unlessAborted = (signal: AbortSignal, verdict: Promise<Verdict>): Promise<
     verdict.finally(() => signal.removeEventListener('abort', leave)).then(resolve, reject);
   });
 
-/** A number for a key, of its digest's beginning: of two keys that meet in one, the second goes its own way. */
-function slotOf({ keyHash }: Delivery): number {
-  let slot = 0;
-  for (let at = 0; at < 8; at++) slot = (slot * 31 + keyHash.charCodeAt(at)) & 0x3fffffff;
-  return slot;
-}
-
 /** Of a message with other content or another number the record says what becomes. */
 const isCopy = (first: Delivery, second: Delivery): boolean =>
-  first.documentId === second.documentId &&
-  first.claim.fingerprint === second.claim.fingerprint &&
-  isSameNumber(first.claim.seqRef, second.claim.seqRef);
+  first.claim.fingerprint === second.claim.fingerprint && isSameNumber(first.claim.seqRef, second.claim.seqRef);
