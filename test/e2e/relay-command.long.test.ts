@@ -68,6 +68,8 @@ describe('pubsub-toolkit relay', () => {
     await leave('s1', 'orders', 'a', 'b');
     const { child, lines, errors } = start(['--json'], { OUTBOX_RELAY_POLL_MS: '600000' });
     await vi.waitFor(() => expect(received.toSorted()).toEqual(['1 a', '2 b']), hangMs);
+    // The first pass has ended: while it runs it would take the next message too.
+    await vi.waitFor(() => expect(lines).toHaveLength(2), hangMs);
     await leave('s1', 'orders', 'c');
     await vi.waitFor(() => expect(received).toContain('3 c'), hangMs);
     await vi.waitFor(() => expect(lines).toHaveLength(3), hangMs);
