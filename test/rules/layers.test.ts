@@ -82,6 +82,8 @@ describe('imports', () => {
     const mayImport = ({ target, typeOnly, isDeferred }: Import) => {
       const other = layerOf(target);
       if (other === undefined) return false;
+      // The one file that may touch private members of the Pub/Sub client. It loads no package.
+      if (layer === 'transport' && target === 'src/shared/google/pubsub-internals.ts') return true;
       const ways = [other, ...(typeOnly ? ([`type ${other}`] as const) : []), ...(isDeferred ? ([`late ${other}`] as const) : [])];
       return ways.some((way) => allowed[layer].includes(way));
     };

@@ -13,14 +13,13 @@ const kinds = {
   log: { members: ['debug', 'info', 'warn', 'error'], from: 'a log with debug, info, warn and error, as pino or console' },
   deadLetters: { members: ['publish'], from: 'dead letters, as deadLetterTopic or rejectedDeadLetters makes them' },
   publisher: { members: ['publish'], from: 'a publisher, as pubsubPublisher makes it' },
-  pubsub: { members: ['getClientAsync_'], from: 'a PubSub client of @google-cloud/pubsub' },
   firestore: { members: ['collection'], from: 'a Firestore client, as firestoreClient makes it' },
   doneCache: { members: ['get', 'keep'], from: 'a fast tier, as redisDoneCache makes it' },
   name: { members: ['trim'], from: 'a name' },
   subscription: { members: ['on', 'off', 'close', 'setOptions'], from: 'a Subscription of @google-cloud/pubsub' },
 } as const;
 
-type Kind = keyof typeof kinds;
+type Kind = keyof typeof kinds | { readonly members: readonly string[]; readonly from: string };
 
 export const nameOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value);
 
@@ -32,7 +31,7 @@ export function checkParts(taker: string, parts: unknown, wanted: Readonly<Recor
   if (typeof parts !== 'object' || parts === null) throw invalid(`${taker} takes an object with its parts, and was given ${nameOf(parts)}`);
   for (const [name, kind] of Object.entries(wanted)) {
     const part: unknown = Reflect.get(parts, name);
-    const { members, from } = kinds[kind];
+    const { members, from } = typeof kind === 'string' ? kinds[kind] : kind;
     if (part === undefined || part === null) throw invalid(`${taker} was given no ${name}; it needs ${from}`);
     const missing = members.find((member) => Reflect.get(Object(part), member) === undefined);
     if (missing !== undefined) throw invalid(`${taker} was given ${nameOf(part)} without ${missing} as ${name}; it needs ${from}`);

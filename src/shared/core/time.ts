@@ -101,17 +101,17 @@ export function timed<S extends object>(store: S, clock: Clock, timeoutMs: numbe
   });
 }
 
-/** Works on all items, on up to `most` at a time; begins no more once `mayGoOn` says no, or one has failed. @throws what the first one threw */
+/** Works on all items, on up to `most` at a time; begins no more once `mayContinue` says no, or one has failed. @throws what the first one threw */
 export async function atOnce<T>(
   most: number,
   items: AsyncIterable<T>,
   work: (item: T) => Promise<void>,
-  mayGoOn: () => boolean,
+  mayContinue: () => boolean,
 ): Promise<void> {
   const atWork = new Set<Promise<void>>();
   const failures: unknown[] = [];
   for await (const item of items) {
-    if (failures.length > 0 || !mayGoOn()) break;
+    if (failures.length > 0 || !mayContinue()) break;
     // Nobody may be waiting when it fails, but for the next item, and Node would end the process.
     const one = work(item)
       .catch((error: unknown) => void failures.push(error))

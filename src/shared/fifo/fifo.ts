@@ -13,7 +13,7 @@ import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
 import { createRun, type Run } from './run.ts';
 import { type ParkReason, parkedFor } from './store.ts';
 import { clearPassed, createSweep, type Sweep } from './sweep.ts';
-import { createGoOn, createTakeTurn, type TurnTaken } from './turn.ts';
+import { createDrain, createTakeTurn, type TurnTaken } from './turn.ts';
 import { createLocalDeliveries, type LocalDelivery } from './waiting.ts';
 
 export type FifoHandler = VerdictHandler & {
@@ -47,7 +47,7 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
 /**
  * A delivery is handled in three steps. It waits in this process for its turn, if the message before it may be on its way (`takeTurnHere`). If its turn
  * does not come, its message is parked and acked (`parkOrTake`). If it is its turn, it runs the stream for as long as the next number is known, and is
- * answered when nothing of the stream is left to do (`goOn`).
+ * answered when nothing of the stream is left to do (`drain`).
  *
  * @returns takes a way to run a stream that is held, and the handler of messages without a stream
  */
@@ -130,7 +130,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
   };
 
   return (runOf, alone) => {
-    const goOn = createGoOn(layer, take, runOf(layer));
+    const drain = createDrain(layer, take, runOf(layer));
 
     const inTurn = async (delivery: LocalDelivery): Promise<Verdict> => {
       let taken: TurnTaken | 'answered' | 'parked' = await takeTurnHere(delivery);
@@ -147,14 +147,14 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
       if (taken === 'answered') return await delivery.answer;
       switch (taken.kind) {
         case 'turn':
-          void goOn(delivery, taken.turn);
+          void drain(delivery, taken.turn);
           return await delivery.answer;
         case 'old':
         case 'lost':
           delivery.verdict = taken.kind === 'old' ? ack('old') : deadLetter(taken.reason, taken.detail);
           // A process that parked a copy and died may have left it behind. What cannot be looked at is left to the sweep.
           if (taken.kind === 'old') await clearPassed(layer, delivery.place).catch(() => {});
-          void goOn(delivery);
+          void drain(delivery);
           return await delivery.answer;
         case 'early':
           return nack('early', earlyRetryMs(taken.delta));
@@ -178,7 +178,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
         delivery.leave();
       }
     };
-    return Object.assign(neverThrowing(log, deliver), { sweep: createSweep(layer, take, goOn) });
+    return Object.assign(neverThrowing(log, deliver), { sweep: createSweep(layer, take, drain) });
   };
 }
 

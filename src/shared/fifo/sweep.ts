@@ -9,7 +9,7 @@ import { createCloseGap, missingMs, tellIfStuck } from './gaps.ts';
 import type { FifoLayer } from './options.ts';
 import type { Turn } from './run.ts';
 import type { Place } from './store.ts';
-import type { GoOn, TakeTurn } from './turn.ts';
+import type { Drain, TakeTurn } from './turn.ts';
 import type { Guard } from './waiting.ts';
 
 /** What one sweep found: numbers run, messages removed whose number was done, streams that wait for a missing number, and that stand still. */
@@ -28,23 +28,23 @@ type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
  *
  * @returns the sweep, of all streams that are due or of one
  */
-export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stream?: string, places?: SweepPlaces) => Promise<Sweep> {
+export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (stream?: string, places?: SweepPlaces) => Promise<Sweep> {
   const { consumer, store, clock, gapTimeoutMs, sweepAfterMs } = layer;
   const { log, count } = layer.telemetry;
   const closeGap = createCloseGap(layer);
   /** Where the last sweep was when its platform cut it off: the next one goes on behind that stream. */
   let from: string | undefined;
 
-  const sweepStream = async (stream: string, found: Found, bounds: Pick<Guard, 'context' | 'mayGoOn'>): Promise<void> => {
+  const sweepStream = async (stream: string, found: Found, bounds: Pick<Guard, 'context' | 'mayContinue'>): Promise<void> => {
     /** On behalf of no delivery: Pub/Sub will not bring a swept message again. Resolves to whether the stream may go on. */
     const run = async (place: Place, turn?: Turn): Promise<boolean> => {
       const answers: Verdict[] = [];
       const settle = (verdict: Verdict) => void answers.push(verdict);
-      const count = await goOn({ ...bounds, place: { ...place, seq: 0 }, verdict: ack('parked'), settle }, turn);
+      const count = await drain({ ...bounds, place: { ...place, seq: 0 }, verdict: ack('parked'), settle }, turn);
       found.run += count;
       return answers.at(-1)?.kind !== 'nack';
     };
-    while (bounds.mayGoOn()) {
+    while (bounds.mayContinue()) {
       const lowest = await store.lowest(consumer, stream);
       if (!lowest) return;
       const { parkedAtMs, ...place } = lowest;
@@ -61,7 +61,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stre
           // What the cursor has passed over may be thousands of messages, for which the next number does not wait.
           const beside = run({ ...place, epoch: cursor?.record.epoch ?? place.epoch });
           try {
-            for (let passed: Place | undefined = place; passed && bounds.mayGoOn(); passed = await store.lowest(consumer, stream)) {
+            for (let passed: Place | undefined = place; passed && bounds.mayContinue(); passed = await store.lowest(consumer, stream)) {
               if (!(await clearPassed(layer, passed))) break;
               found.removed += 1;
             }
@@ -98,9 +98,9 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stre
     };
     // Without a transport's places a request waits for the sweep, and ends it.
     const untilMs = places ? Number.POSITIVE_INFINITY : clock.monotonicMs() + requestRunMs;
-    const mayGoOn = () => clock.monotonicMs() < untilMs && !signal.aborted;
+    const mayContinue = () => clock.monotonicMs() < untilMs && !signal.aborted;
     if (only !== undefined) {
-      await sweepStream(only, found, { context: { signal }, mayGoOn });
+      await sweepStream(only, found, { context: { signal }, mayContinue });
       return found;
     }
     let isLeft = false;
@@ -109,7 +109,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stre
       from = stream;
       const othersAtMs = clock.monotonicMs() + requestRunMs;
       const isTurnOver = () => clock.monotonicMs() >= othersAtMs;
-      const bounds = { context: { signal }, mayGoOn: () => mayGoOn() && !isTurnOver() };
+      const bounds = { context: { signal }, mayContinue: () => mayContinue() && !isTurnOver() };
       try {
         // A later version wrote it, and would never find it due if this version put it off.
         refuseUnreadable(lowest, 'the lowest parked message');
@@ -130,9 +130,9 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, goOn: GoOn): (stre
       // The streams before `from` come in the next round.
       isLeft = from !== undefined;
       const due = store.due(consumer, clock.nowMs(), from);
-      await atOnce(streamsAtOnce, due, lookOrLeave, mayGoOn);
-      if (mayGoOn()) from = undefined;
-    } while (isLeft && mayGoOn());
+      await atOnce(streamsAtOnce, due, lookOrLeave, mayContinue);
+      if (mayContinue()) from = undefined;
+    } while (isLeft && mayContinue());
     return found;
   };
 }

@@ -113,15 +113,15 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
   };
 }
 
-/** Runs a stream from a turn on, then what is parked behind it, and answers the guard. Resolves to how many numbers were run. */
-export type GoOn = (guard: Guard, turn?: Turn) => Promise<number>;
+/** Runs a stream from a turn on, then the parked messages that follow, and settles the guard. Resolves to the number of messages run. */
+export type Drain = (guard: Guard, turn?: Turn) => Promise<number>;
 
 /**
- * Brings a stream on until nothing in it is left to run. Messages behind a number are parked and acked, so Pub/Sub will not deliver them again:
- * once a run is over, the next number may lie in the park with no other delivery to run it. So the guard stays unacked until one read shows that it does
- * not; if this process dies before that, the guard comes again and looks again.
+ * Runs a stream until no runnable message is left. Parked messages are acked, so Pub/Sub will not redeliver them, and after a run the next one may
+ * be parked with no delivery to run it. The guard therefore stays unacked until a read shows that this is not so. If the process crashes first,
+ * the guard is redelivered and checks again.
  */
-export function createGoOn({ consumer, store, system, leaseMs, log, deliveries }: FifoLayer, take: TakeTurn, run: Run): GoOn {
+export function createDrain({ consumer, store, system, leaseMs, log, deliveries }: FifoLayer, take: TakeTurn, run: Run): Drain {
   /** The next turn; or the answer for the guard, where there is none or another delivery takes it. */
   const next = async (after: Place, guard: Guard): Promise<Turn | Verdict> => {
     for (let seq = after.seq + 1; ; ) {
@@ -138,7 +138,7 @@ export function createGoOn({ consumer, store, system, leaseMs, log, deliveries }
       if (decision.kind === 'own') return nack('inProgress', decision.retryAfterMs);
       if (!parked || decision.kind !== 'process') return guard.verdict;
       // A handler that began now might be stopped at once, which would count as its failure.
-      if (!guard.mayGoOn()) return nack('inProgress');
+      if (!guard.mayContinue()) return nack('inProgress');
       const taken = await take(place, parked, guard.place.seq, { cursor, isParked: true });
       if (taken.kind === 'turn') return taken.turn;
     }

@@ -14,7 +14,7 @@ export type Guard = {
   readonly place: Place;
   readonly context: Context;
   /** Whether another parked message may be begun: what runs when a push request is over may be frozen. */
-  mayGoOn(): boolean;
+  mayContinue(): boolean;
   /** The answer that it gets, unless the run that it guards goes wrong. */
   verdict: Verdict;
   settle(verdict: Verdict): void;
@@ -100,7 +100,7 @@ export function createLocalDeliveries(clock: Clock) {
         place,
         message,
         context,
-        mayGoOn: () => clock.monotonicMs() < requestEndsAtMs && !context.signal.aborted,
+        mayContinue: () => clock.monotonicMs() < requestEndsAtMs && !context.signal.aborted,
         verdict: nack('inProgress'),
         answer,
         state: 'looking',
@@ -256,7 +256,7 @@ export function createFollowing({ store, deliveries, log }: FollowingParts, mayB
     async next(place: Place, guard: Guard): Promise<Item | undefined> {
       const delivery = deliveries.take(place);
       if (delivery) return { place, message: delivery.message, delivery, mayBeParked: known[place.seq - from] !== undefined };
-      if (wanted === 0 || !guard.mayGoOn()) return undefined;
+      if (wanted === 0 || !guard.mayContinue()) return undefined;
       const message = await parked(place);
       return message && { place, message, delivery: undefined, mayBeParked: true };
     },

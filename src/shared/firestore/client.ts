@@ -5,14 +5,14 @@ import { instantIn } from './records.ts';
 import { firestoreSettings } from './settings.ts';
 
 /**
- * A client with these settings, which can be closed in an outage too; the caller closes it, by `terminate()`.
+ * A client with `firestoreSettings` that can be closed safely during an outage. The caller closes it with `terminate()`.
  *
  * @example
  * const db = firestoreClient({ projectId: 'shop' });
  */
 export const firestoreClient = (own?: Settings): Firestore => withWorkarounds(new Firestore(firestoreSettings(own)));
 
-/** @param Instant of the client that takes it: it refuses the class of a second copy of the package as a precondition */
+/** @param Instant the `Timestamp` class of the client that gets the result: preconditions refuse the class of another copy of the package */
 export function instantOf(version: Version, Instant: typeof Timestamp = Timestamp): Timestamp {
   return instantIn(version, Instant);
 }

@@ -1,33 +1,35 @@
-import type { Firestore, Settings } from '@google-cloud/firestore';
+import type { Firestore, Settings, Timestamp, Transaction, WriteBatch } from '@google-cloud/firestore';
 import { checkParts } from '../core/guards.ts';
-import { type ClientConfig, sentOnce, service } from './settings.ts';
+import type { Version } from '../core/ports.ts';
+import { type ClientConfig, service, withoutStreamRetries } from './settings.ts';
 
-/** Hands out connections; one that has failed is given no more calls, and closed when those that it has are done. */
+// Every use of a private member of Google's Firestore client. `test/contract/firestore-internals.test.ts` fails when one is no longer needed.
+
+/** The client's connections. A failed connection gets no new calls, and is closed when its running calls end. */
 type ClientPool = {
   run?: (...call: unknown[]) => Promise<unknown>;
   readonly activeClients?: ReadonlyMap<object, unknown>;
   readonly failedClients?: Set<object>;
 };
-/** The pools that are mended. */
-const pools = new WeakSet<ClientPool>();
+const patchedPools = new WeakSet<ClientPool>();
 
 /**
- * Mends two faults of Google's client. Each store does it to the client that it is given:
+ * Changes the client in place to work around two faults. Every store applies it to the client that it is given.
  *
- * - A client with `gaxServerStreamingRetries` alone, as users of 0.1.0 were told to make it, sends a broken stream again. Its transactions would
- *   count documents twice and commit the result. It gets the settings of `firestoreSettings`.
- * - A read that is sent, or sent again, on a closed client is refused by a promise that the client does not await, and Node ends the process for that.
+ * - With `gaxServerStreamingRetries` alone, which the manual of 0.1.0 recommended, a broken stream is sent again and returns documents twice.
+ *   Such a client gets the retry settings of `firestoreSettings`; the public `settings()` refuses a client that has been used.
+ * - A read that is sent or retried on a closed client rejects a promise that the client does not await, which ends the process.
  */
 export function withWorkarounds(db: Firestore): Firestore {
   checkParts('a store', { db }, { db: 'firestore' });
   const { _settings: settings, _clientPool: pool }: { _settings?: Settings; _clientPool?: ClientPool } = db as object;
   const run = pool?.run;
-  if (!pool || !run || pools.has(pool)) return db;
-  pools.add(pool);
+  if (!pool || !run || patchedPools.has(pool)) return db;
+  patchedPools.add(pool);
   const own: ClientConfig | undefined = settings?.clientConfig;
   if (settings?.gaxServerStreamingRetries && !own?.interfaces?.[service]?.retry_codes?.ptk_once) {
-    settings.clientConfig = sentOnce(own);
-    // A connection keeps the settings that it was made with.
+    settings.clientConfig = withoutStreamRetries(own);
+    // A connection keeps the settings that it was created with.
     for (const used of pool.activeClients?.keys() ?? []) pool.failedClients?.add(used);
   }
   pool.run = (...call) => {
@@ -36,4 +38,32 @@ export function withWorkarounds(db: Firestore): Firestore {
     return work;
   };
   return db;
+}
+
+/** Whether a transaction has buffered a write. The only public sign is a read that throws. */
+export const hasBufferedWrite = (transaction: Transaction): boolean => Reflect.get(transaction, '_writeBatch')?.isEmpty === false;
+
+/** An instance of the client's own `Timestamp` class, without a request. Preconditions accept no other copy's, and a proxy hides the constructor's. */
+export const sampleTimestampOf = (db: Firestore): Timestamp | undefined =>
+  Reflect.get(db, 'snapshot_')?.call(db, 'projects/p/databases/d/documents/c/d', { seconds: 0, nanos: 0 }).readTime;
+
+type ProtoTime = { readonly seconds?: unknown; readonly nanos?: unknown } | null;
+type CommitResponse = { readonly writeResults?: readonly { readonly updateTime?: ProtoTime }[] | null; readonly commitTime?: ProtoTime };
+
+/** Tags commits in the client's log. By default the client draws 40 random bytes for each, which costs 3 % of a release. */
+let commits = 0;
+
+/**
+ * Commits without retrying ABORTED. `WriteBatch.commit` retries it for minutes, even if a precondition can never hold again, and over HTTP any
+ * conflict may look like ABORTED. It also looks up a module in the file system on each call (0.1 of 0.7 ms).
+ * @returns the version of each write; `undefined`, and nothing is sent, if the client lacks the private method
+ */
+export async function commitOnce(batch: WriteBatch): Promise<Version[] | undefined> {
+  const commit: unknown = Reflect.get(batch, '_commit');
+  if (typeof commit !== 'function') return undefined;
+  const { writeResults, commitTime }: CommitResponse = await commit.call(batch, { requestTag: `ptk-${++commits}` });
+  return (writeResults ?? []).map(({ updateTime }) => {
+    const { seconds, nanos } = updateTime ?? commitTime ?? {};
+    return `${Number(seconds ?? 0)}.${Number(nanos ?? 0)}`;
+  });
 }

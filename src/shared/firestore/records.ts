@@ -3,7 +3,7 @@ import { ToolkitError, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
-import { withWorkarounds } from './internals.ts';
+import { commitOnce, sampleTimestampOf, withWorkarounds } from './internals.ts';
 
 /**
  * A collection of records. The client is the caller's: connected, and closed by the caller. A put also throws REFUSED, for a record that
@@ -145,7 +145,7 @@ export function instantIn(version: Version, Instant: typeof Timestamp): Timestam
   return new Instant(Number(seconds), Number(nanoseconds));
 }
 
-/** Each client's own class of instants, which its preconditions need. It is learnt from the first instant that the client tells. */
+/** Each client's own `Timestamp` class, which its preconditions need. It is taken from a timestamp that the client returns. */
 const instants = new WeakMap<Firestore, typeof Timestamp>();
 
 /** The version of a write, which `unchangedSince` can take from now on. */
@@ -159,37 +159,18 @@ export const unchangedSince = (db: Firestore, version: Version) => ({
   lastUpdateTime: instantIn(version, (isInstantKnown(db) && instants.get(db)) || Reflect.get(db.constructor, 'Timestamp')),
 });
 
-type ProtoTime = { readonly seconds?: unknown; readonly nanos?: unknown } | null;
-type CommitResponse = { readonly writeResults?: readonly { readonly updateTime?: ProtoTime }[] | null; readonly commitTime?: ProtoTime };
-
-/** The client's own log knows a commit by this count: it would draw 40 random bytes for each, which cost 3 % of a release. */
-let commits = 0;
-
 /**
- * Commits, and tells the version of each write. `WriteBatch.commit` tries a commit that was aborted again by itself, for minutes, though its
- * precondition can never hold again (and a client that speaks HTTP may take any conflict for that), and looks a module up in the file system
- * each time (0.1 ms of 0.7); the method below it does neither.
- *
- * @param db where `unchangedSince` is to take the versions
+ * Commits, and returns the version of each write.
+ * @param db the client, if `unchangedSince` is to accept the versions
  */
 export async function committed(batch: WriteBatch, db?: Firestore): Promise<Version[]> {
-  const { _commit: commit }: { _commit?: unknown } = batch as object;
-  if (typeof commit !== 'function' || (db && !isInstantKnown(db))) {
-    const results = await batch.commit();
-    return results.map(({ writeTime }) => (db ? versionSeen(db, writeTime) : versionOf(writeTime)));
-  }
-  const { writeResults, commitTime }: CommitResponse = await commit.call(batch, { requestTag: `ptk-${++commits}` });
-  return (writeResults ?? []).map(({ updateTime }) => {
-    const { seconds, nanos } = updateTime ?? commitTime ?? {};
-    return `${Number(seconds ?? 0)}.${Number(nanos ?? 0)}`;
-  });
+  const versions = !db || isInstantKnown(db) ? await commitOnce(batch) : undefined;
+  return versions ?? (await batch.commit()).map(({ writeTime }) => (db ? versionSeen(db, writeTime) : versionOf(writeTime)));
 }
 
-/** A client that has told no instant yet makes one for a snapshot, here of no document. */
 function isInstantKnown(db: Firestore): boolean {
-  const client: { snapshot_?: unknown } = db as object;
-  if (!instants.has(db) && typeof client.snapshot_ === 'function')
-    versionSeen(db, client.snapshot_('projects/p/databases/d/documents/c/d', { seconds: 0, nanos: 0 }).readTime);
+  const sample = instants.has(db) ? undefined : sampleTimestampOf(db);
+  if (sample) versionSeen(db, sample);
   return instants.has(db);
 }
 
@@ -216,7 +197,7 @@ export const unlessConflict = <T>(call: () => Promise<T>): Promise<T | undefined
 /** Firestore calls a transaction that took too long an invalid argument too, and the next one may be quicker. */
 const expired = /transaction has expired/;
 
-/** Too long an id, too large a document, or a value that Firestore does not hold: no retry can mend it. */
+/** Too long an id, too large a document, or a value that Firestore does not hold: no retry can fix it. */
 export const refusal = (error: unknown): ToolkitError | undefined =>
   codeOf(error) === grpcCode.invalidArgument && !expired.test(textOf(error)) ? refused(error) : undefined;
 

@@ -2,8 +2,8 @@ import type { Settings } from '@google-cloud/firestore';
 import { keepalive } from '../google/grpc.ts';
 
 /**
- * Calls that are answered by a stream. When the stream breaks, Google's client would send the whole call again, and hand on answers that it has handed
- * on already. The layer above it knows better: it goes on behind the last answer, or gives the transaction back.
+ * Calls with a streamed response. When the stream breaks, the client's transport would repeat the whole call and deliver responses twice. The layer
+ * above it handles this correctly: it resumes after the last response, or fails the transaction.
  */
 const streamed = ['BatchGetDocuments', 'ExecutePipeline', 'RunAggregationQuery', 'RunQuery'];
 export const service = 'google.firestore.v1.Firestore';
@@ -15,22 +15,22 @@ type InterfaceConfig = {
 };
 
 /**
- * The settings that make a Firestore client fit for payments:
+ * Settings for a Firestore client, with which:
  *
- * - a read in a transaction that has lost says so at once, and not after seconds
- * - no query tells a document twice when its stream breaks
- * - a connection that died without a word is noticed after 15 s, and not after a quarter of an hour
+ * - a read in an aborted transaction fails at once, not after seconds
+ * - a query returns no duplicates when its stream breaks
+ * - a connection that stops responding is detected after 15 s, not after 15 minutes
  *
- * @param own settings, which come first
+ * @param own your settings, which take precedence
  * @example
  * const db = new Firestore(firestoreSettings());
  * getFirestore().settings(firestoreSettings()); // of `firebase-admin`, before its first call
  */
 export function firestoreSettings(own: Settings = {}): Settings {
-  return { gaxServerStreamingRetries: true, ...keepalive, ...own, clientConfig: sentOnce(own.clientConfig) };
+  return { gaxServerStreamingRetries: true, ...keepalive, ...own, clientConfig: withoutStreamRetries(own.clientConfig) };
 }
 
-export function sentOnce(own: ClientConfig = {}): ClientConfig {
+export function withoutStreamRetries(own: ClientConfig = {}): ClientConfig {
   const { retry_codes, methods, ...others } = own.interfaces?.[service] ?? {};
   const once = Object.fromEntries(streamed.map((method) => [method, { ...methods?.[method], retry_codes_name: 'ptk_once' }]));
   const config = { ...others, retry_codes: { ...retry_codes, ptk_once: [] }, methods: { ...methods, ...once } };

@@ -9,7 +9,7 @@ import { withWorkarounds } from './internals.ts';
 import { fieldsOf, guarded, recordOf, unchangedSince, unlessConflict, versionSeen } from './records.ts';
 import { storeClock } from './store-clock.ts';
 
-/** The ledger in transactions, with marks in `ptk-untasked`; both names with the prefix given. */
+/** The ledger `ptk-delays` inside transactions, with its marks in `ptk-untasked`. @param prefix put in front of both collection names */
 export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DelayTransactions<Transaction> {
   withWorkarounds(db);
   const entryOf = (key: string) => db.collection(`${prefix}ptk-delays`).doc(key);

@@ -5,7 +5,7 @@ import type { InboxStore } from '../dedup/inbox.ts';
 import type { FifoTransactions, Step } from '../fifo/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import { parkedFields, parkedId } from './fifo.ts';
-import { withWorkarounds } from './internals.ts';
+import { hasBufferedWrite, withWorkarounds } from './internals.ts';
 import {
   fieldsOf,
   firestoreRecordStore,
@@ -19,7 +19,7 @@ import {
 } from './records.ts';
 
 /**
- * The inbox: markers in the dedup collection, in one transaction with the user's own documents.
+ * The inbox store: writes a dedup record and the user's documents in one transaction.
  *
  * @example
  * const inbox = createInbox({ store: firestoreInbox(db, system.clock, 'ptk-dedup'), consumer: 'billing', system, log });
@@ -40,9 +40,9 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
             isHandling = true;
             const write = await work(recordOf(snapshot), watchedTransaction(transaction, reads));
             isHandling = false;
-            // A handler may have caught the error of a read that lost, and gone on by what was not so.
+            // The handler may have caught the error of an aborted read, and continued without its data.
             if (!write || reads.areLost) throw nothing;
-            // Not create: the read above already isolates, and an expired marker may stand here.
+            // Not `create`: the read above already isolates, and an expired marker may still exist.
             transaction.set(ref, fieldsOf(write, clock, keepMs));
           },
           { maxAttempts: 1 },
@@ -60,8 +60,8 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
 type Write = { readonly name: PropertyKey; readonly args: readonly unknown[] };
 
 /**
- * One transaction for the handlers of several numbers: cursors in `ptk-cursors`, parked messages in `ptk-parked`, markers in `ptk-dedup`; all with the
- * prefix given. A transaction reads nothing after its first write, so what each handler writes is kept back until the last one is done.
+ * One transaction for the handlers of several messages, over `ptk-cursors`, `ptk-parked` and `ptk-dedup`, each with the prefix. Firestore allows no
+ * read after a write, so each handler's writes are buffered until the last handler has finished.
  *
  * @example
  * const transactions = firestoreFifoTransactions(db, system.clock);
@@ -83,14 +83,13 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
             const markers = new Map<string, DocumentSnapshot>();
             isWorking = true;
             const write = await work({ begin: () => step(transaction, kept, reads, markers) });
-            // A handler may have caught the error of a read that lost, and gone on by what was not so.
+            // A handler may have caught the error of an aborted read, and continued without its data.
             if (reads.areLost) throw lost;
             for (const { name, args } of kept)
               (Reflect.get(transaction, name) as (...args: unknown[]) => unknown).apply(transaction, [...args]);
             const parked = write.park && parkedFields(write.park, clock);
             isWorking = false;
-            // The write goes by the version of the lease, and the transaction does not read the cursor: a process that died in it would leave the
-            // cursor locked until Firestore ends the transaction, a minute later.
+            // A precondition instead of a read: after a crash, a read would keep the cursor locked until Firestore ends the transaction a minute later.
             transaction.update(cursorRef, fieldsOf(write.cursor, clock, 'forever'), unchangedSince(db, write.expected));
             for (const place of write.unpark) transaction.delete(park.doc(parkedId(place)));
             if (write.park && parked) transaction.set(park.doc(parkedId(write.park)), parked);
@@ -100,13 +99,13 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
         return 'committed';
       } catch (error) {
         if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
-        // A write that is refused for good is a fault of the number whose handler wrote it, as a conflict is.
+        // Like a conflict, a permanently refused write is a failure of the message whose handler wrote it.
         throw isConflict(error) || refusal(error) || isWorking ? error : storeError(error);
       }
     },
   };
 
-  /** @param kept what earlier steps write, which this one cannot see: a step that reads any of it is stale */
+  /** @param kept the buffered writes of earlier steps. This step cannot see them, so it is stale if it reads what they change. */
   function step(client: Transaction, kept: Write[], reads: Reads, markers: Map<string, DocumentSnapshot>): Step<Transaction> {
     const own: Write[] = [];
     let stale = false;
@@ -123,7 +122,7 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
         const ref = markerRef(documentId);
         stale ||= mayFind(ref, kept);
         if (!markers.has(documentId))
-          for (const one of await heard(client.getAll(ref, ...(following?.() ?? []).map(markerRef)), reads)) markers.set(one.id, one);
+          for (const one of await trackedRead(client.getAll(ref, ...(following?.() ?? []).map(markerRef)), reads)) markers.set(one.id, one);
         const snapshot = markers.get(documentId);
         return snapshot && storedOf<DedupRecord>(snapshot);
       },
@@ -134,14 +133,14 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
   }
 }
 
-/** Whether an argument of a read may find what was written before. A query may find anything, and an option of a read finds nothing. */
+/** Whether an argument of a read may match a buffered write. A query may match any document; read options match none. */
 function mayFind(asked: unknown, written: readonly Write[]): boolean {
   if (typeof asked !== 'object' || asked === null || !('path' in asked || 'where' in asked || 'query' in asked)) return false;
   const path = 'where' in asked ? undefined : pathOf(asked);
   return written.some(({ args }) => path === undefined || path === pathOf(args[0]));
 }
 
-/** By shape: a second copy of the client has classes of its own. */
+/** Checked by shape, because another copy of the client has its own classes. */
 function pathOf(target: unknown): string | undefined {
   const path = (target as { path?: unknown } | null | undefined)?.path;
   return typeof path === 'string' ? path : undefined;
@@ -149,31 +148,27 @@ function pathOf(target: unknown): string | undefined {
 
 const hasWrittenMark = Symbol('whether it has written');
 
-/** Whether a transaction, of a client or of a handler, has written: after that it reads nothing. */
-export const hasWritten = (transaction: Transaction): boolean => {
-  const { _writeBatch: batch }: { readonly _writeBatch?: { readonly isEmpty?: boolean } } = transaction as object;
-  return Reflect.get(transaction, hasWrittenMark) === true || batch?.isEmpty === false;
-};
+/** Whether a transaction, the client's own or a handler's, has written and therefore accepts no more reads. */
+export const hasWritten = (transaction: Transaction): boolean =>
+  Reflect.get(transaction, hasWrittenMark) === true || hasBufferedWrite(transaction);
 
 const readNames: readonly PropertyKey[] = ['get', 'getAll', 'execute'];
 const writeNames: readonly PropertyKey[] = ['create', 'set', 'update', 'delete'];
 
-/** Whether one of a transaction's reads was broken off: by another transaction that won, or by Firestore. Its handler may have caught that error. */
+/** Whether a read of the transaction was aborted, by contention or by Firestore. The handler may have caught that error. */
 type Reads = { areLost: boolean };
-/** Of such a read; 8, 13 and 14 are Firestore's own trouble. They say nothing of what is stored, and the next try may be answered. */
+/** With RESOURCE_EXHAUSTED, INTERNAL and UNAVAILABLE. These codes say nothing about the stored data, and a retry may succeed. */
 const lostCodes: readonly unknown[] = [grpcCode.aborted, 8, 13, 14];
 
-const heard = <T>(read: Promise<T>, reads: Reads): Promise<T> =>
+const trackedRead = <T>(read: Promise<T>, reads: Reads): Promise<T> =>
   read.catch((error: unknown) => {
     reads.areLost ||= lostCodes.includes(codeOf(error));
     throw error;
   });
 
 /**
- * A transaction in which a read after a write is an error that names both documents: the client's own error names neither.
- * All else is the client's.
- *
- * @param instead hears of each read before it is sent, and takes each write in place of the client
+ * Wraps a transaction so that a read after a write throws an error that names both documents; the client's own error names neither.
+ * @param instead is notified of each read before it is sent, and receives each write instead of the client
  */
 function watchedTransaction(
   client: Transaction,
@@ -189,7 +184,7 @@ function watchedTransaction(
         if (written !== undefined)
           throw new Error(`${what} is read after ${written} was written: in a transaction all reads come before all writes`);
         instead?.read(args);
-        return heard(Promise.resolve(method.apply(client, args)), reads);
+        return trackedRead(Promise.resolve(method.apply(client, args)), reads);
       }
       const isWrite = writeNames.includes(name);
       const result = isWrite && instead ? instead.write(name, args) : method.apply(client, args);

@@ -4,7 +4,7 @@ import { fullTopicName, type OutgoingMessage } from '../core/message.ts';
 import { checkedMessage, checkedText, typeNameOf } from '../core/message-limits.ts';
 import type { Publisher } from '../core/ports.ts';
 import { codeOf, grpcCode } from './grpc.ts';
-import { type PublishingClient, publisherClientOf } from './pubsub-internals.ts';
+import { type PublishingClient, publisherClientOf, publishingClient } from './pubsub-internals.ts';
 
 /** The client's text, under several codes, for a request that it cannot write: it was not sent, and never will be. */
 const unwritable = /Request message serialization failure/;
@@ -22,11 +22,10 @@ type RequestClient = {
 
 /**
  * Publishes with a connected client, `pubsubPublisher(new PubSub({ projectId, ...keepalive }))`. Each call is one request, so its messages keep their
- * order. The call goes past `pubsub.request`, which writes the project's id over every `{{projectId}}` in a user's attributes, looks for it in
- * each byte of a body, and copies each message (seen with 6.5.2 of the client).
+ * order. Unlike the client's own methods, it leaves `{{projectId}}` in attributes unchanged.
  */
 export function pubsubPublisher(pubsub: PublishingClient): Publisher {
-  checkParts('pubsubPublisher', { pubsub }, { pubsub: 'pubsub' });
+  checkParts('pubsubPublisher', { pubsub }, { pubsub: publishingClient });
   return publisherOver(
     () => pubsub.projectId,
     async () => {

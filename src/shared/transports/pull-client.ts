@@ -4,6 +4,7 @@ import { ToolkitError, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, Log, System } from '../core/ports.ts';
 import { jittered, within } from '../core/time.ts';
+import { onExtensionRefused } from '../google/pubsub-internals.ts';
 import type { PulledSubscription } from './pubsub-client.ts';
 
 /** The first version whose subscription can be closed without dropping the acks of what is being handled. */
@@ -20,13 +21,6 @@ export function checkClient(subscription: PulledSubscription): void {
     'INVALID_SETTINGS',
     `startPull was given a subscription of @google-cloud/pubsub ${version}, which loses acks when it closes; it needs ${leastVersion} or later`,
   );
-}
-
-/** How many deliveries the client lets be unsettled at once: 1,000 and 100 MB by default. It has no public name for that. */
-export function outstandingOf(subscription: PulledSubscription): { readonly messages: number; readonly bytes: number } {
-  const subscriber: { readonly maxMessages?: unknown; readonly maxBytes?: unknown } | undefined = Reflect.get(subscription, '_subscriber');
-  const limitOf = (value: unknown) => (typeof value === 'number' ? value : Number.POSITIVE_INFINITY);
-  return { messages: limitOf(subscriber?.maxMessages), bytes: limitOf(subscriber?.maxBytes) };
 }
 
 /** A delivery from its receipt until it is settled: acked or nacked, once, whatever is called after that. */
@@ -75,17 +69,9 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
   const cancelTimer = clock.after(Math.max(maxExtensionMs - keptBackMs, 0), () =>
     lose('time', new Error(`the delivery is extended no more: ${maxExtensionMs} ms since its receipt are over`)),
   );
-  // The client tells nobody of a refusal, it only drops the delivery; so the method that it extends by is wrapped, on this one
-  // object. Its `debug` events name no delivery, and a prototype is shared with subscriptions that are not ours.
-  const { modAckWithResponse } = received;
-  received.modAckWithResponse = async (deadlineSeconds) => {
-    try {
-      return await modAckWithResponse.call(received, deadlineSeconds);
-    } catch (error) {
-      lose('refused', new Error(`Pub/Sub refused to extend the delivery: ${textOf(error)}`, { cause: error }));
-      throw error;
-    }
-  };
+  onExtensionRefused(received, (cause) =>
+    lose('refused', new Error(`Pub/Sub refused to extend the delivery: ${textOf(cause)}`, { cause })),
+  );
 
   /** True for the first call alone. */
   const settles = (): boolean => {

@@ -6,10 +6,11 @@ import { type Message, traceIdOf } from '../core/message.ts';
 import { type Options, type OptionTable, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import { jittered, within } from '../core/time.ts';
+import { outstandingOf } from '../google/pubsub-internals.ts';
 import type { PulledSubscription } from './pubsub-client.ts';
 import { createAsides } from './pull-aside.ts';
 import type { DeliveryParts, PulledDelivery } from './pull-client.ts';
-import { checkClient, closeClient, keepOpen, outstandingOf, pulledDelivery } from './pull-client.ts';
+import { checkClient, closeClient, keepOpen, pulledDelivery } from './pull-client.ts';
 
 export const pullOptions = {
   concurrency: {
