@@ -1,0 +1,107 @@
+import assert from 'node:assert/strict';
+import type { RelayLease } from '../../src/shared/outbox/decide.ts';
+import type { Store } from '../../src/shared/store/store.ts';
+import { type ContractHooks, downTests, type OpenStore } from '../../src/testing/contracts/contract.ts';
+import { delayLedgerContract } from '../../src/testing/contracts/delay-ledger.ts';
+import { delayTransactionsContract } from '../../src/testing/contracts/delay-transactions.ts';
+import { fifoStoreContract } from '../../src/testing/contracts/fifo-store.ts';
+import { fifoTransactionsContract } from '../../src/testing/contracts/fifo-transactions.ts';
+import { inboxStoreContract } from '../../src/testing/contracts/inbox-store.ts';
+import { latenessStoreContract } from '../../src/testing/contracts/lateness-store.ts';
+import { payloadStoreContract } from '../../src/testing/contracts/payload-store.ts';
+import { dedupRecordOf, recordStoreContract, recordTests } from '../../src/testing/contracts/record-store.ts';
+import { streamStoreContract } from '../../src/testing/contracts/stream-store.ts';
+
+/** An empty store, and a write of the user's own for its transactions. */
+export type StoreUnderTest<Transaction> = {
+  readonly store: Store<Transaction>;
+  readonly write: (transaction: Transaction, id: string) => unknown;
+  /** Whether the write of this id was committed. */
+  readonly isWritten: (id: string) => Promise<boolean>;
+};
+
+/** Registers the contract of every port of a `Store`, and `storeMembersContract`. Compact streams are optional, and have their own contract. */
+export function storeContract<Transaction>(hooks: ContractHooks, open: OpenStore<StoreUnderTest<Transaction>>): void {
+  const port = <Port>(
+    name: string,
+    contract: (hooks: ContractHooks, open: OpenStore<Port>) => void,
+    portOf: (store: Store<Transaction>, under: StoreUnderTest<Transaction>) => Port,
+  ) =>
+    contract({ test: (title, run) => hooks.test(`${name}: ${title}`, run) }, async () => {
+      const under = await open();
+      return portOf(under.store, under);
+    });
+  const leaseOf = (runId: string, rev: number): RelayLease => ({ v: 1, runId, rev, leaseMs: 500, restMs: 100 });
+  const leasesContract = (own: ContractHooks, openLeases: OpenStore<Store<Transaction>['relayLeases']>) =>
+    recordTests(own, openLeases, undefined, leaseOf);
+
+  port('records', recordStoreContract, (store) => store.records);
+  port('inbox', inboxStoreContract<Transaction>, ({ inbox }, under) => ({ ...under, inbox }));
+  port('cursors', fifoStoreContract, (store) => store.cursors);
+  port('cursorTransactions', fifoTransactionsContract<Transaction>, (store, under) => ({
+    ...under,
+    store: store.cursors,
+    transactions: store.cursorTransactions,
+  }));
+  port('streams', streamStoreContract<Transaction>, (store) => ({ streams: store.streams, transact: (work) => store.transaction(work) }));
+  port('relayLeases', leasesContract, (store) => store.relayLeases);
+  port('delays', delayLedgerContract, (store) => store.delays);
+  port('delayTransactions', delayTransactionsContract<Transaction>, (store) => ({
+    delays: store.delays,
+    delayTransactions: store.delayTransactions,
+    transaction: (work) => store.transaction(work),
+  }));
+  port('payloads', payloadStoreContract, (store) => store.payloads);
+  port('lateness', latenessStoreContract, (store) => store.lateness);
+  storeMembersContract(hooks, open);
+}
+
+/** What a `Store` promises beyond its ports. */
+export function storeMembersContract<Transaction>({ test }: ContractHooks, open: OpenStore<StoreUnderTest<Transaction>>): void {
+  test('transaction commits the writes of its work, and returns its result', async () => {
+    const { store, write, isWritten } = await open();
+    const result = await store.transaction(async (transaction) => {
+      await write(transaction, 'a');
+      return 17;
+    });
+    assert.deepEqual([result, await isWritten('a')], [17, true]);
+  });
+
+  test('transaction rolls back if its work throws, and rethrows that error', async () => {
+    const { store, write, isWritten } = await open();
+    const error = new Error('the work fails');
+    const failing = store.transaction(async (transaction) => {
+      await write(transaction, 'a');
+      throw error;
+    });
+    await assert.rejects(failing, (thrown) => thrown === error);
+    assert.equal(await isWritten('a'), false);
+  });
+
+  test('canRead says whether a read succeeds, before and after a write', async () => {
+    const { store, write } = await open();
+    await store.transaction(async (transaction) => {
+      const canRead = () => store.canRead?.(transaction) ?? true;
+      const reads = () => store.streams.lookWithin(transaction, 's', []).then(Boolean, () => false);
+      assert.deepEqual([canRead(), await reads()], [true, true]);
+      await write(transaction, 'a');
+      assert.equal(canRead(), await reads());
+    });
+  });
+
+  test('the inbox writes the dedup records that `records` reads', async () => {
+    const { store } = await open();
+    await store.inbox.transact('key', async () => dedupRecordOf('a', 1), 60_000);
+    assert.equal((await store.records.get('key'))?.record.runId, 'a');
+  });
+
+  test('ready resolves on an empty database', async () => {
+    await (await open()).store.ready();
+  });
+}
+
+/** What a `Store` throws while its database refuses every request. */
+export function storeOutageContract<Transaction>(hooks: ContractHooks, openDown: OpenStore<StoreUnderTest<Transaction>>): void {
+  hooks.test('ready rejects', async () => assert.rejects((await openDown()).store.ready()));
+  downTests(hooks, openDown, { transaction: ({ store, write }) => store.transaction(async (transaction) => write(transaction, 'a')) });
+}
