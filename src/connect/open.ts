@@ -8,6 +8,7 @@ import { checkParts } from '../shared/core/guards.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
 import { pubsubSettings } from '../shared/google/broker.ts';
+import { publishingClient } from '../shared/google/pubsub-internals.ts';
 import type { ConnectOptions, Toolkit } from './api.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';
 
@@ -52,7 +53,7 @@ export async function loadConnect() {
   return (options: ConnectOptions, environment: Environment, emulator?: Emulator, afterClose?: () => Promise<void>) => {
     const config = configOfOptions(options, environment);
     const pubsub = options.pubsub ?? new PubSub(pubsubSettings(config.projectId, config.emulators.pubsub));
-    checkParts('connect', { pubsub }, { pubsub: 'pubsub' });
+    checkParts('connect', { pubsub }, { pubsub: publishingClient });
     let own: FirestoreClient | undefined;
     const database = () => {
       if (options.firestore) return options.firestore;
