@@ -1,26 +1,14 @@
-import { instantOf } from '../shared/core/due.ts';
-import { malformed, ToolkitError } from '../shared/core/errors.ts';
+import { ToolkitError } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
-import { fittingKey, fullTopicName } from '../shared/core/message.ts';
 import { within } from '../shared/core/time.ts';
-import type { DelaysWithin, WrittenEntry } from '../shared/delay/transactional.ts';
+import type { DelaysWithin } from '../shared/delay/transactional.ts';
 import { createBatches } from '../shared/outbox/batches.ts';
-import { numbered, type Unnumbered } from '../shared/outbox/decide.ts';
-import { collectedIdOf, collectedIn, keyed, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
 import { createSequencer } from '../shared/outbox/sequencer.ts';
 import type { Context } from './context.ts';
 import type { Outgoing, Published } from './message.ts';
-import { draftOf } from './message.ts';
+import { type Prepared, prepared } from './prepare.ts';
 import { checkTopicName } from './resources.ts';
-
-/** When a message is due. `name` is the member that says so, for errors. */
-type Delay = {
-  readonly id: string;
-  readonly when: { readonly inMs: number } | { readonly at: Date | string | number };
-  readonly name: string;
-};
-/** `draft` is the message as it was given, with its key. */
-type Prepared = { readonly draft: SequencedDraft; readonly unnumbered: Unnumbered; readonly delay: Delay | undefined };
+import { createTransactionWriter } from './transaction-writer.ts';
 
 /** How long the toolkit's own transaction may take. */
 const transactionMs = 15_000;
@@ -36,7 +24,7 @@ export function createPublishing<Transaction>(
   delays: () => Promise<DelaysWithin<Transaction>>,
 ) {
   const {
-    config: { projectId, numbering: mode },
+    config: { numbering: mode },
     publisher,
     resources,
     system,
@@ -49,59 +37,7 @@ export function createPublishing<Transaction>(
     await startRelay();
     return { store, sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode }) };
   });
-  /** Transactions in which something was published. A client may reuse the object when it retries. */
-  const publishedIn = new WeakSet<object>();
-
-  /** @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
-  const prepared = (topic: string, given: Outgoing, needsKey: boolean): Prepared => {
-    const draft = { ...draftOf(given), topic: fullTopicName(topic, projectId) };
-    if (needsKey) keyed(draft);
-    const { stream } = given;
-    // A delayed message gets a new sequence number each time that it is published.
-    const rules = { system, ...(!isDelayed(given) && { mode }) };
-    const unnumbered = stream === undefined ? plain(draft, rules) : sequenced({ ...draft, stream }, rules);
-    const keyedDraft = { ...draft, stream: stream ?? '', key: unnumbered.key };
-    const delay = isDelayed(given) ? delayOf(given, topic, unnumbered.key) : undefined;
-    if (!delay) return { draft: keyedDraft, unnumbered, delay };
-    // The ledger uses the store's clock. This due time is for a consumer that waits for the sequence number.
-    const dueAtMs = instantOf(delay.when, clock.nowMs(), delay.name);
-    return { draft: keyedDraft, unnumbered: { ...unnumbered, dueAtMs }, delay };
-  };
-
-  /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
-  const publishWithin = async (transaction: Transaction, group: readonly Prepared[], isOwn: boolean) => {
-    const { streams } = (await outbox()).store;
-    const delayed = group.flatMap(({ delay }) => delay ?? []);
-    refuseSameId(delayed);
-    const later = delayed.length > 0 ? await delays() : undefined;
-    const collection = collectedIn(transaction, { streams, system });
-    const inOutbox = group.filter(({ unnumbered, delay }) => unnumbered.stream !== '' || !delay);
-    const [looked = []] = await Promise.all([
-      later?.look(
-        transaction,
-        delayed.map(({ id }) => id),
-      ),
-      collection.add(inOutbox.map(({ unnumbered }) => unnumbered)),
-    ]);
-    const entries = await collection.write();
-    const published: Published[] = [];
-    const written: WrittenEntry[] = [];
-    for (const { unnumbered, delay } of group) {
-      const { key, stream, topic } = unnumbered;
-      const entry = stream === '' ? undefined : entries.get(collectedIdOf(unnumbered));
-      const one = { key, ...(entry && { sequence: entry.seq }) };
-      const found = delay && looked[written.length];
-      if (!later || !delay || !found) {
-        published.push(one);
-        continue;
-      }
-      const dueAtMs = instantOf(delay.when, found.nowMs, delay.name);
-      const message = entry ? numbered(unnumbered, entry, found.nowMs) : unnumbered.message;
-      written.push(await later.write(transaction, found, { id: delay.id, dueAtMs, target: topic, key, message }, isOwn));
-      published.push({ ...one, dueAt: new Date(dueAtMs) });
-    }
-    return { published, written };
-  };
+  const writer = createTransactionWriter(context, outbox, delays);
 
   /** Writes delayed messages in a transaction of the toolkit's own. After its commit they are delivered even if this process dies. */
   const publishLater = async (group: readonly Prepared[]): Promise<Published[]> => {
@@ -111,7 +47,7 @@ export function createPublishing<Transaction>(
     const work = store.transaction(async (transaction) => {
       // A frozen process retries too. By then another process may have published the message, and moved or cancelled it.
       if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
-      return publishWithin(transaction, group, true);
+      return writer.writeOwn(transaction, group);
     });
     const { published, written } = await within(clock, transactionMs, 'STORE_UNAVAILABLE', store.name, work);
     await Promise.all(written.map((entry) => later.makeTask(entry)));
@@ -123,27 +59,12 @@ export function createPublishing<Transaction>(
     return { key, sequence, ...(messageId !== undefined && { messageId }) };
   };
 
-  /** `publish` must look up sequence numbers and ids, and Firestore reads nothing in a transaction after its first write. */
-  const checkReadable = async (transaction: Transaction): Promise<void> => {
-    if ((await outbox()).store.canRead?.(transaction) !== false) return;
-    throw new Error(
-      publishedIn.has(Object(transaction))
-        ? 'publish was called before in this transaction: give it all messages in one call, before your writes'
-        : 'this transaction has written already: publish comes after your reads and before your writes',
-    );
-  };
-
   const publish = async (topic: string, given: readonly Outgoing[], transaction: Transaction | undefined): Promise<Published[]> => {
     checkTopicName(topic);
     // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
-    const group = given.map((one) => prepared(topic, one, Boolean(transaction)));
+    const group = given.map((one) => prepared(context, topic, one, Boolean(transaction)));
+    if (transaction) return writer.publish(transaction, topic, group);
     await resources.topic(topic);
-    if (transaction) {
-      await checkReadable(transaction);
-      const { published } = await publishWithin(transaction, group, false);
-      publishedIn.add(Object(transaction));
-      return published;
-    }
     const byRoute: Record<Route, Prepared[]> = { atOnce: [], numbered: [], later: [] };
     for (const one of group) byRoute[routeOf(one)].push(one);
     // Every message is tried before the first error is thrown.
@@ -164,25 +85,4 @@ const routeOf = ({ unnumbered, delay }: Prepared): Route => (delay ? 'later' : u
 function publishedOf(result: PromiseSettledResult<Published[]>): Published[] {
   if (result.status === 'rejected') throw result.reason;
   return [...result.value];
-}
-
-const isDelayed = ({ id, delayMs, deliverAt }: Outgoing): boolean => id !== undefined || delayMs !== undefined || deliverAt !== undefined;
-
-function delayOf({ id, delayMs, deliverAt }: Outgoing, topic: string, key: string): Delay {
-  if (delayMs !== undefined && deliverAt !== undefined) throw malformed('delayMs and deliverAt are both set');
-  // One ledger entry for a key, however often its publisher retries.
-  const own = id ?? fittingKey(`${topic}/${key}`);
-  if (deliverAt !== undefined)
-    return { id: own, when: { at: deliverAt instanceof Date ? new Date(deliverAt) : deliverAt }, name: 'deliverAt' };
-  if (delayMs !== undefined && !(typeof delayMs === 'number' && delayMs >= 0))
-    throw malformed(`delayMs is ${JSON.stringify(String(delayMs).slice(0, 40))}; it must be a number of ms from 0`);
-  return { id: own, when: { inMs: delayMs ?? 0 }, name: 'delayMs' };
-}
-
-function refuseSameId(delays: readonly Delay[]): void {
-  const seen = new Set<string>();
-  for (const { id } of delays) {
-    if (seen.has(id)) throw malformed(`two messages of one call are delayed under the id ${JSON.stringify(id.slice(0, 100))}`);
-    seen.add(id);
-  }
 }
