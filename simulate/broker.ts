@@ -1,7 +1,7 @@
 import { basename } from 'node:path';
 import { attribute, type Message, type OutgoingMessage } from '../src/shared/core/message.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
-import type { SubscriptionMetadata } from '../src/shared/transports/pubsub-client.ts';
+import type { SubscriptionMetadata } from '../src/shared/core/pubsub-client.ts';
 import type { Dice } from './chance.ts';
 import type { Machine } from './machine.ts';
 import type { VirtualTime } from './time.ts';

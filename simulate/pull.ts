@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events';
-import type { PulledSubscription } from '../src/shared/transports/pubsub-client.ts';
+import type { PulledSubscription } from '../src/shared/core/pubsub-client.ts';
 import type { Broker, Receiver } from './broker.ts';
 import type { Machine } from './machine.ts';
 import { maxExtensionMs } from './shop.ts';

@@ -25,7 +25,7 @@ const library = ['core', 'feature', 'backend', 'transport'] as const;
 const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${Layer}`)[]>> = {
   core: ['core'],
   feature: ['core', 'feature'],
-  backend: ['core', 'feature', 'backend', 'type transport'],
+  backend: ['core', 'feature', 'backend'],
   transport: ['core', 'feature', 'transport'],
   entry: [...library, 'type runtime', 'connect', 'console', 'emulator'],
   connect: [...library, 'runtime', 'type emulator', 'connect', 'late console'],

@@ -1,6 +1,6 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Publisher, System } from '../core/ports.ts';
-import type { PulledSubscription, ReadSubscription } from '../transports/pubsub-client.ts';
+import type { PulledSubscription, ReadSubscription } from '../core/pubsub-client.ts';
 import { keepalive, untilConnected, withoutChannelz } from './grpc.ts';
 import { publisherOver } from './pubsub.ts';
 import { publisherClientOf } from './pubsub-internals.ts';

@@ -1,7 +1,7 @@
 import type { OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Publisher } from '../core/ports.ts';
-import type { ReadSubscription, SubscriptionMetadata } from '../transports/pubsub-client.ts';
+import type { ReadSubscription, SubscriptionMetadata } from '../core/pubsub-client.ts';
 import { publisherOver } from './pubsub.ts';
 import type { Rest } from './rest.ts';
 

@@ -3,9 +3,9 @@ import { type Aside, type Context, lazyContext } from '../core/delivery.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, Log, System } from '../core/ports.ts';
+import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { jittered, within } from '../core/time.ts';
 import { onExtensionRefused } from '../google/pubsub-internals.ts';
-import type { PulledSubscription } from './pubsub-client.ts';
 
 /** The first version whose subscription can be closed without dropping the acks of what is being handled. */
 const leastVersion = '5.3.1';

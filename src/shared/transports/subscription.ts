@@ -1,8 +1,8 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log } from '../core/ports.ts';
+import type { ReadSubscription, SubscriptionMetadata } from '../core/pubsub-client.ts';
 import { dedupOptions } from '../dedup/options.ts';
-import type { ReadSubscription, SubscriptionMetadata } from './pubsub-client.ts';
 
 /** What a subscription says about how often, and until when, it may deliver a message. */
 export type SubscriptionFacts = {
