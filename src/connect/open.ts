@@ -38,7 +38,7 @@ export async function openToolkit(options: ConnectOptions, given: Environment = 
   const environment = { ...given, ...emulator?.env };
   try {
     const projectId = options.projectId ?? (await findProject(environment, options.pubsub));
-    const { toolkit, started } = (await loadConnect())({ ...options, projectId }, environment, emulator, own?.close);
+    const { toolkit, started } = (await loadConnect())(options, { ...environment, GOOGLE_CLOUD_PROJECT: projectId }, emulator, own?.close);
     await started;
     return toolkit;
   } catch (error) {
@@ -60,7 +60,8 @@ export async function loadConnect() {
       own ??= createFirestore(databaseOf(config));
       return own;
     };
-    const { log = ownLog(config), meter, redis } = options;
+    const { meter, redis } = options;
+    const log = options.log ?? ownLog(config);
     return toolkitOf(openRuntime(config, { log, meter, emulator, pubsub, database, redis }), {
       pubsub,
       firestore: database,

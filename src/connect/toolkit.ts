@@ -14,7 +14,7 @@ import type { ConnectOptions, SubscribeOptions, Toolkit, TransactionHandler } fr
 
 /** @throws INVALID_SETTINGS */
 export const configOfOptions = (options: ConnectOptions, environment: Environment): Config =>
-  configOf('connect', { ...environment, GOOGLE_CLOUD_PROJECT: options.projectId }, options);
+  configOf('connect', { ...environment, GOOGLE_CLOUD_PROJECT: options.projectId ?? environment.GOOGLE_CLOUD_PROJECT }, options);
 
 /** The clients that a toolkit shows to its user. */
 export type Clients = Pick<Toolkit, 'pubsub'> & { firestore(): Toolkit['firestore']; close?(): Promise<void> };
@@ -52,7 +52,7 @@ export function toolkitOf<Transaction>(
 }
 
 function subscriptionOf(name: string, options: SubscribeOptions): SubscriptionConfig {
-  const { topic, consumer = shortName(name), transaction, concurrency, dedup = {}, pull } = options;
+  const { topic, consumer, transaction, concurrency, dedup = {}, pull } = options;
   const { onPoison, onNewEpoch, startAt, ...numbers } = options.fifo ?? {};
   const fifo = {
     options: numbers,
@@ -63,7 +63,7 @@ function subscriptionOf(name: string, options: SubscribeOptions): SubscriptionCo
   return {
     name,
     topic,
-    consumer: { name: consumer, mode: transaction ? 'inbox' : 'lease', dedup, fifo },
+    consumer: { name: consumer ?? shortName(name), mode: transaction ? 'inbox' : 'lease', dedup, fifo },
     pull: { ...(concurrency !== undefined && { concurrency }), ...pull },
   };
 }
@@ -101,9 +101,13 @@ function delaysOf<Transaction>({ config, delays: parts, resources, system, while
 /** What a command unblocks runs at once if its subscription is handled in this process. */
 function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Transaction>): Toolkit['streams'] {
   const commandsOf = (subscription: string) => {
-    const { consumer = shortName(subscription), sweep } =
-      [...subscriptions].find(({ name }) => shortName(name) === shortName(subscription)) ?? {};
-    return streamCommands(consumer, sweep && { sweep: (stream) => sweep(stream) });
+    const here = [...subscriptions].find(({ name }) => shortName(name) === shortName(subscription));
+    const sweep = here?.sweep;
+    return streamCommands(
+      here?.consumer ?? shortName(subscription),
+      sweep && { sweep: (stream) => sweep(stream) },
+      here?.name ?? subscription,
+    );
   };
   return {
     async blocked() {
@@ -113,13 +117,14 @@ function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Trans
       return (await Promise.all(lists)).flat();
     },
     status: async (name, stream) => ({ subscription: shortName(name), ...(await (await commandsOf(name)).status(stream)) }),
-    skip: async (name, stream, sequence, how) =>
+    // Options are copied at the call, before the store opens.
+    skip: async (name, stream, sequence, { ...how } = {}) =>
       (await commandsOf(name)).skip(stream, sequence, how).catch((error: unknown) => {
         if (!(error instanceof NoDeadLetterTopic)) throw error;
         return { kind: 'refused', reason: `the message with sequence number ${sequence} would be lost: ${noTopic}` };
       }),
-    resume: async (name, stream, how) => (await commandsOf(name)).resume(stream, how),
-    reset: async (name, stream, position) => (await commandsOf(name)).reset(stream, position),
-    replay: async (name, stream, from, how) => (await commandsOf(name)).replay(stream, from, how),
+    resume: async (name, stream, { ...how } = {}) => (await commandsOf(name)).resume(stream, how),
+    reset: async (name, stream, { ...position }) => (await commandsOf(name)).reset(stream, position),
+    replay: async (name, stream, from, { ...how } = {}) => (await commandsOf(name)).replay(stream, from, how),
   };
 }

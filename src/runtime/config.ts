@@ -24,6 +24,8 @@ export type Preset = {
   readonly bursts: 'park' | 'wait';
   /** Whether a delayed message may go to any topic: yes where the program names the topic, no where a publisher does. */
   readonly allowsAnyTarget: boolean;
+  /** Whether its release is deployed on App Engine unless it has a URL, and accepts the tokens of a Cloud Tasks emulator. */
+  readonly isDeployedRelease: boolean;
 };
 
 export const presets = {
@@ -37,6 +39,7 @@ export const presets = {
     withoutDeadLetterTopic: 'drop',
     bursts: 'park',
     allowsAnyTarget: false,
+    isDeployedRelease: true,
   },
   connect: {
     // A pulled message can wait in memory for its predecessor, which saves parking it.
@@ -48,6 +51,7 @@ export const presets = {
     withoutDeadLetterTopic: 'keep',
     bursts: 'wait',
     allowsAnyTarget: true,
+    isDeployedRelease: false,
   },
 } as const satisfies Record<string, Preset>;
 
@@ -141,7 +145,9 @@ export function configOf(program: Program, environment: Environment, overrides: 
       targets: preset.allowsAnyTarget ? ('any' as const) : listOf(settings.TARGET_TOPICS).map(full),
       release: overrides.release ?? release,
       /** App Engine removes its own headers from outside requests, so there they prove that a task is calling. */
-      isOnAppEngine: program === 'appengine' || Boolean(environment.GAE_SERVICE),
+      isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
+      /** Where the keys of tasks' tokens are, if not at Google. */
+      certsUrl: preset.isDeployedRelease && emulators.tasks ? `http://${emulators.tasks}/oauth2/v3/certs` : undefined,
     },
   };
 }

@@ -57,7 +57,8 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
       throw invalid(
         'a delayed message needs a queue of Cloud Tasks: give connect queues, or set TASK_QUEUES (`terraform output task_queues`)',
       );
-    const parts = await services();
+    // A client that cannot be loaded must fail the publish, and not leave its message without a task.
+    const [parts] = await Promise.all([services(), tasks.load()]);
     await Promise.all(queues.map(resources.queue));
     const transactional = createDelaysWithin({
       ...parts,
@@ -118,9 +119,8 @@ function releaseTargetOf({ delays: { release }, isLocal }: Config, location: str
 }
 
 /** Who may call the release: on an emulator any task, on App Engine a task with its own headers, elsewhere a task with a token. */
-function verifierOf({ delays: { release, isOnAppEngine }, isLocal, emulators }: Config): TaskCallsParts['verify'] {
+function verifierOf({ delays: { release, isOnAppEngine, certsUrl }, isLocal }: Config): TaskCallsParts['verify'] {
   if (isLocal) return undefined;
-  const certsUrl = emulators.tasks && `http://${emulators.tasks}/oauth2/v3/certs`;
   if ('url' in release) return oidcVerifier({ audience: release.url, account: release.account, certsUrl });
   if (isOnAppEngine) return undefined;
   return async () => {

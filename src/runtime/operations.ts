@@ -23,19 +23,26 @@ export type RedriveRequest = Selection &
 export function createOperations<Transaction>(context: Context<Transaction>) {
   const { broker, publisher, resources, system, log } = context;
 
-  /** A skipped message goes where the other dead letters of its subscription go. */
-  const deadLetters: DeadLetters = {
+  /** A skipped message goes where the other dead letters of the subscription go; by default of the subscription that parked it. */
+  const deadLettersFor = (subscription: string | undefined): DeadLetters => ({
     async publish(message, verdict) {
       const isPolicyNeeded = deadLettersOf(context).topic === undefined;
-      const policyTopic = isPolicyNeeded ? await resources.deadLetterPolicyTopic(message.subscription) : undefined;
+      const policyTopic = isPolicyNeeded ? await resources.deadLetterPolicyTopic(subscription ?? message.subscription) : undefined;
       await deadLettersOf(context, policyTopic).publish(message, verdict);
     },
-  };
+  });
 
   return {
     /** Shows and changes where a consumer stands in its streams. `skip` throws `NoDeadLetterTopic` rather than lose a message. */
-    streamCommands: async (consumer: string, more?: Partial<FifoCommandParts>): Promise<FifoCommands> =>
-      createFifoCommands({ consumer, store: (await context.store()).cursors, system, log, deadLetters, ...more }),
+    streamCommands: async (consumer: string, more?: Partial<FifoCommandParts>, subscription?: string): Promise<FifoCommands> =>
+      createFifoCommands({
+        consumer,
+        store: (await context.store()).cursors,
+        system,
+        log,
+        deadLetters: deadLettersFor(subscription),
+        ...more,
+      }),
 
     /** Publishes a parked message to its topic again: its consumer runs it at once, and other consumers see a duplicate. */
     async redeliver(message: Message): Promise<void> {

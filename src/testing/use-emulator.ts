@@ -38,7 +38,7 @@ export function useEmulator<T extends Time = Time>(
   { connect: connecting = {}, ...options }: EmulatorOptions & { time?: T; readonly connect?: Omit<ConnectOptions, 'emulator'> } = {},
 ): () => EmulatorInUse<T> {
   let running: EmulatorInUse<T> | undefined;
-  let ptk: Toolkit | undefined;
+  let connection: { readonly toolkit: Toolkit; readonly started: Promise<void> } | undefined;
   let restore = () => {};
   const emulator = () => {
     if (!running) throw new Error('the emulator runs from the first test of the file on; build clients in a test or a hook');
@@ -53,17 +53,20 @@ export function useEmulator<T extends Time = Time>(
     restore = setEnvironment({ GOOGLE_CLOUD_PROJECT: process.env.GOOGLE_CLOUD_PROJECT || anyProject, ...started.env });
     running = Object.defineProperty(started, 'ptk', {
       get() {
-        const projectId = connecting.projectId ?? process.env.GOOGLE_CLOUD_PROJECT ?? anyProject;
-        ptk ??= connectNow({ ...connecting, projectId }, { ...process.env, ...started.env }, started).toolkit;
-        return ptk;
+        connection ??= connectNow(connecting, { GOOGLE_CLOUD_PROJECT: anyProject, ...process.env, ...started.env }, started);
+        // Reported after the test.
+        connection.started.catch(() => {});
+        return connection.toolkit;
       },
     }) as EmulatorInUse<T>;
   });
   hooks.afterEach(async () => {
-    await ptk?.close();
-    ptk = undefined;
+    const used = connection;
+    connection = undefined;
+    await used?.toolkit.close();
     const left = await leftBehind(emulator());
     await emulator().reset();
+    await used?.started;
     if (left.length > 0) throw new Error(`the test left behind: ${left.join(', ')}`);
   });
   hooks.afterAll(async () => {

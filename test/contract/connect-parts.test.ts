@@ -1,11 +1,12 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { createClient } from 'redis';
-import { describe, expect, inject, test } from 'vitest';
+import { describe, expect, inject, onTestFinished, test } from 'vitest';
+import { connect } from '../../src/connect/connect.ts';
 import { firestoreClient } from '../../src/shared/firestore/client.ts';
 import { redisClientOptions } from '../../src/shared/redis/client.ts';
-import { connections, recorder } from '../support/connected.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
-import { newKeyPrefix } from '../support/unique-names.ts';
+import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
 const { emulator, connectedAnew } = connections();
 
@@ -50,5 +51,27 @@ describe('parts that are given', () => {
     );
     const ptk = await connectedAnew({ store: 'redis' });
     await expect(ptk.subscribe('orders', recorder().handle)).rejects.toThrow('store "redis" needs redis: a connected client');
+  });
+});
+
+describe('options', () => {
+  test('that are null mean the default, and inherited options count', async () => {
+    const given = { projectId: newProjectId(), emulator: emulator(), log: null };
+    const ptk = await connect(Object.assign(Object.create({ create: false }), given));
+    onTestFinished(ptk.close);
+    await expect(ptk.publish('orders', { text: 'a' })).rejects.toMatchObject({ code: 'NOT_FOUND' });
+    await createSubscription(ptk, 'orders');
+    await expect(ptk.subscribe('orders', () => {}, { consumer: null as never })).resolves.toHaveProperty('close');
+  });
+
+  test('of a stream command are read at the call', async () => {
+    const ptk = await connectedAnew();
+    await ptk.subscribe('billing', () => {});
+    await ptk.publish('billing', { stream: 's', text: 'a' });
+    await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ last: 1, heldMs: 0 });
+    const position = { to: 5 };
+    const reset = ptk.streams.reset('billing', 's', position);
+    position.to = 99;
+    expect(await reset).toMatchObject({ status: { last: 5 } });
   });
 });

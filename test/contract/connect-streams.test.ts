@@ -58,6 +58,18 @@ describe('a message that is skipped', () => {
     expect(waitingKeys('dead')).toEqual(['payment']);
   });
 
+  test('goes by the policy of the subscription that is named, though another subscription parked it', async () => {
+    const ptk = await connectedAnew();
+    await block(ptk);
+    await Promise.all([ptk.pubsub.createTopic('refunds'), ptk.pubsub.createTopic('dead')]);
+    await ptk.pubsub.createSubscription('dead', 'dead');
+    const deadLetterPolicy = { deadLetterTopic: `projects/${ptk.projectId}/topics/dead`, maxDeliveryAttempts: 100 };
+    await ptk.pubsub.createSubscription('refunds', 'billing-v2', { deadLetterPolicy });
+    await ptk.subscribe('billing-v2', () => {}, { consumer: 'billing' });
+    expect(await ptk.streams.skip('billing-v2', 's', 1)).toMatchObject({ kind: 'done' });
+    expect(waitingKeys('dead')).toEqual(['payment']);
+  });
+
   test('goes to dead-letters where connect may create that topic', async () => {
     const ptk = await connectedAnew();
     await block(ptk);

@@ -23,7 +23,7 @@ function runtimeOn(program: Program, more: Partial<Store<unknown>>, overrides: O
       return { ...firestoreStore(client(), patientSystem.clock), ...more } as Store<unknown>;
     },
     broker: { publisher, getTopic: async () => ({}) } as never,
-    tasks: {} as never,
+    tasks: { schedulerFor: () => ({}), load: () => Promise.reject(new Error('no such package')) } as never,
     system: patientSystem,
     log: silentLog,
     close: async () => void events.push('closed'),
@@ -46,6 +46,11 @@ describe('a runtime', () => {
       ['opened', 'opened', 'closed'],
       [1, 2, 3],
     ]);
+  });
+
+  test('accepts no delayed message if the client of Cloud Tasks cannot be loaded', async () => {
+    const { runtime } = runtimeOn('connect', {}, { relay: false, queues: ['projects/p/locations/l/queues/q'] });
+    await expect(runtime.publish('orders', [{ text: 'a', delayMs: 1_000 }], undefined)).rejects.toThrow('no such package');
   });
 
   test.each([

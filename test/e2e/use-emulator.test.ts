@@ -33,6 +33,12 @@ describe('useEmulator', () => {
     for (const { hook } of runners.splice(0)) await hook('afterAll');
   });
 
+  test('fails the test whose connection cannot start', async () => {
+    const { emulator, hook } = await started({ connect: { firestore: {} as Firestore } });
+    expect(emulator().ptk).toHaveProperty('publish');
+    await expect(hook('afterEach')).rejects.toMatchObject({ code: 'INVALID_SETTINGS' });
+  });
+
   test('sets the variables for the clients of the file, and puts back those of before', async () => {
     const hostBefore = process.env.PUBSUB_EMULATOR_HOST;
     const { emulator, hook } = await started();

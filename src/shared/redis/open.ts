@@ -29,7 +29,7 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
     client.on('error', onError);
     return { client, connect: () => client.connect() };
   }
-  const { createClient } = await loadClient('redis', () => import('redis')).catch(withoutRedis);
+  const { createClient } = await loadClient('redis', () => import('redis').catch(withoutRedis));
   const client = createClient(redisClientOptions({ url, ...secured }));
   client.on('error', onError);
   return { client, connect: () => client.connect().then(() => client.ping()) };

@@ -44,6 +44,11 @@ describe('the configuration', () => {
     expect(configOf('connect', { ...required, STORE: 'mongo' }).preset).toBe(presets.connect);
   });
 
+  test('trusts the keys of a Cloud Tasks emulator only in the deployed release', () => {
+    const certsOf = (program: Program) => configOf(program, { ...required, CLOUD_TASKS_EMULATOR_HOST: '127.0.0.1:1' }).delays.certsUrl;
+    expect([certsOf('appengine'), certsOf('connect')]).toEqual(['http://127.0.0.1:1/oauth2/v3/certs', undefined]);
+  });
+
   test('creates resources and a queue on an emulator for connect, and never for a function', () => {
     expect(configOf('connect', { GOOGLE_CLOUD_PROJECT: 'p', ...emulated })).toMatchObject({
       mayCreate: true,
