@@ -10,6 +10,11 @@ export type DueWork = {
   readonly watch: (fromMs: number, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void) => () => void;
   /** The longest rest, as it is now. */
   readonly pollMs: () => number;
+  /**
+   * The longest rest after a pass that failed or had work, and while the watch fails; 10 s by default. It doubles with each idle pass, up to `pollMs`.
+   * These passes find what the watch cannot report, such as work that another process began and did not finish.
+   */
+  readonly recheckMs?: number;
   readonly clock: Clock;
   readonly log: Log;
 };
@@ -27,51 +32,91 @@ const firstPauseMs = 100;
 /** Something is due from the instant at which its transaction began to be written, and a pass may have looked before the commit. */
 const lateCommitMs = 5_000;
 
-/** Makes pass after pass while there is something to do. Then rests until the store tells that something is due, and at most for `pollMs`. */
-export function startDueWork({ name, pass, watch, pollMs, clock, log }: DueWork): RunningWork {
+/** A watch of the store, with the last due time that it reported. */
+type Watch = { stop(): void; dueAtMs: number | undefined; hasFailed: boolean };
+
+/**
+ * Makes pass after pass while there is something to do. Then rests until the store tells that something is due, and at most for `pollMs`.
+ * While it is idle it keeps one watch open, because opening one costs a read.
+ */
+export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, clock, log }: DueWork): RunningWork {
   const stopping = new AbortController();
   const { signal } = stopping;
+  let longestRestMs = Number.POSITIVE_INFINITY;
+  let watching: Watch | undefined;
+  /** Set during a rest. */
+  let onReport: (() => void) | undefined;
 
-  const passed = () =>
-    pass(signal).catch((error: unknown) => {
-      log.warn({ reason: textOf(error) }, `pass of ${name} failed`);
-      return false;
-    });
+  const openWatch = (fromMs: number): Watch => {
+    const opened: Watch = { stop() {}, dueAtMs: undefined, hasFailed: false };
+    const onNext = (dueAtMs: number | undefined) => {
+      opened.dueAtMs = dueAtMs;
+      if (opened === watching) onReport?.();
+    };
+    const onError = (error: unknown) => {
+      log.warn({ reason: textOf(error) }, `${name} is not woken by the store; it looks from time to time`);
+      opened.hasFailed = true;
+      onNext(undefined);
+    };
+    opened.stop = watch(fromMs - lateCommitMs, onNext, onError);
+    return opened;
+  };
+
+  const closeWatch = () => {
+    watching?.stop();
+    watching = undefined;
+  };
 
   /** The instant of what is due next, as the last rest saw it. */
   let seenDueAtMs: number | undefined;
   let pauseMs = 0;
 
-  /** Rests until something is due. If it is the same as at the last rest, the pass could do nothing for it, and each rest is longer. */
-  const rest = (fromMs: number): Promise<void> =>
+  /**
+   * Rests until something is due. If it is the same as at the last rest, the pass could do nothing for it, and each rest is longer.
+   * @returns whether the rest ended with nothing to report
+   */
+  const rest = (fromMs: number): Promise<boolean> =>
     new Promise((resolve) => {
       const cancels: (() => void)[] = [];
-      const wake = () => {
-        signal.removeEventListener('abort', wake);
+      const wake = (isIdle: boolean) => {
+        signal.removeEventListener('abort', onAbort);
+        onReport = undefined;
         for (const cancel of cancels.splice(0)) cancel();
-        resolve();
+        resolve(isIdle);
       };
-      const wakeAfter = (delayMs: number) => cancels.push(clock.after(Math.max(delayMs, 0), wake));
-      signal.addEventListener('abort', wake);
-      wakeAfter(pollMs());
-      const onNext = (dueAtMs: number | undefined) => {
+      const onAbort = () => wake(false);
+      const wakeAfter = (delayMs: number) => cancels.push(clock.after(Math.max(delayMs, 0), () => wake(false)));
+      watching ??= openWatch(fromMs);
+      const current = watching;
+      const isIdle = () => !current.hasFailed && (current.dueAtMs ?? Number.POSITIVE_INFINITY) > clock.nowMs();
+      signal.addEventListener('abort', onAbort);
+      cancels.push(clock.after(Math.min(pollMs(), longestRestMs), () => wake(isIdle())));
+      onReport = () => {
+        const { dueAtMs, hasFailed } = current;
+        if (hasFailed) wakeAfter(recheckMs);
         if (dueAtMs === undefined) return;
         pauseMs = dueAtMs === seenDueAtMs ? Math.min(Math.max(pauseMs * 2, firstPauseMs), pollMs()) : 0;
         seenDueAtMs = dueAtMs;
         wakeAfter(Math.max(dueAtMs - clock.nowMs(), pauseMs));
       };
-      const onError = (error: unknown) =>
-        log.warn({ reason: textOf(error) }, `${name} is not woken by the store; it looks from time to time`);
-      // Each rest has a watch of its own, from the last pass on: one over everything would stay at what cannot be done, and not tell what is next.
-      cancels.push(watch(fromMs - lateCommitMs, onNext, onError));
-      if (signal.aborted) wake();
+      onReport();
+      if (signal.aborted) onAbort();
     });
 
   const run = async () => {
     while (!signal.aborted) {
       const fromMs = clock.nowMs();
-      if (!(await passed())) await rest(fromMs);
+      const hadWork = await pass(signal).catch((error: unknown) => {
+        log.warn({ reason: textOf(error) }, `pass of ${name} failed`);
+        longestRestMs = recheckMs;
+        return false;
+      });
+      const isIdle = !hadWork && (await rest(fromMs));
+      longestRestMs = isIdle ? longestRestMs * 2 : recheckMs;
+      // The next watch begins at the last pass: this one would stay at what cannot be done, and not tell what is next.
+      if (!isIdle) closeWatch();
     }
+    closeWatch();
   };
   const running = run();
   return {

@@ -74,6 +74,7 @@ export function startRelay(parts: RelayParts & { readonly onPass?: (pass: RelayP
     },
     watch: (fromMs, onNext, onError) => streams.watch(fromMs, onNext, onError),
     pollMs: () => (atWork.size > 0 ? Math.min(relayPollMs, slowMs) : relayPollMs),
+    recheckMs: relayPollMs,
     clock: inTimeOf(streams, system).clock,
     log,
   });
