@@ -1,0 +1,133 @@
+import { invalid } from './errors.ts';
+import { nameOf } from './guards.ts';
+import type { OptionTable } from './options.ts';
+
+/** What one option may be. `must` completes "it must be …". */
+export type Rule = { readonly must: string; readonly accepts: (value: unknown) => boolean; readonly shape?: Shape };
+/** The options of a call. Declare one as `Shape<TheOptions>`, so that the compiler demands a rule for each new option. */
+export type Shape<Given = Record<string, unknown>> = { readonly [Name in keyof Given]-?: Rule };
+/** A sentence for each name that is often tried here, but is spelled differently or belongs to another call. */
+export type Hints = Readonly<Record<string, string>>;
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null && !Array.isArray(value);
+const rule = (must: string, accepts: Rule['accepts']): Rule => ({ must, accepts });
+
+export const is = {
+  rule,
+  /** For a value that the callee validates. */
+  any: rule('anything', () => true),
+  boolean: rule('true or false', (value) => typeof value === 'boolean'),
+  string: rule('a string', (value) => typeof value === 'string'),
+  function: rule('a function', (value) => typeof value === 'function'),
+  matching: (pattern: RegExp, must: string) => rule(must, (value) => typeof value === 'string' && pattern.test(value)),
+  oneOf: (...values: readonly string[]) => rule(values.join(' or '), (value) => values.includes(value as string)),
+  integer: (min: number, max = Number.MAX_SAFE_INTEGER) =>
+    rule(
+      `a whole number from ${min}${max < Number.MAX_SAFE_INTEGER ? ` to ${max}` : ''}`,
+      (value) => Number.isInteger(value) && Number(value) >= min && Number(value) <= max,
+    ),
+  /** A client, store or log, recognised by its members. */
+  having: (must: string, ...members: readonly string[]) =>
+    rule(must, (value) => Object(value) === value && members.every((member) => Reflect.get(Object(value), member) !== undefined)),
+  listOf: (item: Rule) => rule(`an array, each item ${item.must}`, (value) => Array.isArray(value) && value.every(item.accepts)),
+  either: (...rules: readonly Rule[]) =>
+    rule(rules.map(({ must }) => must).join(', or '), (value) => rules.some(({ accepts }) => accepts(value))),
+  /** Nested options. */
+  object: (shape: Shape): Rule => ({ must: `an object with any of ${Object.keys(shape).join(', ')}`, accepts: isObject, shape }),
+};
+
+/** The rules of a table of numeric options. */
+export const shapeOf = (table: OptionTable): Shape =>
+  Object.fromEntries(Object.entries(table).map(([name, { min, max }]) => [name, is.integer(min, max)]));
+
+/**
+ * Validates the options of a public call.
+ * @returns a copy without the options that are `undefined` or `null`: both mean the default
+ * @throws INVALID_SETTINGS for an unknown name, with the nearest known name or the place where it belongs; for a wrong value, with its limits
+ * @example
+ * const { force } = checkedOptions('streams.skip', how, { force: is.boolean });
+ */
+export function checkedOptions<Given extends object>(
+  call: string,
+  given: Given | null | undefined,
+  shape: Shape,
+  hints: Hints = {},
+): Given {
+  const copy = (options: object, rules: Shape, path: string): object => {
+    const unknown = Object.keys(options).find((name) => !Object.hasOwn(rules, name));
+    if (unknown !== undefined) {
+      const known = Object.keys(rules).join(', ');
+      throw invalid(`${call} has no option ${path}${unknown.slice(0, 60)}; there are ${known}${adviceOn(unknown, rules, shape, hints)}`);
+    }
+    const entries = Object.entries(rules).flatMap(([name, rule]) => {
+      const value: unknown = Reflect.get(options, name);
+      if (value === undefined || value === null) return [];
+      checkValue(call, `${path}${name}`, value, rule);
+      return [[name, rule.shape ? copy(value, rule.shape, `${path}${name}.`) : value]];
+    });
+    return Object.fromEntries(entries);
+  };
+  if (given === undefined || given === null) return {} as Given;
+  if (!isObject(given) || given instanceof Promise || given instanceof Date || given instanceof Map)
+    throw invalid(`${call} was given ${shown(given)} as its options; it must be ${is.object(shape).must}`);
+  return copy(given, shape, '') as Given;
+}
+
+/** Validates one argument or option. @throws INVALID_SETTINGS with its name, value and limits */
+export function checkValue(call: string, name: string, value: unknown, { accepts, must }: Rule): void {
+  if (!accepts(value)) throw invalid(`${call}: ${name} is ${shown(value)}; it must be ${must}`);
+}
+
+/** Objects may hold payloads and URLs passwords, so neither is quoted in full. */
+function shown(value: unknown): string {
+  if (typeof value === 'string')
+    return JSON.stringify(
+      value
+        .replace(/\/\/.*@/s, '//…@')
+        .replace(/\?.+/s, '?…')
+        .slice(0, 100),
+    );
+  if (Array.isArray(value)) return `[${value.slice(0, 3).map((item) => (Array.isArray(item) ? nameOf(item) : shown(item)))}]`;
+  if (typeof value === 'function') return 'a function';
+  if (!isObject(value)) return String(value);
+  const className: unknown = Object.getPrototypeOf(value)?.constructor?.name;
+  return className && className !== 'Object' ? `an instance of ${className}` : 'an object';
+}
+
+function adviceOn(name: string, here: Shape, root: Shape, hints: Hints): string {
+  const places = placesOf(name, root);
+  if (places.length > 0) return `. It belongs at ${places.join(' or ')}`;
+  if (Object.hasOwn(hints, name)) return `. ${hints[name]}`;
+  const nearest = nearestName(name, Object.keys(here));
+  return nearest === undefined ? '' : `. Did you mean ${nearest}?`;
+}
+
+const placesOf = (name: string, root: Shape): string[] => [
+  ...(Object.hasOwn(root, name) ? [`the top level, { ${name} }`] : []),
+  ...Object.entries(root).flatMap(([outer, { shape }]) => (shape && Object.hasOwn(shape, name) ? [`${outer}.${name}`] : [])),
+];
+
+/** The known name that `name` is probably a misspelling or an abbreviation of. */
+export function nearestName(name: string, known: readonly string[]): string | undefined {
+  const plain = (text: string) => text.slice(0, 60).toLowerCase().replace(/[_-]/g, '');
+  const given = plain(name);
+  const scored = known.map((candidate) => {
+    const other = plain(candidate);
+    const distance = editDistance(given, other);
+    const overlaps = Math.min(given.length, other.length) >= 3 && (other.includes(given) || given.includes(other));
+    return { candidate, distance, isNear: overlaps || distance <= Math.floor((Math.max(given.length, other.length) + 1) / 3) };
+  });
+  return scored.filter(({ isNear }) => isNear).sort((one, other) => one.distance - other.distance)[0]?.candidate;
+}
+
+/** Levenshtein distance. */
+function editDistance(from: string, to: string): number {
+  let row = Array.from({ length: to.length + 1 }, (_, index) => index);
+  for (let i = 0; i < from.length; i += 1) {
+    const next = [i + 1];
+    for (let j = 0; j < to.length; j += 1)
+      next.push(Math.min((row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1, (row[j] ?? 0) + (from[i] === to[j] ? 0 : 1)));
+    row = next;
+  }
+  return row[to.length] ?? 0;
+}
