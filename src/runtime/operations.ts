@@ -23,11 +23,11 @@ export type RedriveRequest = Selection &
 export function createOperations<Transaction>(context: Context<Transaction>) {
   const { broker, publisher, resources, system, log } = context;
 
-  /** A skipped message goes where the other dead letters of the subscription go; by default of the subscription that parked it. */
+  /** A skipped message goes where the subscription's other dead letters go. The CLI and the console know a consumer, and no subscription. */
   const deadLettersFor = (subscription: string | undefined): DeadLetters => ({
     async publish(message, verdict) {
-      const isPolicyNeeded = deadLettersOf(context).topic === undefined;
-      const policyTopic = isPolicyNeeded ? await resources.deadLetterPolicyTopic(subscription ?? message.subscription) : undefined;
+      const isPolicyNeeded = subscription !== undefined && deadLettersOf(context).topic === undefined;
+      const policyTopic = isPolicyNeeded ? await resources.deadLetterPolicyTopic(subscription) : undefined;
       await deadLettersOf(context, policyTopic).publish(message, verdict);
     },
   });

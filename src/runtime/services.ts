@@ -50,10 +50,11 @@ export async function fifoService<Transaction>(runtime: Runtime<Transaction>, si
     startAt: settings.FIFO_START_AT === 'first-seen' ? 'firstSeen' : Number(settings.FIFO_START_AT),
     onMissing: settings.FIFO_ON_GAP === 'skip' ? 'skip' : 'report',
   } satisfies FifoConfig;
+  // Opens the store first: its probe has a time limit, and the checks of the subscription have none.
+  const relay = await runtime.relayOnce();
   const subscription = pushSubscriptionOf(runtime);
   if (subscription) await checkedFifoSubscription(subscription, { early: fifo.early, leaseMs: fifo.options.leaseMs, log });
   const consumer = await checkedConsumer(runtime, sink);
-  const relay = await runtime.relayOnce();
   const handle = await runtime.consumer({ ...consumer, fifo }, sink.handle);
   return { ...pushService(runtime, handle), commands: { '/relay': relay, ...(handle.sweep && { '/sweep': handle.sweep }) } };
 }
@@ -89,6 +90,7 @@ async function checkedConsumer<Transaction>(runtime: Runtime<Transaction>, { rec
   const keys = readingOfSettings(config.settings);
   const doubt = doubtAbout(config.settings);
   if (doubt) log.warn({ consumer: name }, doubt);
+  if (mode === 'inbox') await runtime.store();
   const subscription = pushSubscriptionOf(runtime);
   if (subscription && mode !== 'off') await checkedSubscription(subscription, { options: dedup, log });
   // Every message will need the client, and the first one would wait for it under its lease.

@@ -1,10 +1,13 @@
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { configOf, type Overrides } from '../../src/runtime/config.ts';
+import { NoDeadLetterTopic } from '../../src/runtime/dead-letters.ts';
 import { createRuntime } from '../../src/runtime/runtime.ts';
+import { dedupService, fifoService } from '../../src/runtime/services.ts';
 import type { Program } from '../../src/runtime/settings.ts';
+import { parkedFor } from '../../src/shared/fifo/store.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import type { Store } from '../../src/shared/store/store.ts';
-import { silentLog } from '../../src/testing/doubles.ts';
+import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { patientSystem } from '../support/patient-system.ts';
 import { recordingPublisher } from '../support/recording-publisher.ts';
@@ -51,6 +54,30 @@ describe('a runtime', () => {
   test('accepts no delayed message if the client of Cloud Tasks cannot be loaded', async () => {
     const { runtime } = runtimeOn('connect', {}, { relay: false, queues: ['projects/p/locations/l/queues/q'] });
     await expect(runtime.publish('orders', [{ text: 'a', delayMs: 1_000 }], undefined)).rejects.toThrow('no such package');
+  });
+
+  test.each([
+    ['fifo', 'lease', fifoService],
+    ['dedup', 'inbox', dedupService],
+  ] as const)('of %s in mode %s fails on its store before it waits for Pub/Sub', async (program, DEDUP_MODE, service) => {
+    const variables = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: 'module:./sink.js', SUBSCRIPTION: 'orders', DEDUP_MODE };
+    const getMetadata = vi.fn(() => Promise.reject(new Error('Pub/Sub is down')));
+    const runtime = createRuntime(configOf(program, variables), {
+      store: () => Promise.reject(new Error('the database is down')),
+      broker: { subscription: (name: string) => ({ name, getMetadata }) } as never,
+      ...{ tasks: {} as never, system: patientSystem, log: silentLog },
+    });
+    await expect(service(runtime, { handle: async () => {} })).rejects.toThrow('the database is down');
+    expect(getMetadata).not.toHaveBeenCalled();
+  });
+
+  test('lets a command that names no subscription skip nothing into the topic of a policy', async () => {
+    const { runtime } = runtimeOn('connect', {}, { relay: false });
+    const message = testMessage({ subscription: 'projects/p/subscriptions/billing' });
+    const commands = await runtime.streamCommands('c');
+    await (await runtime.store()).cursors.park(parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 1 }, message, 'blocked', 0, 0));
+    await commands.reset('s', { to: 0 });
+    await expect(commands.skip('s', 1)).rejects.toBeInstanceOf(NoDeadLetterTopic);
   });
 
   test.each([

@@ -1,9 +1,11 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ConsoleOptions } from '../../src/console/console.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
-import { connections } from '../support/connected.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { connections, createSubscription } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
 import { fetchPage, pageSaying } from '../support/plain-page.ts';
+import { startRedisServer } from '../support/redis-server.ts';
 import { atOnce, leaveToRelay, range } from './console-fixtures.ts';
 
 describe('the page of a message', () => {
@@ -115,5 +117,23 @@ describe('the body of a message', () => {
     const asked = await page.submit({ action: 'message.body', body: 'ptk-parked/x' });
     expect([asked.status, asked.markup]).toEqual([409, expect.stringContaining('This console shows no payloads.')]);
     expect(telling()).toEqual([]);
+  });
+});
+
+describe('a redrive with keys in Redis', () => {
+  const { connectedAnew, emulator } = connections();
+
+  test('first checks that Redis evicts no keys', async () => {
+    const redis = await startRedisServer('--maxmemory-policy', 'allkeys-lru');
+    onTestFinished(() => redis.kill());
+    const ptk = await connectedAnew();
+    await createSubscription(ptk, 'dead');
+    const { messageId = '' } = await ptk.publish('dead', { text: 'a' });
+    const warnings: object[] = [];
+    const log = { ...silentLog, warn: (fields: object) => void warnings.push(fields) };
+    const environment = { GOOGLE_CLOUD_PROJECT: ptk.projectId, STORE: 'redis', REDIS_URL: redis.url };
+    const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId, environment, log });
+    await fetchPage(`${url}dead-letters`, {}, { action: 'letters.try', as: 'keep-old', ids: messageId, subscription: 'dead' });
+    expect(warnings).toContainEqual({ policy: 'allkeys-lru' });
   });
 });

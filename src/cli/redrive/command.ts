@@ -28,7 +28,7 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
     const show = withHeader(print, json ? undefined : header);
     const counts = as
       ? await runtime.redrive({
-          ...{ ...selection, as, topic, dryRun, consumer, keyOf: keyOfSetting(DEDUP_KEY) },
+          ...{ ...selection, as, topic, dryRun, consumer, keyOf: consumer ? keyOfSetting(DEDUP_KEY) : undefined },
           report: (info, outcome) => show(json ? jsonOf(info, system.clock.nowMs(), outcome) : rowOf(info, outcome)),
         })
       : await list(command, selection, print);

@@ -1,4 +1,7 @@
+import { configOf } from '../../runtime/config.ts';
 import { defaultDeadLetterTopic } from '../../runtime/dead-letters.ts';
+import { openRuntime } from '../../runtime/open.ts';
+import type { RedriveRequest } from '../../runtime/operations.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
@@ -138,6 +141,13 @@ function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly 
   };
 }
 
+/** Redis must pass its checks before records are changed in it. The console's own runtime only reads there, and skips them. */
+async function redrive({ runtime, environment, settings, log }: View, request: RedriveRequest) {
+  if (settings.STORE === 'firestore') return runtime.redrive(request);
+  const checked = openRuntime(configOf('redrive', { ...environment, ...settings }), { log });
+  return checked.redrive(request).finally(checked.close);
+}
+
 /** Tries or does what was decided for the letters of a form. */
 const decided =
   (dryRun: boolean): Action =>
@@ -154,14 +164,15 @@ const decided =
     const about = { subscription, as, letters: ids.length };
     const refusal = ids.length === 0 ? 'The form names no letter.' : await refusalOf(view, subscription);
     if (refusal !== undefined) return { kind: 'refused', text: refusal, about };
-    const { runtime, settings, system } = view;
+    const { settings, system } = view;
+    const owner = consumer || settings.CONSUMER;
     const fates: (readonly [DeadLetterInfo, string])[] = [];
-    const counts = await runtime.redrive({
+    const counts = await redrive(view, {
       deadLetters: searched(deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
       messageIds: new Set(ids),
       limit: ids.length,
-      consumer: consumer || settings.CONSUMER,
-      keyOf: keyOfSetting(settings.DEDUP_KEY),
+      consumer: owner,
+      keyOf: owner ? keyOfSetting(settings.DEDUP_KEY) : undefined,
       as,
       topic: topic || undefined,
       dryRun,

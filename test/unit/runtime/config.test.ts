@@ -68,7 +68,6 @@ describe('a dead letter', () => {
     ['connect', 'nothing', {}, undefined, 'refused'],
     ['console', 'nothing, on an emulator', emulated, undefined, 'dead-letters, created'],
     ['console', 'nothing', {}, undefined, 'refused'],
-    ['fifoCommand', 'a policy', {}, policy, policy],
     ['fifoCommand', 'nothing, on an emulator', emulated, undefined, 'refused'],
     ['fifo', 'a topic', { DEAD_LETTER_TOPIC: 'named' }, undefined, 'named'],
     ['fifo', 'nothing, on an emulator', emulated, undefined, 'logged'],
