@@ -1,6 +1,7 @@
 import { instantOf } from '../shared/core/due.ts';
 import { malformed } from '../shared/core/errors.ts';
 import { fittingKey, fullTopicName } from '../shared/core/message.ts';
+import { mostMessageBytes } from '../shared/core/message-limits.ts';
 import type { Unnumbered } from '../shared/outbox/decide.ts';
 import { keyed, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
@@ -15,20 +16,25 @@ export type Delay = {
 /** `draft` is the message as it was given, with its key. */
 export type Prepared = { readonly draft: SequencedDraft; readonly unnumbered: Unnumbered; readonly delay: Delay | undefined };
 
+/** Room for the attributes that a delayed message gets later: its sequence number, epoch, origin time and delay count. */
+const addedToDelayedBytes = 200;
+
 /** Validates and copies a message. @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
 export function prepared(
   context: Pick<Context<unknown>, 'config' | 'system'>,
   topic: string,
   given: Outgoing,
-  needsKey: boolean,
+  isInTransaction: boolean,
 ): Prepared {
   const { system } = context;
   const { projectId, numbering: mode } = context.config;
   const draft = { ...draftOf(given), topic: fullTopicName(topic, projectId) };
-  if (needsKey) keyed(draft);
+  if (isInTransaction) keyed(draft);
   const { stream } = given;
-  // A delayed message gets a new sequence number each time that it is published.
-  const rules = { system, ...(!isDelayed(given) && { mode }) };
+  const isInOutbox = isInTransaction || stream !== undefined;
+  const rules = isDelayed(given)
+    ? { system, mostBytes: mostMessageBytes - addedToDelayedBytes }
+    : { system, mode, ...(!isInOutbox && { mostBytes: mostMessageBytes }) };
   const unnumbered = stream === undefined ? plain(draft, rules) : sequenced({ ...draft, stream }, rules);
   const keyedDraft = { ...draft, stream: stream ?? '', key: unnumbered.key };
   const delay = isDelayed(given) ? delayOf(given, topic, unnumbered.key) : undefined;
@@ -49,4 +55,13 @@ function delayOf({ id, delayMs, deliverAt }: Outgoing, topic: string, key: strin
   if (delayMs !== undefined && !(typeof delayMs === 'number' && delayMs >= 0))
     throw malformed(`delayMs is ${JSON.stringify(String(delayMs).slice(0, 40))}; it must be a number of ms from 0`);
   return { id: own, when: { inMs: delayMs ?? 0 }, name: 'delayMs' };
+}
+
+/** @throws MALFORMED_MESSAGE */
+export function refuseSameId(delays: readonly Delay[]): void {
+  const seen = new Set<string>();
+  for (const { id } of delays) {
+    if (seen.has(id)) throw malformed(`two messages of one call are delayed under the id ${JSON.stringify(id.slice(0, 100))}`);
+    seen.add(id);
+  }
 }

@@ -3,15 +3,20 @@ import { lazy } from '../shared/core/lazy.ts';
 import { within } from '../shared/core/time.ts';
 import type { DelaysWithin } from '../shared/delay/transactional.ts';
 import { createBatches } from '../shared/outbox/batches.ts';
+import { createCallOrder, type Run } from '../shared/outbox/call-order.ts';
+import { createLimiter } from '../shared/outbox/limiter.ts';
+import { halvesOf, isHopeless } from '../shared/outbox/publishing.ts';
 import { createSequencer } from '../shared/outbox/sequencer.ts';
 import type { Context } from './context.ts';
 import type { Outgoing, Published } from './message.ts';
-import { type Prepared, prepared } from './prepare.ts';
+import { type Prepared, prepared, refuseSameId } from './prepare.ts';
 import { checkTopicName } from './resources.ts';
+import { type Route, stepsOf } from './steps.ts';
 import { createTransactionWriter } from './transaction-writer.ts';
 
 /** How long the toolkit's own transaction may take. */
 const transactionMs = 15_000;
+const transactionsAtOnce = 50;
 
 /**
  * Routes each message: straight to its topic, through its stream's sequencer, through the delay ledger, or into the user's transaction.
@@ -38,9 +43,11 @@ export function createPublishing<Transaction>(
     return { store, sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode }) };
   });
   const writer = createTransactionWriter(context, outbox, delays);
+  const inOrder = createCallOrder();
+  const limited = createLimiter(clock, transactionsAtOnce, transactionMs);
 
   /** Writes delayed messages in a transaction of the toolkit's own. After its commit they are delivered even if this process dies. */
-  const publishLater = async (group: readonly Prepared[]): Promise<Published[]> => {
+  const commitDelayed = async (group: readonly Prepared[]): Promise<Published[]> => {
     const { store } = await outbox();
     const later = await delays();
     const untilMs = clock.monotonicMs() + transactionMs;
@@ -54,35 +61,62 @@ export function createPublishing<Transaction>(
     return published;
   };
 
-  const publishNumbered = async ({ draft }: Prepared): Promise<Published> => {
-    const { key, sequence, messageId } = await (await outbox()).sequencer.publish(draft);
-    return { key, sequence, ...(messageId !== undefined && { messageId }) };
+  /** A transaction that is refused for good is bisected, so that only the message at fault fails. */
+  const publishLater = async (group: readonly Prepared[]): Promise<Outcome[]> => {
+    try {
+      return (await limited(() => commitDelayed(group))).map((value) => ({ status: 'fulfilled', value }));
+    } catch (reason) {
+      if (!isHopeless(reason) || group.length === 1) return group.map(() => ({ status: 'rejected', reason }));
+      const [first = [], second = []] = halvesOf(group);
+      const outcomes = await publishLater(first);
+      const failure = outcomes.find(isRetryable);
+      return [...outcomes, ...(failure ? second.map(() => failure) : await publishLater(second))];
+    }
+  };
+
+  /** Opens what a route needs. */
+  const routes: Record<Route, (group: readonly Prepared[]) => Promise<Run<Published>>> = {
+    atOnce: async (group) => () => group.map(({ unnumbered }) => publishAtOnce(unnumbered)),
+    async numbered(group) {
+      const { sequencer } = await outbox();
+      return () => group.map(({ draft }) => sequencer.publish(draft).then(({ epoch: _, ...published }) => published));
+    },
+    later: async (group) => () => {
+      const outcomes = publishLater(group);
+      return group.map(async (_, index) => publishedOf((await outcomes)[index]));
+    },
   };
 
   const publish = async (topic: string, given: readonly Outgoing[], transaction: Transaction | undefined): Promise<Published[]> => {
     checkTopicName(topic);
     // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
-    const group = given.map((one) => prepared(context, topic, one, Boolean(transaction)));
-    if (transaction) return writer.publish(transaction, topic, group);
-    await resources.topic(topic);
-    const byRoute: Record<Route, Prepared[]> = { atOnce: [], numbered: [], later: [] };
-    for (const one of group) byRoute[routeOf(one)].push(one);
-    // Every message is tried before the first error is thrown.
-    const [atOnce, numbered, later] = await Promise.allSettled([
-      Promise.all(byRoute.atOnce.map(({ unnumbered }) => publishAtOnce(unnumbered))),
-      Promise.all(byRoute.numbered.map(publishNumbered)),
-      byRoute.later.length > 0 ? publishLater(byRoute.later) : [],
-    ]);
-    const results = { atOnce: publishedOf(atOnce), numbered: publishedOf(numbered), later: publishedOf(later) };
-    return group.flatMap((one) => results[routeOf(one)].shift() ?? []);
+    const messages = given.map((one) => prepared(context, topic, one, Boolean(transaction)));
+    if (transaction) return writer.publish(transaction, topic, messages);
+    refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
+    const checked = resources.topic(topic);
+    const outcomes = new Map<Prepared, Outcome | undefined>();
+    // Before the first await too: each step takes its place behind those of earlier calls.
+    const steps = stepsOf(messages).map(async ({ route, group, queues }) => {
+      const ready = checked.then(() => routes[route](group));
+      const settled = await inOrder(ready, { queues, isPipelined: route !== 'later' }).catch((reason: unknown) =>
+        group.map((): Outcome => ({ status: 'rejected', reason })),
+      );
+      group.forEach((one, index) => void outcomes.set(one, settled[index]));
+    });
+    await Promise.all([checked, ...steps]);
+    const inList = messages.map((one) => outcomes.get(one));
+    // An error that asks for a retry comes first: after any other, the caller may assume that the rest was published.
+    const failure = inList.find(isRetryable);
+    return (failure ? [failure] : inList).map(publishedOf);
   };
   return { publish, close: async () => (await outbox.opened())?.sequencer.close() };
 }
 
-type Route = 'atOnce' | 'numbered' | 'later';
-const routeOf = ({ unnumbered, delay }: Prepared): Route => (delay ? 'later' : unnumbered.stream === '' ? 'atOnce' : 'numbered');
+type Outcome = PromiseSettledResult<Published>;
 
-function publishedOf(result: PromiseSettledResult<Published[]>): Published[] {
-  if (result.status === 'rejected') throw result.reason;
-  return [...result.value];
+const isRetryable = (outcome: Outcome | undefined): boolean => outcome?.status === 'rejected' && !isHopeless(outcome.reason);
+
+function publishedOf(outcome: Outcome | undefined): Published {
+  if (outcome?.status !== 'fulfilled') throw outcome?.reason;
+  return outcome.value;
 }

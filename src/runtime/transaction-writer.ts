@@ -1,11 +1,10 @@
 import { instantOf } from '../shared/core/due.ts';
-import { malformed } from '../shared/core/errors.ts';
 import type { DelaysWithin, WrittenEntry } from '../shared/delay/transactional.ts';
 import { numbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
 import type { Published } from './message.ts';
-import type { Delay, Prepared } from './prepare.ts';
+import { type Prepared, refuseSameId } from './prepare.ts';
 
 /**
  * Writes prepared messages into a transaction.
@@ -79,12 +78,4 @@ export function createTransactionWriter<Transaction>(
       return published;
     },
   };
-}
-
-function refuseSameId(delays: readonly Delay[]): void {
-  const seen = new Set<string>();
-  for (const { id } of delays) {
-    if (seen.has(id)) throw malformed(`two messages of one call are delayed under the id ${JSON.stringify(id.slice(0, 100))}`);
-    seen.add(id);
-  }
 }

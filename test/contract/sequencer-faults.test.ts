@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
+import { pause } from '../../src/shared/core/time.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { draft, sequencing, upTo } from '../support/emulator-sequencing.ts';
@@ -134,7 +135,7 @@ describe('sequencer on firestore: time', () => {
     await expect(settled(manual, publish(draft('k')))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
   });
 
-  test('a store that is silent is told to everybody who has waited for 10 s, however many do', async () => {
+  test('when the store is silent for 10 s, every message that waits in the stream fails, however many do', async () => {
     const { sequencer, streams } = sequencing(timed, manual);
     const { publish } = sequencer({ streams: { ...streams(), look: () => new Promise(() => {}) } });
     const beganAtMs = manual.clock.monotonicMs();
@@ -146,9 +147,30 @@ describe('sequencer on firestore: time', () => {
     await manual.time.advance(1_000);
     ask(1);
     await manual.time.advance(9_000);
-    expect([rejected.length, new Set(rejected)]).toEqual([1_500, new Set([10_000])]);
+    expect([rejected.length, new Set(rejected)]).toEqual([1_501, new Set([10_000])]);
+  });
+
+  test('300 streams are numbered by a store that serves 100 calls in 6 s: the timeout of a call starts when it is sent', async () => {
+    const { sequencer } = sequencing(timed, manual);
+    const beganAtMs = manual.clock.monotonicMs();
+    let calls = 0;
+    const streams = emptyStreams(async (_, { counter }) => {
+      await pause(manual.clock, beganAtMs + Math.ceil(++calls / 100) * 6_000 - manual.clock.monotonicMs());
+      return { counter, version: 'v' };
+    });
+    const { publish } = sequencer({ streams });
+    const all = Promise.all(upTo(300).map((n) => publish(draft('k', { stream: `s${n}` }))));
+    await manual.time.advance(18_000);
+    expect((await all).filter(({ messageId }) => messageId)).toHaveLength(300);
+  });
+
+  test('when the store is silent, 300 streams fail after one timeout', async () => {
+    const { sequencer, streams } = sequencing(timed, manual);
+    const { publish } = sequencer({ streams: { ...streams(), look: () => new Promise(() => {}) } });
+    const codes: unknown[] = [];
+    for (const n of upTo(300)) publish(draft('k', { stream: `s${n}` })).catch(({ code }) => codes.push(code));
     await manual.time.advance(10_000);
-    expect([rejected.length, rejected.at(-1)]).toEqual([1_501, 20_000]);
+    expect(codes).toEqual(Array(300).fill('STORE_UNAVAILABLE'));
   });
 
   test('a counter that others always move first is STREAM_CONTENDED, which names the stream, and the next publish works', async () => {

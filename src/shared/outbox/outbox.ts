@@ -103,11 +103,14 @@ export type DraftParts = Pick<OutboxParts<unknown>, 'system' | 'keepBodies'> & {
   readonly mode?: 'outbox' | 'compact' | 'direct';
 };
 
+/** `mostBytes`: the size limit of a message whose body is not stored in an outbox entry. */
+type DraftRules = DraftParts & { readonly mostBytes?: number };
+
 /**
  * The draft of a message that goes out with its number.
  * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is numbered
  */
-export function sequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts: DraftParts): Unnumbered {
+export function sequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts: DraftRules): Unnumbered {
   documentId(encodeName(checkedText(stream, 'stream'), attribute.stream));
   // The attribute that will carry the stream's name is as limited as the others.
   const unnumbered = outgoing(draft, parts, { [attribute.stream]: stream });
@@ -117,31 +120,32 @@ export function sequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts:
 }
 
 /** The draft of a message that goes out without a number. In a stream its number only orders the entries. */
-export function plain({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftParts): Unnumbered {
+export function plain({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftRules): Unnumbered {
   if (stream !== undefined) documentId(encodeName(checkedText(stream, 'stream'), 'the stream'));
   return { ...outgoing(draft, parts), stream: stream ?? '', plain: true };
 }
 
 function outgoing(
   { topic, ...draft }: WithBody<Draft & { readonly topic: string }>,
-  { system, keepBodies }: DraftParts,
+  { system, keepBodies, mostBytes }: DraftRules,
   more: Readonly<Record<string, string>> = {},
 ): Omit<Unnumbered, 'stream'> {
   if (checkedText(topic, 'topic') === '') throw malformed('the topic of the message is empty');
   const message = drafted(draft, system);
   refuseUnpublishable({ attributes: more });
-  refuseTooLarge({ ...message, attributes: { ...message.attributes, ...more } });
+  refuseTooLarge({ ...message, attributes: { ...message.attributes, ...more } }, mostBytes);
   return { key: message.attributes[attribute.key] ?? '', topic, message, ...(keepBodies && { keepBody: true }) };
 }
 
 /** A document holds 1 MiB with its names and its own fields (`docs/facts.md` B.8). */
 const messageBytes = 1_000_000;
 
-/** @throws MESSAGE_TOO_LARGE for a message that an entry does not hold */
-export function refuseTooLarge(message: Unnumbered['message']): void {
+/** @throws MESSAGE_TOO_LARGE for a message above `mostBytes`, by default for one that an entry does not hold */
+export function refuseTooLarge(message: Unnumbered['message'], mostBytes?: number): void {
   const bytes = sizeOf(message);
-  if (bytes > messageBytes)
-    throw new ToolkitError('MESSAGE_TOO_LARGE', `the message takes ${bytes} bytes; an outbox entry holds at most ${messageBytes}`);
+  if (bytes <= (mostBytes ?? messageBytes)) return;
+  const limit = mostBytes === undefined ? `an outbox entry holds at most ${messageBytes}` : `at most ${mostBytes} can be published`;
+  throw new ToolkitError('MESSAGE_TOO_LARGE', `the message takes ${bytes} bytes; ${limit}`);
 }
 
 /** A stream's counter as it was read, its `counterWrites` when the read began, and the messages that need a sequence number. */

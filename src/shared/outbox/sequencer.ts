@@ -6,6 +6,7 @@ import type { WithBody } from '../core/publishing.ts';
 import { inTimeOf, timed, within } from '../core/time.ts';
 import { createCarrier } from './carrying.ts';
 import { carriedBytes, type Entry, type RelayLease, refusalOf, type Unnumbered } from './decide.ts';
+import { createLimiter } from './limiter.ts';
 import { createNumbering, type NumberedGroup } from './numbering.ts';
 import { outboxOptions } from './options.ts';
 import { collectedIn, type DraftParts, keyed, listed, type SequencedDraft, sequenced } from './outbox.ts';
@@ -54,13 +55,15 @@ export type Sequencer<Transaction = unknown> = {
   close(): Promise<void>;
 };
 
-/** A call of `publish` that has no answer yet; `sinceMs` is monotonic. */
-type WaitingDraft = PromiseWithResolvers<Sequenced> & { readonly unnumbered: Unnumbered; readonly sinceMs: number };
+/** A call of `publish` that has no answer yet. */
+type WaitingDraft = PromiseWithResolvers<Sequenced> & { readonly unnumbered: Unnumbered };
 /** What is under way in one stream. `groups`: numbered and not yet published, the oldest first. */
 type StreamQueue = { readonly waiting: WaitingDraft[]; readonly groups: Promise<void>[]; isNumbering: boolean };
 
 /** Groups of a stream that may be numbered while an older one is still being published. */
 const groupsAhead = 4;
+/** Streams that are numbered at a time. With more, calls would spend their timeout in the queue of the store's client. */
+const streamsAtOnce = 100;
 
 /**
  * Gives each message the next number of its stream and publishes it. Number and outbox entry are one commit, so a publisher that dies leaves the
@@ -93,7 +96,10 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
   const streams = timed(parts.streams, clock, storeTimeoutMs);
   const keepMs = stubTtlSeconds * 1000;
   const mark = createMarker(streams, keepMs);
-  const carrier = isCompact ? createCarrier({ streams, clock, log, handoffMs, drop, keepMs }) : undefined;
+  const limited = createLimiter(clock, streamsAtOnce, storeTimeoutMs);
+  const carrier = isCompact
+    ? createCarrier({ streams, clock, log, handoffMs, keepMs, drop: (...call) => limited(() => drop(...call)) })
+    : undefined;
   const queues = new Map<string, StreamQueue>();
   const underWay = new Set<Promise<unknown>>();
   let isClosed = false;
@@ -142,9 +148,11 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
       const count = fitting(waiting, ({ unnumbered }) => unnumbered.message, carrier && carriedBytes / 2);
       const drafts = waiting.splice(0, count);
       const group = [...new Map(drafts.map(({ unnumbered }) => [unnumbered.key, unnumbered])).values()];
-      const sinceMs = clock.monotonicMs();
       try {
-        const numbered = await number(stream, group, carrier && (await carrier.carrying(stream)));
+        const { numbered, sinceMs } = await limited(async () => ({
+          sinceMs: clock.monotonicMs(),
+          numbered: await number(stream, group, carrier && (await carrier.carrying(stream))),
+        }));
         const before = groups.at(-1) ?? Promise.resolve();
         const published = watched(before.then(() => publishGroup(drafts, numbered, sinceMs)));
         groups.push(published);
@@ -156,9 +164,8 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
         if (numbered.isCarried) await published;
         else if (groups.length > groupsAhead) await groups[0];
       } catch (error) {
-        // The drafts that have waited behind the group for as long fail with it: else each group would take its own time to fail.
-        const recent = waiting.findIndex((draft) => clock.monotonicMs() - draft.sinceMs < storeTimeoutMs);
-        for (const { reject } of [...drafts, ...waiting.splice(0, recent === -1 ? waiting.length : recent)]) reject(error);
+        // All drafts behind the group fail with it. Otherwise they would get lower sequence numbers than its retry.
+        for (const { reject } of [...drafts, ...waiting.splice(0)]) reject(error);
       }
       if (carrier) await carrier.rest(stream, () => waiting.length > 0);
     }
@@ -187,7 +194,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
       const { stream } = unnumbered;
       const queue = queues.get(stream) ?? { waiting: [], groups: [], isNumbering: false };
       queues.set(stream, queue);
-      const waiting = { ...Promise.withResolvers<Sequenced>(), unnumbered, sinceMs: clock.monotonicMs() };
+      const waiting = { ...Promise.withResolvers<Sequenced>(), unnumbered };
       queue.waiting.push(waiting);
       carrier?.wake(stream);
       if (!queue.isNumbering) void watched(numberWaiting(stream, queue));

@@ -1,0 +1,100 @@
+import { isHopeless } from './publishing.ts';
+
+/** Publishes some messages of one call, and returns the outcome of each. */
+export type Run<T> = () => readonly Promise<T>[];
+
+type Step = {
+  /** The step starts after all earlier steps that name one of these, such as a stream. */
+  readonly queues: readonly unknown[];
+  /** The step hands its messages to something that keeps their order, so the step need not wait for the end of another such step. */
+  readonly isPipelined: boolean;
+};
+
+type Waiting = Step & {
+  /** Set once the step is ready. */
+  start?: () => Promise<unknown>;
+  reject(error: unknown): void;
+};
+type Queue = { readonly waiting: Waiting[]; running: number; isPipelined: boolean };
+
+/**
+ * Runs steps in the order in which they were added, however long each takes to get ready. When a message fails and a retry may succeed, the steps that
+ * wait behind it fail too: otherwise they would overtake its retry. A message that is refused for good holds nothing up.
+ *
+ * @returns adds a step, which takes its place at once, and resolves to the outcomes of its messages
+ */
+export function createCallOrder() {
+  const queues = new Map<unknown, Queue>();
+
+  const mayStart = (step: Waiting): boolean =>
+    step.queues.every((name) => {
+      const queue = queues.get(name);
+      return queue?.waiting[0] === step && (queue.running === 0 || (queue.isPipelined && step.isPipelined));
+    });
+
+  const start = async (step: Waiting): Promise<void> => {
+    const held = step.queues.flatMap((name) => queues.get(name) ?? []);
+    for (const queue of held) {
+      queue.waiting.shift();
+      queue.running += 1;
+      queue.isPipelined = step.isPipelined;
+    }
+    await step.start?.();
+    for (const queue of held) queue.running -= 1;
+    advance(step.queues);
+  };
+
+  const advance = (changed: readonly unknown[]): void => {
+    const names = [...changed];
+    for (const name of names) {
+      const queue = queues.get(name);
+      const step = queue?.waiting[0];
+      if (!step && queue?.running === 0) queues.delete(name);
+      if (!step?.start || !mayStart(step)) continue;
+      void start(step);
+      names.push(...step.queues);
+    }
+  };
+
+  /** Fails the steps given, and all that wait behind them. */
+  const fail = (steps: readonly Waiting[], error: unknown): void => {
+    const failed = new Set(steps);
+    for (const step of failed) {
+      step.reject(error);
+      for (const name of step.queues) {
+        const waiting = queues.get(name)?.waiting ?? [];
+        const index = waiting.indexOf(step);
+        if (index !== -1) for (const behind of waiting.splice(index)) failed.add(behind);
+      }
+    }
+    advance([...failed].flatMap((step) => step.queues));
+  };
+
+  return <T>(ready: Promise<Run<T>>, { queues: names, isPipelined }: Step): Promise<PromiseSettledResult<T>[]> => {
+    if (names.length === 0) return ready.then((run) => Promise.allSettled(run()));
+    const { promise, resolve, reject } = Promise.withResolvers<PromiseSettledResult<T>[]>();
+    const step: Waiting = { queues: [...new Set(names)], isPipelined, reject };
+    for (const name of step.queues) {
+      const queue = queues.get(name) ?? { waiting: [], running: 0, isPipelined };
+      queues.set(name, queue);
+      queue.waiting.push(step);
+    }
+    const failBehind = (error: unknown) => {
+      if (isHopeless(error)) return;
+      const next = step.queues.flatMap((name) => queues.get(name)?.waiting[0] ?? []);
+      fail(next, error);
+    };
+    ready.then(
+      (run) => {
+        step.start = () => {
+          const outcomes = run();
+          for (const outcome of outcomes) outcome.catch(failBehind);
+          return Promise.allSettled(outcomes).then(resolve);
+        };
+        advance(step.queues);
+      },
+      (error: unknown) => fail([step], error),
+    );
+    return promise;
+  };
+}

@@ -1,0 +1,93 @@
+import { describe, expect, test, vi } from 'vitest';
+import type { Toolkit } from '../../src/connect/api.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
+import type { Outgoing, Published } from '../../src/runtime/message.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { upTo } from '../support/emulator-sequencing.ts';
+
+const time = manualTime(Date.UTC(2031, 0, 1));
+const { connectedAnew, waitingKeys, tasks } = connections({ time });
+
+const hourMs = 3_600_000;
+const step = (key: string, more: Outgoing = {}): Outgoing => ({ key, stream: 's', text: key, ...more });
+const mixed = [step('a', { delayMs: hourMs }), step('b'), step('c'), step('d', { delayMs: hourMs }), step('e')];
+const sequencesOf = (published: readonly Published[]) => published.map(({ sequence }) => sequence);
+const codeOf = (call: Promise<unknown>) =>
+  call.then(
+    () => 'published',
+    ({ code }) => code,
+  );
+const quotaExceeded = () => Object.assign(new Error('8 RESOURCE_EXHAUSTED: Quota exceeded.'), { code: 8 });
+const failNextTransaction = ({ firestore }: Toolkit) => vi.spyOn(firestore, 'runTransaction').mockRejectedValueOnce(quotaExceeded());
+
+describe('sequence numbers follow', () => {
+  test('the order of a list with delayed messages', async () => {
+    const ptk = await connectedAnew();
+    const list = mixed.flatMap((one) => [one, { ...one, key: `other-${one.key}`, stream: 'other' }]);
+    expect(sequencesOf(await ptk.publish('orders', list))).toEqual([1, 1, 2, 2, 3, 3, 4, 4, 5, 5]);
+  });
+
+  test('the order of calls that are not awaited, while the topic is still being created', async () => {
+    const ptk = await connectedAnew();
+    expect(sequencesOf(await Promise.all(mixed.map((one) => ptk.publish('orders', one))))).toEqual(upTo(5));
+  });
+
+  test('the order of a list of 500 that is retried after its first part failed', async () => {
+    const ptk = await connectedAnew();
+    vi.spyOn(ptk.firestore, 'getAll').mockRejectedValueOnce(quotaExceeded());
+    const list = upTo(500).map((n) => step(`k${n}`));
+    expect(await codeOf(ptk.publish('orders', list))).toBe('STORE_UNAVAILABLE');
+    expect(sequencesOf(await ptk.publish('orders', list))).toEqual(upTo(500));
+  });
+
+  test('the order of calls that are retried after a delayed message failed; other streams are not affected', async () => {
+    const ptk = await connectedAnew();
+    failNextTransaction(ptk);
+    const calls = [...mixed, step('x', { stream: 'other' })].map((one) => codeOf(ptk.publish('orders', one)));
+    expect(await Promise.all(calls)).toEqual([...Array(5).fill('STORE_UNAVAILABLE'), 'published']);
+    expect(sequencesOf(await ptk.publish('orders', mixed))).toEqual(upTo(5));
+  });
+});
+
+describe('a list of delayed messages', () => {
+  test('that exceeds one transaction is split, in order', async () => {
+    const ptk = await connectedAnew();
+    const list = upTo(190).map((n) => ({ key: `k${n}`, stream: 's', data: Buffer.alloc(60_000), delayMs: hourMs }));
+    expect(sequencesOf(await ptk.publish('mails', list))).toEqual(upTo(190));
+    expect(tasks()).toHaveLength(190);
+  });
+
+  test('loses only the message that is refused for good', async () => {
+    const ptk = await connectedAnew();
+    await ptk.publish('invoices', step('first', { stream: 'taken' }));
+    const list = [step('a'), step('b', { stream: 'taken' }), step('c')].map((one) => ({ ...one, delayMs: hourMs }));
+    expect(await codeOf(ptk.publish('orders', list))).toBe('MALFORMED_MESSAGE');
+    const delayed = await Promise.all(['a', 'b', 'c'].map((key) => ptk.delays.get(`orders/${key}`)));
+    expect(delayed.map((one) => one?.state)).toEqual(['pending', undefined, 'pending']);
+  });
+});
+
+describe('the size limit', () => {
+  const data = Buffer.alloc(2_000_000, 'x');
+
+  test('of an outbox entry does not apply to a plain or a delayed message', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('files', handle);
+    await ptk.publish('files', [{ data }, { data, delayMs: 1_000 }, { data, stream: 's', delayMs: 1_000 }]);
+    await time.advance(1_000);
+    await until(3);
+    expect(got.map(({ length }) => length)).toEqual(Array(3).fill(data.length));
+  });
+
+  test.each([
+    ['a plain message', { data: Buffer.alloc(10_000_000) }],
+    ['a delayed message', { data: Buffer.alloc(9_999_950), delayMs: 1 }],
+    ['a message of a stream', { data, stream: 's' }],
+  ])('of %s is checked before any message of the list is sent', async (_, large) => {
+    const ptk = await connectedAnew();
+    await createSubscription(ptk, 'files');
+    expect(await codeOf(ptk.publish('files', [{ text: 'small' }, large]))).toBe('MESSAGE_TOO_LARGE');
+    expect(waitingKeys('files')).toEqual([]);
+  });
+});
