@@ -297,7 +297,7 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
         check();
         return answer();
       });
-    const result = await work({
+    const transaction = {
       ...writing(writes),
       _writeBatch: {
         get isEmpty() {
@@ -306,8 +306,16 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
       },
       get: (what: Ref | { readonly asked: Asked }) => reading('a read in a transaction', () => noting(what)),
       getAll: (...refs: Ref[]) => reading('a read in a transaction', () => refs.map(noting)),
+      // The private methods that `hookAttempts` wraps. Each attempt has a new object here, so the first is never called.
+      runTransactionOnce() {},
+      commit: () => reading(`the commit of ${pathsOf(writes)}`, () => (writes.length > 0 ? documents.commit(writes) : [])),
+      async rollback() {},
+    };
+    const result = await work(transaction).catch(async (error: unknown) => {
+      await transaction.rollback();
+      throw error;
     });
-    await reading(`the commit of ${pathsOf(writes)}`, () => (writes.length > 0 ? documents.commit(writes) : []));
+    await transaction.commit();
     return result;
   };
 

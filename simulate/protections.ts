@@ -227,7 +227,7 @@ export const protections: readonly Protection[] = [
   {
     name: 'a transaction leaves a mark for the task that is to be made',
     file: 'shared/firestore/task-marks.ts',
-    line: 'transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named });',
+    line: "write({ kind: 'create', ref: marks.doc(markId), fields: { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named } });",
     without: '',
   },
   {

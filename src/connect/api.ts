@@ -85,8 +85,8 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
    * Resolves once the messages are in their topic, or in Firestore, from where they go there whatever becomes of this process. After an error publish
    * again, with the same keys.
    *
-   * With a `transaction` they are published exactly if it commits. It is one call with all messages, each with its key, after your reads and before your
-   * writes.
+   * With a `transaction` they are published exactly if it commits. Each message then needs a key. A transaction takes any number of calls, before or
+   * after its own reads and writes; sequence numbers follow the order of the calls.
    *
    * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE; NOT_FOUND for a topic or queue that is not there; SERVICE_UNAVAILABLE, STORE_UNAVAILABLE
    */

@@ -1,5 +1,6 @@
 import { instantOf } from '../shared/core/due.ts';
 import type { DelaysWithin, WrittenEntry } from '../shared/delay/transactional.ts';
+import { callsIn } from '../shared/outbox/calls.ts';
 import { numbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
@@ -17,8 +18,6 @@ export function createTransactionWriter<Transaction>(
   delays: () => Promise<DelaysWithin<Transaction>>,
 ) {
   const { resources, system } = context;
-  /** Transactions in which something was published. A client may reuse the object when it retries. */
-  const publishedIn = new WeakSet<object>();
 
   /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
   const publishWithin = async (transaction: Transaction, group: readonly Prepared[], isOwn: boolean) => {
@@ -55,27 +54,21 @@ export function createTransactionWriter<Transaction>(
     return { published, written };
   };
 
-  /** `publish` must look up sequence numbers and ids, and Firestore reads nothing in a transaction after its first write. */
-  const checkReadable = async (transaction: Transaction): Promise<void> => {
-    if ((await context.store()).canRead?.(transaction) !== false) return;
-    throw new Error(
-      publishedIn.has(Object(transaction))
-        ? 'publish was called before in this transaction: give it all messages in one call, before your writes'
-        : 'this transaction has written already: publish comes after your reads and before your writes',
-    );
+  /** Queues the call at once if the store is open, so that the commit waits for it even if the caller does not. */
+  const inTurn = <T>(transaction: Transaction, call: () => Promise<T>): Promise<T> => {
+    const store = context.store.current();
+    return store ? callsIn(store.streams, transaction).run(call) : context.store().then(() => inTurn(transaction, call));
   };
 
   return {
     /** For the toolkit's own transaction, whose caller creates the tasks of `written` after the commit. */
     writeOwn: (transaction: Transaction, group: readonly Prepared[]) => publishWithin(transaction, group, true),
     /** For a transaction of the user or of a handler. */
-    async publish(transaction: Transaction, topic: string, group: readonly Prepared[]): Promise<Published[]> {
-      await resources.topic(topic);
-      await startRelay();
-      await checkReadable(transaction);
-      const { published } = await publishWithin(transaction, group, false);
-      publishedIn.add(Object(transaction));
-      return published;
-    },
+    publish: (transaction: Transaction, topic: string, group: readonly Prepared[]): Promise<Published[]> =>
+      inTurn(transaction, async () => {
+        await resources.topic(topic);
+        await startRelay();
+        return (await publishWithin(transaction, group, false)).published;
+      }),
   };
 }

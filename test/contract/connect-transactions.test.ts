@@ -164,19 +164,9 @@ describe('what is published in a transaction', () => {
     expect(got).toEqual(['last', 'next', 'end']);
   });
 
-  test('is one call, with keys, before the writes; and whoever does otherwise is told', async () => {
+  test('needs keys, and one delay id at most once in a list', async () => {
     const ptk = await connectedAnew();
     const { firestore: db } = ptk;
-    const twice = db.runTransaction(async (transaction) => {
-      await ptk.publish('orders', { key: 'a', text: 'a' }, { transaction });
-      await ptk.publish('orders', { key: 'b', text: 'b' }, { transaction });
-    });
-    await expect(twice).rejects.toThrow('publish was called before in this transaction: give it all messages in one call');
-    const late = db.runTransaction(async (transaction) => {
-      transaction.set(db.doc('orders/1'), { state: 'paid' });
-      await ptk.publish('orders', { key: 'a', text: 'a' }, { transaction });
-    });
-    await expect(late).rejects.toThrow('this transaction has written already: publish comes after your reads and before your writes');
     const keyless = db.runTransaction((transaction) => ptk.publish('orders', { text: 'a' }, { transaction }));
     await expect(keyless).rejects.toThrow('needs a key of its own');
     const sameId = db.runTransaction((transaction) =>
@@ -190,17 +180,6 @@ describe('what is published in a transaction', () => {
       ),
     );
     await expect(sameId).rejects.toThrow('two messages of one call are delayed under the id "x"');
-  });
-
-  test('never gives one sequence number to the messages of concurrent calls', async () => {
-    const ptk = await connectedAnew();
-    await ptk.publish('orders', { key: 'created', stream: 's', text: 'created' });
-    const concurrently = (...streams: string[]) =>
-      ptk.firestore.runTransaction((transaction) =>
-        Promise.all(streams.map((stream, index) => ptk.publish('orders', { key: `item-${index}`, stream, text: 'item' }, { transaction }))),
-      );
-    await expect(concurrently('s', 's')).rejects.toThrow('two concurrent calls in one transaction publish to stream "s"');
-    expect(await concurrently('s', 't')).toMatchObject([{ sequence: 2 }, { sequence: 1 }]);
   });
 
   test('is not told twice where the transaction has to run again', async () => {

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { type Firestore, type Settings, Timestamp } from '@google-cloud/firestore';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { realTime } from '../../src/emulator/core/time.ts';
-import { commitOnce, hasBufferedWrite, sampleTimestampOf, withWorkarounds } from '../../src/shared/firestore/internals.ts';
+import { commitOnce, hasReturned, sampleTimestampOf, withWorkarounds } from '../../src/shared/firestore/internals.ts';
 import { embeddedFirestore } from '../emulator/firestore-targets.ts';
 import { breakStreams } from '../support/broken-streams.ts';
 import { firestoreDatabases } from '../support/databases.ts';
@@ -77,17 +77,26 @@ test('_commit: WriteBatch.commit retries an aborted commit', async () => {
   await Promise.all([holder, retried]);
 });
 
-test('_writeBatch: no public member of a transaction says whether it has written', async () => {
+test('_writeBatch, commit: a transaction refuses a read after a write, and has no public hook for its commit or its next attempt', async () => {
   const { db } = unpatched();
   const reviewed = `constructor get getAll execute create set update delete commit rollback runTransaction runTransactionOnce
     withLazyStartedTransaction getSingleFn getBatchFn getQueryFn executePipelineFn`.split(/\s+/);
   await db.runTransaction(async (transaction) => {
-    expect(hasBufferedWrite(transaction)).toBe(false);
     transaction.set(db.doc('orders/o'), {});
-    expect(hasBufferedWrite(transaction)).toBe(true);
+    expect(() => transaction.getAll(db.doc('orders/o'))).toThrow('all reads to be executed before all writes');
     const members = [transaction, Object.getPrototypeOf(transaction)].flatMap((object) => Object.getOwnPropertyNames(object));
     expect(members.filter((name) => !name.startsWith('_') && !reviewed.includes(name))).toEqual([]);
   });
+});
+
+test('runTransaction: an empty transaction accepts a write after its end', async () => {
+  const { db } = unpatched();
+  const ended = () => db.runTransaction(async (transaction) => transaction);
+  const transaction = await ended();
+  expect(hasReturned(transaction)).toBe(false);
+  expect(() => transaction.set(db.doc('orders/o'), {})).not.toThrow();
+  withWorkarounds(db);
+  expect(hasReturned(await ended())).toBe(true);
 });
 
 test('snapshot_: a precondition needs the client’s own Timestamp class, which a proxy that binds methods hides', () => {

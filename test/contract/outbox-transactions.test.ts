@@ -86,12 +86,12 @@ describe.concurrent('publishWithin', () => {
     ]);
   });
 
-  test('refuses concurrent calls for one stream, which would give their messages the same sequence number', async () => {
+  test('numbers concurrent calls for one stream in the order of the calls', async () => {
     const { db, sequencer, within, counter } = setUp();
     await within('k1');
     const concurrent = db.runTransaction((tx) => Promise.all(['k2', 'k3'].map((key) => sequencer().publishWithin(tx, draft(key)))));
-    await expect(concurrent).rejects.toThrow('two concurrent calls in one transaction publish to stream "s"');
-    expect(await counter()).toMatchObject({ next: 2 });
+    expect(await concurrent).toMatchObject([{ sequence: 2 }, { sequence: 3 }]);
+    expect(await counter()).toMatchObject({ next: 4 });
   });
 
   test('of several streams at once', async () => {
@@ -112,18 +112,6 @@ describe.concurrent('publishWithin', () => {
     const numbering = db.runTransaction((tx) => sequencer().publishWithin(tx, wrong));
     await expect(numbering).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE', message: expect.stringContaining(why) });
     expect(await counter()).toMatchObject({ next: 2 });
-  });
-
-  test('a second call, or one after a write, is told that reads come before writes', async () => {
-    const { db, sequencer, counter } = setUp();
-    const twice = db.runTransaction(async (tx) => {
-      await sequencer().publishWithin(tx, draft('k1'));
-      await sequencer().publishWithin(tx, draft('k2'));
-    });
-    await expect(twice).rejects.toThrow(
-      /^ptk-streams\/s cannot be read .*all reads come before all writes; several messages are given in one call/,
-    );
-    expect(await counter()).toBeUndefined();
   });
 
   test('flush publishes what has just failed, whether its publisher or a relay tried it', async () => {

@@ -55,7 +55,21 @@ const broken: Broken<UnderTest>[] = [
       transaction: (work) => transaction((own) => work(own).catch((error) => error)).then((error) => Promise.reject(error)),
     })),
   ],
-  ['canRead is always true', 'canRead says whether a read succeeds, before and after a write', breaking(() => ({ canRead: () => true }))],
+  [
+    'a transaction reads only committed counters',
+    'a transaction reads streams after a write, and sees the counter and entries that it has written',
+    breaking(({ streams }) => ({ streams: { ...streams, lookWithin: (_, stream, group) => streams.look(stream, group) } })),
+  ],
+  [
+    'an uncommitted ledger entry passes for a committed one',
+    'a transaction sees the ledger entry that it has written, as uncommitted',
+    breaking(({ delayTransactions: ledger }) => ({
+      delayTransactions: {
+        ...ledger,
+        lookWithin: async (...call) => (await ledger.lookWithin(...call)).map(({ nowMs, stored }) => ({ nowMs, stored })),
+      },
+    })),
+  ],
   [
     'the inbox has its own records',
     'the inbox writes the dedup records that `records` reads',

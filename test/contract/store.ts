@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
-import type { RelayLease } from '../../src/shared/outbox/decide.ts';
+import { neverScheduled } from '../../src/shared/delay/decide.ts';
+import { ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
+import { planNumbers, type RelayLease } from '../../src/shared/outbox/decide.ts';
 import type { Store } from '../../src/shared/store/store.ts';
 import { type ContractHooks, downTests, type OpenStore } from '../../src/testing/contracts/contract.ts';
 import { delayLedgerContract } from '../../src/testing/contracts/delay-ledger.ts';
@@ -78,15 +80,38 @@ export function storeMembersContract<Transaction>({ test }: ContractHooks, open:
     assert.equal(await isWritten('a'), false);
   });
 
-  test('canRead says whether a read succeeds, before and after a write', async () => {
+  test('a transaction reads streams after a write, and sees the counter and entries that it has written', async () => {
     const { store, write } = await open();
+    const message = { data: Buffer.from('x'), attributes: {} };
     await store.transaction(async (transaction) => {
-      const canRead = () => store.canRead?.(transaction) ?? true;
-      const reads = () => store.streams.lookWithin(transaction, 's', []).then(Boolean, () => false);
-      assert.deepEqual([canRead(), await reads()], [true, true]);
       await write(transaction, 'a');
-      assert.equal(canRead(), await reads());
+      for (const key of ['a', 'b']) {
+        const { state } = await store.streams.lookWithin(transaction, 's', [{ key }]);
+        const numbering = planNumbers(state, [{ stream: 's', key, topic: 't', message }], { nowMs: 0, handoffMs: 0 });
+        await store.streams.appendWithin(transaction, 's', numbering);
+      }
+      const { entries } = await store.streams.lookWithin(transaction, 's', [{ key: 'b' }, { key: 'c' }, { key: 'a' }]);
+      assert.deepEqual(
+        entries.map((entry) => entry?.seq),
+        [2, undefined, 1],
+      );
     });
+    const { state } = await store.streams.look('s', []);
+    assert.equal('counter' in state && state.counter.next, 3);
+  });
+
+  test('a transaction sees the ledger entry that it has written, as uncommitted', async () => {
+    const { delayTransactions: ledger, transaction: transact } = (await open()).store;
+    const record = neverScheduled('call', Date.UTC(2100, 0, 1), 'op', 'incarnation');
+    const look = async (transaction: Transaction) => {
+      const [found] = await ledger.lookWithin(transaction, [ledgerKeyOf('call')]);
+      return [found?.stored?.record.id, found?.isUncommitted ?? false];
+    };
+    await transact(async (transaction) => {
+      await ledger.setWithin(transaction, record, 'mark', 0);
+      assert.deepEqual(await look(transaction), ['call', true]);
+    });
+    assert.deepEqual(await transact(look), ['call', false]);
   });
 
   test('the inbox writes the dedup records that `records` reads', async () => {

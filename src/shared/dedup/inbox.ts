@@ -48,7 +48,7 @@ export type InboxContext<Transaction> = Context & {
   readonly transaction: Transaction;
   /**
    * Publishes if this run commits, and only then. The key is made of the incoming message's and of how many were sent before, so that
-   * every run gives the same ones. With a stream it reads, so it comes before your writes.
+   * every run gives the same ones.
    * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE; INVALID_SETTINGS where the inbox has no outbox
    */
   send(draft: WithBody<Omit<OutboxDraft, 'key'>>): Promise<Sent>;

@@ -19,14 +19,14 @@ export type TaskMark = {
   readonly release?: ReleaseTarget;
 };
 
-/** The entry stored under an id, and the store's clock. */
-export type LookedUp = { readonly nowMs: number; readonly stored: Stored<DelayRecord> | undefined };
+/** The entry stored under an id, and the store's clock. `isUncommitted`: the reading transaction wrote that entry itself. */
+export type LookedUp = { readonly nowMs: number; readonly stored: Stored<DelayRecord> | undefined; readonly isUncommitted?: boolean };
 
 /** Access to the ledger inside the user's transactions. */
 export interface DelayTransactions<Transaction> {
   /** The store's wall clock, by which marks are due. */
   readonly nowMs: () => number;
-  /** Reads the entries in the transaction, in the order of the keys. @throws what the transaction throws, RECORD_UNREADABLE */
+  /** Reads the entries in the transaction, its own writes included, in the order of the keys. @throws what the transaction throws, RECORD_UNREADABLE */
   lookWithin(transaction: Transaction, keys: readonly string[]): Promise<readonly LookedUp[]>;
   /** Creates or replaces an entry, and creates a mark for it that is due at `dueAtMs`. */
   setWithin(
@@ -119,7 +119,6 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
   };
 
   return {
-    /** Reads in the transaction. On Firestore it must come before the first write. */
     look: (transaction: Transaction, ids: readonly string[]): Promise<readonly LookedUp[]> =>
       ids.length === 0 ? Promise.resolve([]) : given.transactions.lookWithin(transaction, ids.map(ledgerKeyOf)),
 
@@ -130,13 +129,14 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
      */
     async write(
       transaction: Transaction,
-      { nowMs, stored }: LookedUp,
+      { nowMs, stored, isUncommitted }: LookedUp,
       request: Omit<DelayRequest, 'instr' | 'recurrence'>,
       isOwn: boolean,
     ): Promise<WrittenEntry> {
       const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId(), content: contentOf(request.message) };
       const decision = decideSchedule(stored, await wantedOf(parts, { ...request, instr, recurrence: null }, nowMs));
-      const record = await withoutOlderOwed(parts, decision.record, stored?.record);
+      // A tombstone for what this transaction replaced must wait for the commit: after a rollback that message is still due.
+      const record = isUncommitted ? decision.record : await withoutOlderOwed(parts, decision.record, stored?.record);
       const markId = system.randomId();
       await given.transactions.setWithin(transaction, record, markId, nowMs + (isOwn ? ownMs : 0), given.release);
       if (!isOwn) lastWrittenAtMs = Math.max(lastWrittenAtMs ?? 0, nowMs);

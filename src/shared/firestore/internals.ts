@@ -1,4 +1,4 @@
-import type { Firestore, Settings, Timestamp, Transaction, WriteBatch } from '@google-cloud/firestore';
+import type { DocumentReference, DocumentSnapshot, Firestore, Settings, Timestamp, Transaction, WriteBatch } from '@google-cloud/firestore';
 import { checkParts } from '../core/guards.ts';
 import type { Version } from '../core/ports.ts';
 import { type ClientConfig, service, withoutStreamRetries } from './settings.ts';
@@ -14,11 +14,12 @@ type ClientPool = {
 const patchedPools = new WeakSet<ClientPool>();
 
 /**
- * Changes the client in place to work around two faults. Every store applies it to the client that it is given.
+ * Changes the client in place to work around three faults. Every store applies it to the client that it is given.
  *
  * - With `gaxServerStreamingRetries` alone, which the manual of 0.1.0 recommended, a broken stream is sent again and returns documents twice.
  *   Such a client gets the retry settings of `firestoreSettings`; the public `settings()` refuses a client that has been used.
  * - A read that is sent or retried on a closed client rejects a promise that the client does not await, which ends the process.
+ * - A transaction without reads and writes sends no commit, so it accepts writes after its end and drops them. See `hasReturned`.
  */
 export function withWorkarounds(db: Firestore): Firestore {
   checkParts('a store', { db }, { db: 'firestore' });
@@ -37,11 +38,65 @@ export function withWorkarounds(db: Firestore): Firestore {
     work.catch(() => undefined);
     return work;
   };
+  const { runTransaction } = db;
+  db.runTransaction = function (this: Firestore, update, options) {
+    return runTransaction.call(this, typeof update === 'function' ? notingReturn(update) : update, options) as never;
+  };
   return db;
 }
 
-/** Whether a transaction has buffered a write. The only public sign is a read that throws. */
-export const hasBufferedWrite = (transaction: Transaction): boolean => Reflect.get(transaction, '_writeBatch')?.isEmpty === false;
+const returned = new WeakSet<Transaction>();
+
+const notingReturn =
+  <T>(update: (transaction: Transaction) => Promise<T>) =>
+  (transaction: Transaction) => {
+    returned.delete(transaction);
+    const result = update(transaction);
+    const note = () => returned.add(transaction);
+    if (result instanceof Promise) result.then(note, note);
+    return result;
+  };
+
+/** Whether the function of a transaction has returned or thrown. For a client without `withWorkarounds`: whether its commit was sent. */
+export const hasReturned = (transaction: Transaction): boolean =>
+  returned.has(transaction) || Reflect.get(transaction, '_writeBatch')?._committed === true;
+
+/**
+ * Reads in a transaction that may have buffered writes. Only the client refuses that: the server gets the writes with the commit, so the read is valid
+ * and does not see them.
+ */
+export async function readAfterWrites(transaction: Transaction, refs: readonly DocumentReference[]): Promise<DocumentSnapshot[]> {
+  const batch = Reflect.get(transaction, '_writeBatch');
+  if (batch?.isEmpty !== false) return transaction.getAll(...refs);
+  Reflect.set(transaction, '_writeBatch', { isEmpty: true });
+  try {
+    return transaction.getAll(...refs);
+  } finally {
+    Reflect.set(transaction, '_writeBatch', batch);
+  }
+}
+
+/**
+ * Calls the hooks before each further attempt, commit and rollback of one transaction. The client reuses the object when it retries, and has no public
+ * sign of any of the three. An error of `commit` fails the attempt.
+ * @returns false, and changes nothing, unless the object is a read-write transaction of the client
+ */
+export function hookAttempts(
+  transaction: Transaction,
+  hooks: { begin(): unknown; commit(): Promise<void>; rollback(): Promise<void> },
+): boolean {
+  const methods = Object.entries({ runTransactionOnce: hooks.begin, commit: hooks.commit, rollback: hooks.rollback });
+  const isOwn = Object.hasOwn(transaction, '_writeBatch') && Reflect.get(transaction, '_writeBatch');
+  if (!isOwn || !methods.every(([name]) => typeof Reflect.get(transaction, name) === 'function')) return false;
+  for (const [name, hook] of methods) {
+    const method = Reflect.get(transaction, name);
+    Reflect.set(transaction, name, async function (this: Transaction, ...args: unknown[]) {
+      await hook();
+      return method.apply(this, args);
+    });
+  }
+  return true;
+}
 
 /** An instance of the client's own `Timestamp` class, without a request. Preconditions accept no other copy's, and a proxy hides the constructor's. */
 export const sampleTimestampOf = (db: Firestore): Timestamp | undefined =>

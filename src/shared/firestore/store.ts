@@ -11,7 +11,7 @@ import { firestorePayloadStore } from './payloads.ts';
 import { firestoreRecordStore, storeError } from './records.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
-import { firestoreFifoTransactions, firestoreInbox, hasWritten } from './transactions.ts';
+import { firestoreFifoTransactions, firestoreInbox } from './transactions.ts';
 
 /**
  * The store on Firestore. It has no `migrate` and no `expire`: Terraform creates the indexes, and TTL policies delete expired documents.
@@ -38,7 +38,6 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
       db.runTransaction(work).catch((error: unknown) => {
         throw errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
       }),
-    canRead: (transaction) => !hasWritten(transaction),
     // Every deployable may read this collection; the document need not exist.
     ready: () => db.collection(keys).doc('ready').get(),
   };

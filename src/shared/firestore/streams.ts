@@ -1,12 +1,12 @@
 import type { DocumentSnapshot, Firestore, Query, Timestamp, Transaction } from '@google-cloud/firestore';
-import { ToolkitError, textOf } from '../core/errors.ts';
+import { ToolkitError } from '../core/errors.ts';
 import { attribute, encodeName, keyHashOf, shardOf } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import { codeOf } from '../google/grpc.ts';
 import { type Counter, type CounterState, carriedBy, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
 import { outboxOptions } from '../outbox/options.ts';
 import { delayedIdOf, entryIdOf, type PendingEntry, type StreamStore } from '../outbox/store.ts';
+import { attemptOf } from './attempts.ts';
 import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.ts';
 import { withWorkarounds } from './internals.ts';
 import { attributesOf, committed, fieldsOf, guarded, storedAttributes, storedOf, unchangedSince, unlessConflict } from './records.ts';
@@ -91,31 +91,32 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       return versions && { counter, version: versions[0] ?? '' };
     },
 
+    callsIn: (transaction) => attemptOf(transaction).calls,
+
     async lookWithin(transaction, stream, group) {
-      const refs = refsOf(stream, group);
-      try {
-        return lookOf(await transaction.getAll(...refs), group);
-      } catch (error) {
-        // An error with a code is Firestore's or ours; one without a code says that the client refused the read.
-        if (codeOf(error) !== undefined) throw error;
-        const why = 'in a transaction all reads come before all writes; several messages are given in one call, before the writes';
-        throw new Error(`${refs[0].path} cannot be read (${textOf(error)}): ${why}`, { cause: error });
-      }
+      const attempt = attemptOf(transaction);
+      const { state, entries } = lookOf(await attempt.read(refsOf(stream, group)), group);
+      const counter = attempt.written<Counter>(counterOf(stream));
+      if (!counter) return { state, entries };
+      return {
+        state: 'counter' in state ? { ...state, counter: { ...state.counter, ...counter } } : { counter, version: '' },
+        entries: group.map(({ key }, at) => attempt.written<Entry>(entryOf(stream, key)) ?? entries[at]),
+      };
     },
 
     appendWithin(transaction, stream, { counter, expected, entries }: Numbering) {
+      const { write } = attemptOf(transaction);
       // Without a precondition: the transaction has read counter and entries.
-      if (expected === 'absent') transaction.create(counterOf(stream), { ...counter });
-      else transaction.update(counterOf(stream), { ...counter });
+      write({ kind: expected === 'absent' ? 'create' : 'update', ref: counterOf(stream), fields: { ...counter }, value: counter });
       for (const entry of entries) {
         const id = entry.dueAtMs === undefined ? entryIdOf(entry) : delayedIdOf(entry);
-        transaction.create(outbox.doc(id), fieldsOfNew(entry));
+        write({ kind: 'create', ref: outbox.doc(id), fields: fieldsOfNew(entry), value: entry });
       }
     },
 
     setWithin(transaction, id, entry) {
       // `create` would need a read, or fail the user's transaction where a key comes again after its time.
-      transaction.set(outbox.doc(id), fieldsOfNew(entry));
+      attemptOf(transaction).write({ kind: 'set', ref: outbox.doc(id), fields: fieldsOfNew(entry) });
     },
 
     markPublished,

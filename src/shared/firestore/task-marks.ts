@@ -4,6 +4,7 @@ import { isReadable } from '../core/records.ts';
 import { type DelayRecord, keepMsOf, ledgerKeyOf } from '../delay/ledger.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
 import type { DelayTransactions, TaskMark } from '../delay/transactional.ts';
+import { attemptOf } from './attempts.ts';
 import { withKeyHash } from './delays.ts';
 import { withWorkarounds } from './internals.ts';
 import { fieldsOf, guarded, recordOf, unchangedSince, unlessConflict, versionSeen } from './records.ts';
@@ -19,14 +20,20 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
   return {
     nowMs: storeMs,
     async lookWithin(transaction, keys) {
-      const snapshots = await transaction.getAll(...keys.map(entryOf));
-      return snapshots.map((snapshot) => ({ nowMs: snapshot.readTime.toMillis(), stored: recordOf<DelayRecord>(snapshot) }));
+      const attempt = attemptOf(transaction);
+      return (await attempt.read(keys.map(entryOf))).map((snapshot, at) => {
+        const nowMs = snapshot.readTime.toMillis();
+        const record = attempt.written<DelayRecord>(entryOf(keys[at] ?? ''));
+        if (!record) return { nowMs, stored: recordOf<DelayRecord>(snapshot) };
+        return { nowMs, stored: { record, version: '', writtenAtMs: nowMs, nowMs }, isUncommitted: true };
+      });
     },
     setWithin(transaction, record, markId, dueAtMs, release) {
       const named = release && { release: releaseIn(release) };
       const key = ledgerKeyOf(record.id);
-      transaction.set(entryOf(key), fieldsOf(withKeyHash(record), clock, keepMsOf(record)));
-      transaction.create(marks.doc(markId), { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named });
+      const { write } = attemptOf(transaction);
+      write({ kind: 'set', ref: entryOf(key), fields: fieldsOf(withKeyHash(record), clock, keepMsOf(record)), value: record });
+      write({ kind: 'create', ref: marks.doc(markId), fields: { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named } });
     },
     async marks(nowMs, limit) {
       const due = marks.where('dueAt', '<=', new Date(nowMs)).orderBy('dueAt').limit(limit);

@@ -4,8 +4,9 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
 import type { FifoTransactions, Step } from '../fifo/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
+import { type Attempt, attemptKey, createAttempt, writeTo } from './attempts.ts';
 import { parkedFields, parkedId } from './fifo.ts';
-import { hasBufferedWrite, withWorkarounds } from './internals.ts';
+import { readAfterWrites, withWorkarounds } from './internals.ts';
 import {
   fieldsOf,
   firestoreRecordStore,
@@ -38,10 +39,18 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
           async (transaction) => {
             const snapshot = await transaction.get(ref);
             isHandling = true;
-            const write = await work(recordOf(snapshot), watchedTransaction(transaction, reads));
+            const attempt = attemptIn(transaction, reads);
+            let write: DedupRecord | undefined;
+            try {
+              write = await work(recordOf(snapshot), watchedTransaction(transaction, reads, attempt));
+              if (write) await attempt.calls.finish();
+            } finally {
+              await attempt.abandon();
+            }
             isHandling = false;
             // The handler may have caught the error of an aborted read, and continued without its data.
             if (!write || reads.areLost) throw nothing;
+            for (const one of attempt.end()) writeTo(transaction, one);
             // Not `create`: the read above already isolates, and an expired marker may still exist.
             transaction.set(ref, fieldsOf(write, clock, keepMs));
           },
@@ -82,11 +91,13 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
             const kept: Write[] = [];
             const markers = new Map<string, DocumentSnapshot>();
             isWorking = true;
-            const write = await work({ begin: () => step(transaction, kept, reads, markers) });
+            const attempt = attemptIn(transaction, reads);
+            const write = await work({ begin: () => step(transaction, attempt, kept, reads, markers) }).finally(attempt.end);
             // A handler may have caught the error of an aborted read, and continued without its data.
             if (reads.areLost) throw lost;
             for (const { name, args } of kept)
               (Reflect.get(transaction, name) as (...args: unknown[]) => unknown).apply(transaction, [...args]);
+            for (const one of attempt.end()) writeTo(transaction, one);
             const parked = write.park && parkedFields(write.park, clock);
             isWorking = false;
             // A precondition instead of a read: after a crash, a read would keep the cursor locked until Firestore ends the transaction a minute later.
@@ -105,11 +116,25 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
     },
   };
 
-  /** @param kept the buffered writes of earlier steps. This step cannot see them, so it is stale if it reads what they change. */
-  function step(client: Transaction, kept: Write[], reads: Reads, markers: Map<string, DocumentSnapshot>): Step<Transaction> {
+  /**
+   * @param shared what earlier steps have published, which this step's own publishing sees
+   * @param kept the other buffered writes of earlier steps. This step cannot see them, so it is stale if it reads what they change.
+   */
+  function step(
+    client: Transaction,
+    shared: Attempt,
+    kept: Write[],
+    reads: Reads,
+    markers: Map<string, DocumentSnapshot>,
+  ): Step<Transaction> {
     const own: Write[] = [];
     let stale = false;
-    const transaction = watchedTransaction(client, reads, {
+    const attempt = createAttempt(shared);
+    const keep = () => {
+      kept.push(...own);
+      for (const one of attempt.end()) shared.write(one);
+    };
+    const transaction = watchedTransaction(client, reads, attempt, {
       read: (args) => {
         stale ||= args.some((asked) => mayFind(asked, kept));
       },
@@ -128,7 +153,8 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
       },
       mark: (documentId, record, keepMs) => void own.push({ name: 'set', args: [markerRef(documentId), fieldsOf(record, clock, keepMs)] }),
       isStale: () => stale || reads.areLost,
-      keep: () => void kept.push(...own),
+      keep: () => (attempt.calls.isIdle() ? keep() : attempt.calls.finish().then(keep)),
+      discard: attempt.abandon,
     };
   }
 }
@@ -146,12 +172,6 @@ function pathOf(target: unknown): string | undefined {
   return typeof path === 'string' ? path : undefined;
 }
 
-const hasWrittenMark = Symbol('whether it has written');
-
-/** Whether a transaction, the client's own or a handler's, has written and therefore accepts no more reads. */
-export const hasWritten = (transaction: Transaction): boolean =>
-  Reflect.get(transaction, hasWrittenMark) === true || hasBufferedWrite(transaction);
-
 const readNames: readonly PropertyKey[] = ['get', 'getAll', 'execute'];
 const writeNames: readonly PropertyKey[] = ['create', 'set', 'update', 'delete'];
 
@@ -166,6 +186,9 @@ const trackedRead = <T>(read: Promise<T>, reads: Reads): Promise<T> =>
     throw error;
   });
 
+const attemptIn = (client: Transaction, reads: Reads) =>
+  createAttempt({ read: (refs) => trackedRead(readAfterWrites(client, refs), reads) });
+
 /**
  * Wraps a transaction so that a read after a write throws an error that names both documents; the client's own error names neither.
  * @param instead is notified of each read before it is sent, and receives each write instead of the client
@@ -173,6 +196,7 @@ const trackedRead = <T>(read: Promise<T>, reads: Reads): Promise<T> =>
 function watchedTransaction(
   client: Transaction,
   reads: Reads,
+  attempt: Attempt,
   instead?: { read(args: readonly unknown[]): void; write(name: PropertyKey, args: readonly unknown[]): void },
 ): Transaction {
   let written: string | undefined;
@@ -193,7 +217,7 @@ function watchedTransaction(
     };
   const transaction = new Proxy(client, {
     get(target, name) {
-      if (name === hasWrittenMark) return written !== undefined;
+      if (name === attemptKey) return attempt;
       const member: unknown = Reflect.get(target, name, target);
       return typeof member === 'function' ? watched(name, member as Method) : member;
     },

@@ -5,6 +5,7 @@ import { checkedText, refuseUnpublishable, sizeOf } from '../core/message-limits
 import type { System } from '../core/ports.ts';
 import { type Draft, drafted, type WithBody } from '../core/publishing.ts';
 import { inTimeOf } from '../core/time.ts';
+import { callsIn } from './calls.ts';
 import { type CounterState, type Entry, planNumbers, refusalOf, streamConflict, type Unnumbered, unorderedEntry } from './decide.ts';
 import { entryIdOf, type StreamStore, unorderedIdOf } from './store.ts';
 
@@ -32,10 +33,9 @@ const withoutDelayedBody = (entry: Entry): Entry => (entry.dueAtMs === undefined
 /** Messages that are published if a transaction of yours commits, and only then; the relay does it. */
 export type Outbox<Transaction> = {
   /**
-   * Each message needs a key of its own. With a `stream` the messages go out in the order in which they were added to it. The stream is looked up
-   * in the transaction, so add them before your writes and in one call; it is a stream of its own, which a sequencer does not number, and a key is
-   * taken once in it. Without a `stream` there is no order, and a key that is added again is published again, or takes the place of the message that
-   * still waits under it.
+   * Each message needs a key of its own. With a `stream` the messages go out in the order in which they were added to it. It is a stream of its own,
+   * which a sequencer does not number, and a key is taken once in it. Without a `stream` there is no order, and a key that is added again is published
+   * again, or takes the place of the message that still waits under it. A transaction may make any number of calls, before or after its own writes.
    * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE, REFUSED for a key whose message was refused for good, and what the transaction throws
    */
   add(transaction: Transaction, drafts: WithBody<OutboxDraft> | readonly WithBody<OutboxDraft>[]): Promise<void>;
@@ -61,23 +61,33 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
   return {
     async add(transaction, drafts) {
       const group = listed(drafts).map((draft) => plain(keyed(draft), parts));
-      const collection = collectedIn(transaction, parts);
-      await collection.add(group);
-      await collection.write();
+      await writeWithin(transaction, parts, group);
     },
     within(transaction, sender) {
+      const calls = () => callsIn(parts.streams, transaction);
       const collection = collectedIn(transaction, parts, sender);
       return {
         async send(draft) {
           const unnumbered = plain(draft, parts);
-          await collection.add([unnumbered]);
+          await calls().run(() => collection.add([unnumbered]));
           return { key: unnumbered.key };
         },
-        write: async () => void (await collection.write()),
+        async write() {
+          await calls().finish();
+          await calls().run(collection.write);
+        },
       };
     },
   };
 }
+
+/** Writes messages into a transaction, after the earlier calls in it. @returns every numbered entry by its id */
+export const writeWithin = <Transaction>(transaction: Transaction, parts: OutboxParts<Transaction>, group: readonly Unnumbered[]) =>
+  callsIn(parts.streams, transaction).run(async () => {
+    const collection = collectedIn(transaction, parts);
+    await collection.add(group);
+    return collection.write();
+  });
 
 /** One draft or several, as a list. */
 export const listed = <D>(given: D | readonly D[]): readonly D[] => (Array.isArray(given) ? given : [given as D]);
@@ -151,10 +161,7 @@ export function refuseTooLarge(message: Unnumbered['message'], mostBytes?: numbe
 /** A stream's counter as it was read, its `counterWrites` when the read began, and the messages that need a sequence number. */
 type Collected = { readonly state: CounterState; readonly writesBefore: number; readonly fresh: Map<string, Unnumbered> };
 
-/**
- * For each transaction and stream, a count that grows when a write of the counter begins and again when it ends, so it is odd during a write. Two
- * calls that read a counter before either write has ended would assign the same sequence numbers. Never reset: clients reuse the transaction object.
- */
+/** For each transaction and stream, how often the counter was written. Only changes count, so a client may reuse the object when it retries. */
 const counterWrites = new WeakMap<object, Map<string, number>>();
 
 function counterWritesOf(transaction: unknown): Map<string, number> {
@@ -164,7 +171,7 @@ function counterWritesOf(transaction: unknown): Map<string, number> {
 }
 
 /**
- * What one transaction sends. `add` reads counters and keys, and `write` writes all entries, because Firestore allows no read after a write.
+ * What one transaction sends. `add` reads counters and keys, and `write` writes all entries. Run both through the transaction's `callsIn`.
  * @returns `write` returns every numbered entry by its id, including those that existed already and are left unchanged
  */
 export function collectedIn<Transaction>(transaction: Transaction, { streams, system }: OutboxParts<Transaction>, sender = '') {
@@ -194,11 +201,7 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
     const numbering = planNumbers(state, [...fresh.values()], { nowMs: clock.nowMs(), handoffMs: 0 });
     for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
     writes.set(stream, writesBefore + 1);
-    try {
-      await streams.appendWithin(transaction, stream, { ...numbering, entries: numbering.entries.map(withoutDelayedBody) });
-    } finally {
-      writes.set(stream, writesBefore + 2);
-    }
+    await streams.appendWithin(transaction, stream, { ...numbering, entries: numbering.entries.map(withoutDelayedBody) });
   };
 
   return {
@@ -215,12 +218,14 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
     async write(): Promise<ReadonlyMap<string, Entry>> {
       // A message whose `add` was not awaited is part of the transaction too.
       await Promise.all(looks);
+      for (const [stream, { writesBefore, fresh }] of [...byStream]) {
+        if ((writes.get(stream) ?? 0) === writesBefore) continue;
+        // Another call has written to the stream since `add` read it.
+        byStream.delete(stream);
+        await look(stream, [...fresh.values()]);
+      }
       const changed = [...byStream].filter(([, { fresh }]) => fresh.size > 0);
-      for (const [stream, { state, writesBefore, fresh }] of changed) {
-        if (writesBefore % 2 === 1 || (writes.get(stream) ?? 0) !== writesBefore)
-          throw new Error(
-            `two concurrent calls in one transaction publish to stream ${JSON.stringify(stream.slice(0, 100))}: pass all its messages to one call, as a list`,
-          );
+      for (const [, { state, fresh }] of changed) {
         const group = [...fresh.values()];
         for (const one of group) {
           const conflict = streamConflict(state, group, one);

@@ -9,7 +9,7 @@ import { carriedBytes, type Entry, type RelayLease, refusalOf, type Unnumbered }
 import { createLimiter } from './limiter.ts';
 import { createNumbering, type NumberedGroup } from './numbering.ts';
 import { outboxOptions } from './options.ts';
-import { collectedIn, type DraftParts, keyed, listed, type SequencedDraft, sequenced } from './outbox.ts';
+import { type DraftParts, keyed, listed, type SequencedDraft, sequenced, writeWithin } from './outbox.ts';
 import { createMarker, fitting, giveNumberBack, halvesOf, isHopeless, patientPublisher, publishRequest, requestsOf } from './publishing.ts';
 import { createStreamRelay, type RelayParts } from './relay-turns.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
@@ -37,8 +37,8 @@ export type Sequencer<Transaction = unknown> = {
    */
   publish(draft: WithBody<SequencedDraft>): Promise<Sequenced>;
   /**
-   * Numbers in a transaction of yours: reads, then writes, so it is called once, with one message or all, after your reads and before
-   * your writes. Each needs its own key, and gets the number that it has already. The relay publishes them after the commit; or
+   * Numbers in a transaction of yours: any number of calls, before or after your own writes, numbered in the order of the calls.
+   * Each message needs its own key, and gets the number that it has already. The relay publishes them after the commit; or
    * `flush(stream)` does.
    * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE, REFUSED as above, and what the transaction throws
    */
@@ -203,9 +203,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     async publishWithin(transaction, given) {
       if (isDirect) throw new ToolkitError('INVALID_SETTINGS', 'publishWithin needs mode "outbox": the relay publishes entries');
       const group = listed<WithBody<SequencedDraft>>(given).map((draft) => sequenced(keyed(draft), parts));
-      const collection = collectedIn(transaction, parts);
-      await collection.add(group);
-      const entries = await collection.write();
+      const entries = await writeWithin(transaction, parts, group);
       const all = group.map((unnumbered) => sequencedOf(entries.get(entryIdOf(unnumbered))));
       return (Array.isArray(given) ? all : all[0]) as never;
     },

@@ -1,5 +1,6 @@
 import { hash } from '../core/message.ts';
 import type { Version } from '../core/ports.ts';
+import type { TransactionCalls } from './calls.ts';
 import type { Counter, CounterState, Entry, Numbering, Unnumbered } from './decide.ts';
 
 export type PendingEntry = { readonly id: string; readonly entry: Entry; readonly version: Version };
@@ -34,7 +35,12 @@ export interface StreamStore<Transaction = unknown> {
    * @throws STORE_UNAVAILABLE, and then it may have been applied
    */
   append(stream: string, numbering: Numbering): Promise<{ counter: Counter; version: Version } | undefined>;
-  /** `look` as a read of the transaction. @throws what the transaction throws, RECORD_UNREADABLE */
+  /**
+   * The queue for the toolkit's calls in the current attempt of a transaction, if the store can make the commit wait for it. Without it the calls are
+   * queued by transaction object, and a caller must await them before it commits.
+   */
+  callsIn?(transaction: Transaction): TransactionCalls | undefined;
+  /** `look` as a read of the transaction, which sees what `appendWithin` has written in it. @throws what the transaction throws, RECORD_UNREADABLE */
   lookWithin(transaction: Transaction, stream: string, group: readonly Pick<Unnumbered, 'key'>[]): ReturnType<StreamStore['look']>;
   /**
    * `append` as writes of the transaction. Entries are due from the commit on. It may return a promise, which callers must await. Calls for

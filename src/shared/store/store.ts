@@ -17,7 +17,8 @@ export interface KeyStore {
 }
 
 /**
- * Everything that the toolkit keeps in one database. Creating a store sends no request.
+ * Everything that the toolkit keeps in one database. Creating a store sends no request. In a transaction, `streams` and `delayTransactions` may read
+ * after any write, and read their own writes.
  * @typeParam Transaction the database client's own transaction, which handlers receive and `publish` accepts
  */
 export interface Store<Transaction> extends KeyStore {
@@ -40,8 +41,6 @@ export interface Store<Transaction> extends KeyStore {
    * @throws the error of `work`; STORE_UNAVAILABLE, and then the commit may have been applied
    */
   transaction<T>(work: (transaction: Transaction) => Promise<T>): Promise<T>;
-  /** False once a transaction accepts no more reads. Absent where reads and writes may come in any order. */
-  canRead?(transaction: Transaction): boolean;
   /** One read that proves that the database answers. @throws the error of the database client */
   ready(): Promise<unknown>;
   /** Creates or upgrades the schema; any number of processes may call it at once. Absent where the database has no schema. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
 import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
-import { gate, manualSystem } from '../../support/manual-system.ts';
+import { manualSystem } from '../../support/manual-system.ts';
 import { type SqlTransaction, sqlDatabase, sqlStreams } from '../../support/sql-like.ts';
 
 const draft = (key: string, stream?: string) => ({ topic: 't', key, data: 'x', ...(stream && { stream }) });
@@ -26,30 +26,21 @@ test('consecutive calls for one stream continue its numbering', async () => {
   expect(entries()).toEqual(['a:1', 'b:2', 'c:3']);
 });
 
-test('concurrent calls for one stream are refused', async () => {
-  const { db, outbox } = setUp();
-  const concurrent = db.transaction((transaction) => Promise.all(['a', 'b'].map((key) => outbox.add(transaction, draft(key, 's')))));
-  await expect(concurrent).rejects.toThrow('two concurrent calls');
+test('concurrent calls for one stream are numbered in the order of the calls', async () => {
+  const { db, outbox, entries } = setUp();
+  await db.transaction((transaction) => Promise.all(['a', 'b', 'a', 'c'].map((key) => outbox.add(transaction, draft(key, 's')))));
+  expect(entries()).toEqual(['a:1', 'b:2', 'c:3']);
 });
 
-test.each(['before', 'after'])('a call that reads a counter during a write is refused, if it writes %s that write ends', async (when) => {
+test('what a handler has sent is numbered after a call that wrote to its stream in the meantime', async () => {
   const { db, outbox, entries } = setUp();
-  const [started, landed] = [gate(), gate()];
-  db.hooks.before = () => {
-    db.hooks.before = () => {};
-    started.open();
-    return landed.opened;
-  };
   await db.transaction(async (transaction) => {
-    const first = outbox.add(transaction, draft('a', 's'));
-    await started.opened;
-    const second = outbox.within(transaction, 'sender');
-    await second.send(draft('b', 's'));
-    if (when === 'after') await Promise.all([landed.open(), first]);
-    await expect(second.write()).rejects.toThrow('two concurrent calls');
-    await Promise.all([landed.open(), first]);
+    const sending = outbox.within(transaction, 'sender');
+    await sending.send(draft('b', 's'));
+    await outbox.add(transaction, draft('a', 's'));
+    await sending.write();
   });
-  expect(entries()).toEqual(['a:1']);
+  expect(entries()).toEqual(['a:1', 'b:2']);
 });
 
 test('a failed write fails the call after the other writes have ended, and does not block the stream', async () => {

@@ -1,0 +1,42 @@
+/** The toolkit's calls in one transaction. They run one at a time, in the order in which they were made, so each sees the writes of those before it. */
+export type TransactionCalls = {
+  run<T>(call: () => Promise<T>): Promise<T>;
+  /** Waits until no call is pending. @throws the error of a call that was still pending: its caller has not seen that error */
+  finish(): Promise<void>;
+};
+
+/** An empty queue of calls. */
+export function createCalls(): TransactionCalls & { isIdle(): boolean } {
+  const pending = new Set<Promise<unknown>>();
+  let last: Promise<unknown> = Promise.resolve();
+  return {
+    isIdle: () => pending.size === 0,
+    run(call) {
+      const running = last.then(call);
+      last = running.catch(() => undefined);
+      // A promise of its own, so that Node reports a rejection which neither the caller nor `finish` handles.
+      const result = running.finally(() => pending.delete(result));
+      pending.add(result);
+      return result;
+    },
+    async finish() {
+      const results: PromiseSettledResult<unknown>[] = [];
+      while (pending.size > 0) results.push(...(await Promise.allSettled(pending)));
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
+    },
+  };
+}
+
+const byTransaction = new WeakMap<object, TransactionCalls>();
+
+/** The store's queue for a transaction, or else a plain one. */
+export function callsIn<Transaction>(
+  store: { callsIn?(transaction: Transaction): TransactionCalls | undefined },
+  transaction: Transaction,
+): TransactionCalls {
+  const known = store.callsIn?.(transaction) ?? byTransaction.get(Object(transaction));
+  if (known) return known;
+  const calls = createCalls();
+  byTransaction.set(Object(transaction), calls);
+  return calls;
+}
