@@ -3,7 +3,7 @@ import { malformed, ToolkitError } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { fittingKey, fullTopicName } from '../shared/core/message.ts';
 import { within } from '../shared/core/time.ts';
-import type { DelaysWithin, WrittenEntry } from '../shared/delay/transactional.ts';
+import type { DelaysWithin, LookedUp, WrittenEntry } from '../shared/delay/transactional.ts';
 import { createBatches } from '../shared/outbox/batches.ts';
 import { numbered, type Unnumbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn, keyed, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
@@ -68,8 +68,8 @@ export function createPublishing<Transaction>(
     return { draft: keyedDraft, unnumbered: { ...unnumbered, dueAtMs }, delay };
   };
 
-  /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
-  const publishWithin = async (transaction: Transaction, group: readonly Prepared[], isOwn: boolean) => {
+  /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. @param own set if the transaction is the toolkit's */
+  const publishWithin = async (transaction: Transaction, group: readonly Prepared[], own?: { readonly calledAtMs: number }) => {
     const { streams } = (await outbox()).store;
     const delayed = group.flatMap(({ delay }) => delay ?? []);
     refuseSameId(delayed);
@@ -83,6 +83,7 @@ export function createPublishing<Transaction>(
       ),
       collection.add(inOutbox.map(({ unnumbered }) => unnumbered)),
     ]);
+    if (own) refuseOvertaken(looked, clock.monotonicMs() - own.calledAtMs);
     const entries = await collection.write();
     const published: Published[] = [];
     const written: WrittenEntry[] = [];
@@ -97,21 +98,21 @@ export function createPublishing<Transaction>(
       }
       const dueAtMs = instantOf(delay.when, found.nowMs, delay.name);
       const message = entry ? numbered(unnumbered, entry, found.nowMs) : unnumbered.message;
-      written.push(await later.write(transaction, found, { id: delay.id, dueAtMs, target: topic, key, message }, isOwn));
+      written.push(await later.write(transaction, found, { id: delay.id, dueAtMs, target: topic, key, message }, own !== undefined));
       published.push({ ...one, dueAt: new Date(dueAtMs) });
     }
     return { published, written };
   };
 
   /** Writes delayed messages in a transaction of the toolkit's own. After its commit they are delivered even if this process dies. */
-  const publishLater = async (group: readonly Prepared[]): Promise<Published[]> => {
+  const publishLater = async (group: readonly Prepared[], calledAtMs: number): Promise<Published[]> => {
     const { store } = await outbox();
     const later = await delays();
     const untilMs = clock.monotonicMs() + transactionMs;
     const work = store.transaction(async (transaction) => {
       // A frozen process retries too. By then another process may have published the message, and moved or cancelled it.
       if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
-      return publishWithin(transaction, group, true);
+      return publishWithin(transaction, group, { calledAtMs });
     });
     const { published, written } = await within(clock, transactionMs, 'STORE_UNAVAILABLE', store.name, work);
     await Promise.all(written.map((entry) => later.makeTask(entry)));
@@ -137,10 +138,11 @@ export function createPublishing<Transaction>(
     checkTopicName(topic);
     // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
     const group = given.map((one) => prepared(topic, one, Boolean(transaction)));
+    const calledAtMs = clock.monotonicMs();
     await resources.topic(topic);
     if (transaction) {
       await checkReadable(transaction);
-      const { published } = await publishWithin(transaction, group, false);
+      const { published } = await publishWithin(transaction, group);
       publishedIn.add(Object(transaction));
       return published;
     }
@@ -150,7 +152,7 @@ export function createPublishing<Transaction>(
     const [atOnce, numbered, later] = await Promise.allSettled([
       Promise.all(byRoute.atOnce.map(({ unnumbered }) => publishAtOnce(unnumbered))),
       Promise.all(byRoute.numbered.map(publishNumbered)),
-      byRoute.later.length > 0 ? publishLater(byRoute.later) : [],
+      byRoute.later.length > 0 ? publishLater(byRoute.later, calledAtMs) : [],
     ]);
     const results = { atOnce: publishedOf(atOnce), numbered: publishedOf(numbered), later: publishedOf(later) };
     return group.flatMap((one) => results[routeOf(one)].shift() ?? []);
@@ -177,6 +179,12 @@ function delayOf({ id, delayMs, deliverAt }: Outgoing, topic: string, key: strin
   if (delayMs !== undefined && !(typeof delayMs === 'number' && delayMs >= 0))
     throw malformed(`delayMs is ${JSON.stringify(String(delayMs).slice(0, 40))}; it must be a number of ms from 0`);
   return { id: own, when: { inMs: delayMs ?? 0 }, name: 'delayMs' };
+}
+
+/** The caller of a publish that stalled before its transaction may have retried elsewhere, and then moved or cancelled the message. */
+function refuseOvertaken(entries: readonly LookedUp[], elapsedMs: number): void {
+  if (elapsedMs >= transactionMs && entries.some(({ nowMs, stored }) => stored && nowMs - stored.writtenAtMs < elapsedMs))
+    throw new ToolkitError('STORE_UNAVAILABLE', 'the publish took too long, and its delayed message was changed meanwhile');
 }
 
 function refuseSameId(delays: readonly Delay[]): void {

@@ -1,0 +1,54 @@
+import { expect, test } from 'vitest';
+import { createBroker } from '../../../simulate/broker.ts';
+import { createDice } from '../../../simulate/chance.ts';
+import { connectOn } from '../../../simulate/connect.ts';
+import { createDocuments } from '../../../simulate/documents.ts';
+import { createMachine } from '../../../simulate/machine.ts';
+import { minute, startMs } from '../../../simulate/plan.ts';
+import { hostOf } from '../../../simulate/ports.ts';
+import { createRedis } from '../../../simulate/redis.ts';
+import { createQueue } from '../../../simulate/tasks.ts';
+import { virtualTime } from '../../../simulate/time.ts';
+
+const reminder = { id: 'reminder', text: 'pay', delayMs: 60 * minute };
+
+/** Two connections to simulated services without faults. */
+function twoProcesses() {
+  const time = virtualTime(startMs);
+  const trouble = () => ({ duplicate: 0, detour: 0, lostAck: 0, refused: 0, lost: 0, late: 0, slow: 0, frozen: 0 });
+  const calm = { time, trouble, dice: createDice(1, 'test', { spared: new Set(), struck: [] }), isDown: () => false, tell() {} };
+  const broker = createBroker({ ...calm, onAck() {} });
+  const queue = createQueue({ ...calm, releasers: () => [] });
+  const services = { broker, queue, publisher: broker.publisher, documents: createDocuments(time.nowMs), redis: createRedis(time.nowMs) };
+  const start = (name: string) => {
+    const machine = createMachine({ ...calm, name, skewMs: 0 });
+    return { machine, toolkit: connectOn(hostOf(machine, services, { debug() {}, info() {}, warn() {}, error() {} }), { relay: false }) };
+  };
+  /** Lets a second pass, in which a process that is not frozen finishes its call. */
+  const finished = async <T>(call: Promise<T>) => (await Promise.all([call, time.runUntil(time.nowMs() + 1_000)]))[0];
+  const [frozen, other] = [start('frozen'), start('other').toolkit];
+  /** Starts a publish that is frozen during its first call, the look-up of its topic. @returns lets it finish */
+  const publishFrozen = () => {
+    const result = Promise.allSettled([frozen.toolkit.publish('orders', reminder)]);
+    frozen.machine.freeze(time.nowMs() + minute);
+    return async () => (await Promise.all([result, time.runUntil(time.nowMs() + 2 * minute)]))[0][0];
+  };
+  return { other, finished, publishFrozen };
+}
+
+test('a publish that was frozen before its transaction does not restore a message that was cancelled meanwhile', async () => {
+  const { other, finished, publishFrozen } = twoProcesses();
+  const thaw = publishFrozen();
+  await finished(other.publish('orders', reminder));
+  expect(await finished(other.delays.cancel('reminder'))).toBe('cancelled');
+  expect(await thaw()).toMatchObject({ status: 'rejected', reason: { code: 'STORE_UNAVAILABLE' } });
+  expect(await finished(other.delays.get('reminder'))).toMatchObject({ state: 'cancelled' });
+});
+
+test('a publish that was frozen before its transaction replaces a message that was cancelled before the call', async () => {
+  const { other, finished, publishFrozen } = twoProcesses();
+  await finished(other.publish('orders', reminder));
+  await finished(other.delays.cancel('reminder'));
+  expect(await publishFrozen()()).toMatchObject({ status: 'fulfilled' });
+  expect(await finished(other.delays.get('reminder'))).toMatchObject({ state: 'pending' });
+});
