@@ -95,7 +95,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
         let cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
         const answer: Parameters<Receiver['receive']>[1] = (kind, reason) => {
           if (!machine.isAlive()) return;
-          tell(() => `${machine.name}: ${key} from ${basename(subscription.name)} ends with ${kind} (${reason})`);
+          const route = extendsForMs > 0 ? 'pull' : 'push';
+          tell(() => `${machine.name}: ${key} from ${basename(subscription.name)} by ${route} ends with ${kind} (${reason})`);
           cancel();
           // Without its answer a delivery is no longer extended either.
           const isLost = dice.strikes('ack lost', trouble().lostAck);

@@ -40,8 +40,8 @@ export type Seen = {
   /** By stream: when a process last logged it, and when `fifo blocked` last listed it. */
   readonly loggedAtMs: Map<string, number>;
   readonly listedAtMs: Map<string, number>;
-  /** Streams that made no way for long while messages waited. */
-  readonly standstills: { readonly stream: string; readonly isLogged: boolean; readonly isListed: boolean }[];
+  /** Streams that did not advance for long while messages waited, once for each way in which that must be reported. */
+  readonly standstills: { readonly stream: string; readonly report: string; readonly isReported: boolean }[];
   readonly failovers: number[];
   /** Every process of the shop that there was, and those of them that ran version 0.1.0. */
   readonly machines: Machine[];

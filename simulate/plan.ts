@@ -245,6 +245,8 @@ function eventsOf(seed: number): Events {
   if (percent < 30) return { ...plan, messages: poisoned('hangs') };
   if (percent < 35 && plan.setup.maxAttempts > 0) return { ...plan, messages: poisoned('kills') };
   if (percent < 38) return withDeadLetters(plan);
+  if (percent < 43) return withSlowRenewals(plan);
+  if (percent < 46) return withSkipsDuringRuns(plan);
   return percent < 90 ? plan : withReleased(plan);
 }
 
@@ -254,6 +256,25 @@ const withDeadLetters = (plan: Events): Events => ({
   setup: { ...plan.setup, onPoison: 'deadLetter', maxAttempts: 2 },
   calls: { ...plan.calls, refused: 0.08 },
   handler: { ...plan.handler, fails: 0.8 },
+});
+
+/** Most handlers run for long enough to renew their lease. Many renewals time out, and are applied afterwards. */
+const withSlowRenewals = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, transaction: false, leaseMs: 10_000, storeTimeoutMs: 1_000 },
+  calls: { refused: 0, lost: 0, late: 0, slow: 0.2, frozen: 0 },
+  handler: { ...plan.handler, fails: 0, slow: 0.9, slowMs: 10_000 },
+});
+
+/** One stream's messages come at once, and an operator keeps trying to skip the one that is running. */
+const withSkipsDuringRuns = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, transaction: false, leaseMs: 60_000 },
+  messages: plan.messages.map((sent) =>
+    sent.stream === undefined || sent.dueMs !== undefined ? sent : { ...sent, stream: 's0', atMs: 0 },
+  ),
+  commands: [2, 6, 10, 14].map((second) => ({ kind: 'skip', stream: 's0', atMs: second * 1_000, numbers: 1, force: false })),
+  handler: { ...plan.handler, fails: 0, slow: 0.5, slowMs: 15_000 },
 });
 
 /** 0.1.0 is known to break promises where writes land late and processes freeze (`CHANGELOG.md`), so a run with it has neither. */

@@ -231,11 +231,7 @@ export const promises: readonly SimulatedPromise[] = [
   {
     row: 'A stream that stands still while messages wait is told',
     check: ({ standstills }) =>
-      each(
-        standstills,
-        ({ stream, isLogged, isListed }) =>
-          !(isLogged && isListed) && `${stream} stood still, and was not ${isLogged ? 'listed by fifo blocked' : 'logged'}`,
-      ),
+      each(standstills, ({ stream, report, isReported }) => !isReported && `${stream} stood still, and was not ${report}`),
   },
   {
     row: 'What the toolkit keeps of a finished message has an end',

@@ -368,6 +368,30 @@ export const protections: readonly Protection[] = [
     line: " || status.state === 'unknown'",
     without: '',
   },
+  {
+    name: 'a function publishes its dead letters to the configured topic',
+    file: 'runtime/services.ts',
+    line: 'const deadLetters = deadLettersOf(runtime);',
+    without: 'const deadLetters = deadLettersOf({ ...runtime, config: { ...runtime.config, deadLetterTopic: undefined } });',
+  },
+  {
+    name: 'the fifo function relays when its schedule calls',
+    file: 'runtime/services.ts',
+    line: "'/relay': relay, ",
+    without: '',
+  },
+  {
+    name: 'a process that has not used delays creates the tasks that others left',
+    file: 'runtime/background.ts',
+    line: 'config.relays ? watchAbandonedDelays(',
+    without: 'false ? watchAbandonedDelays(',
+  },
+  {
+    name: 'a subscription sweeps its parked messages',
+    file: 'runtime/subscribe.ts',
+    line: 'sweeping) : layers;',
+    without: 'sweeping) : (message, delivery) => layers(message, delivery);',
+  },
 ];
 
 const sourceOf = ({ file }: Protection): URL => new URL(`../src/${file}`, import.meta.url);

@@ -74,7 +74,8 @@ export function startReleasedProgram({ host, services, setup, isRelay, handle }:
     machine,
     toolkit,
     publish({ stream, key = '', text = '', deliverAt }) {
-      if (stream !== undefined && deliverAt === undefined) return sequencer.publish({ topic: topics.orders, stream, key, data: Buffer.from(text) });
+      if (stream !== undefined && deliverAt === undefined)
+        return sequencer.publish({ topic: topics.orders, stream, key, data: Buffer.from(text) });
       return toolkit.publish('orders', { stream, key, text, deliverAt });
     },
     release: createTaskCalls({ release: old.createRelease({ ...delaying, store }), queues: [queue], log }),

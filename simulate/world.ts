@@ -19,7 +19,7 @@ import { type Program, startProgram } from './process.ts';
 import { createRedis } from './redis.ts';
 import { released } from './released.ts';
 import { startReleasedProgram } from './released-process.ts';
-import { billingSubscriptions, consumer, projectId, subscriptions, topics } from './shop.ts';
+import { billingSubscriptions, consumer, maxExtensionMs, projectId, subscriptions, topics } from './shop.ts';
 import { createQueue } from './tasks.ts';
 import { type VirtualTime, virtualTime } from './time.ts';
 
@@ -40,7 +40,7 @@ export type World = {
   strike(disaster: Omit<Disaster, 'atMs'>): void;
   seek(subscription: string): void;
   /** Looks into Firestore, without a call. */
-  cursorOf(stream: string): Pick<Cursor, 'last' | 'round' | 'unrecorded'> | undefined;
+  cursorOf(stream: string): Pick<Cursor, 'last' | 'round' | 'unrecorded' | 'tried'> | undefined;
   /** The key of the message that was published under a number. */
   keyOf(stream: string, seq: number): string;
 };
@@ -136,10 +136,12 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     'dead letters to send again': plan.redrivesAtMs.length > 0 ? letters.waiting() : 0,
   });
   const lastCallMs = Math.max(...plan.acts.map(({ atMs }) => atMs), ...plan.messages.map(({ againMs = 0 }) => againMs));
+  // A pull keeps the delivery of a hung handler until its extension ends, and for a minute after that.
+  const quietMinutes = () => (billedBy === 'connect' && seen.hung.length > 0 ? maxExtensionMs / minute + 2 : 3);
   let standing = new Map<string, number>();
   await time.runUntil(startMs + plan.troubledMs);
   // What is repeated is repeated once a lease is over, so the run goes on for some minutes in which nothing is left.
-  for (let quiet = 0; (quiet < 3 || sinceMs() <= lastCallMs + settleMs) && sinceMs() < longestMs; ) {
+  for (let quiet = 0; (quiet < quietMinutes() || sinceMs() <= lastCallMs + settleMs) && sinceMs() < longestMs; ) {
     await time.runUntil(time.nowMs() + minute);
     noteStandstills();
     restartHung();
@@ -231,14 +233,19 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   function noteStandstills(): void {
     const before = standing;
     standing = new Map();
-    for (const stream of new Set(all<{ stream: string }>('ptk-parked').map((parked) => parked.stream))) {
-      const { round, last } = world.cursorOf(stream) ?? {};
-      const position = `${stream} ${round} ${last}`;
-      const minutes = (before.get(position) ?? 0) + 1;
-      standing.set(position, minutes);
-      const isLately = (atMs: ReadonlyMap<string, number>) => (atMs.get(stream) ?? 0) > sinceMs() - minutes * minute;
-      if (minutes === toldAfterMinutes)
-        seen.standstills.push({ stream, isLogged: isLately(seen.loggedAtMs), isListed: isLately(seen.listedAtMs) });
+    for (const [stream, parked] of Map.groupBy(all<{ stream: string; seq: number }>('ptk-parked'), ({ stream }) => stream)) {
+      const { round, last, tried } = world.cursorOf(stream) ?? {};
+      const count = (report: string, position: string, reportedAtMs: ReadonlyMap<string, number>) => {
+        const name = `${stream} ${report} ${position}`;
+        const minutes = (before.get(name) ?? 0) + 1;
+        standing.set(name, minutes);
+        const isReported = (reportedAtMs.get(stream) ?? 0) > sinceMs() - minutes * minute;
+        if (minutes === toldAfterMinutes) seen.standstills.push({ stream, report, isReported });
+      };
+      count('logged', `${round} ${last}`, seen.loggedAtMs);
+      // The command waits for the default gap timeout of five minutes. That starts again when a lower message is parked, or the next one begins to run.
+      const lowest = Math.min(...parked.map(({ seq }) => seq));
+      count('listed by fifo blocked', `${round} ${last} ${lowest} ${tried?.seq}`, seen.listedAtMs);
     }
   }
 

@@ -7,8 +7,8 @@ import { simulate } from '../../../simulate/world.ts';
 
 const seeds = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
 
-/** Runs that showed a fault, and lie beyond the first 2,000. 9171: a message that follows its own tombstone. */
-const rare = [9_171];
+/** Runs that showed a fault. 664: a stalled publish restores a cancelled message. 9171: a message that follows its own tombstone. */
+const rare = [664, 9_171];
 
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
   const broken: string[] = [];
@@ -33,8 +33,32 @@ test('processes of 0.1.0 and of today share the messages of a run, and break no 
   expect(ranOld.size).toBe(2);
 });
 
+test('each program runs, under the preset of connect or of functions, and some runs mix the two', async () => {
+  const deployments = new Set<string>();
+  for (const plan of seeds(1, 40).map(planOf)) {
+    if (plan.setup.mixesVersions) continue;
+    const { story } = await simulate(plan, true);
+    const lines = story.join('\n');
+    for (const [, subscription, route] of lines.matchAll(/ from ([\w-]+) by (push|pull) ends with ack \((?:processed|scheduled)\)/g))
+      deployments.add(`${subscription} by ${route}`);
+    const { billedBy, releasedBy } = plan.setup;
+    if (/ bills later-/.test(lines)) deployments.add(`released by ${releasedBy}, billed by ${billedBy}`);
+  }
+  expect([...deployments].toSorted()).toEqual([
+    'billing by pull',
+    'billing by push',
+    'billing-plain by pull',
+    'billing-plain by push',
+    'delay by push',
+    'released by appengine, billed by connect',
+    'released by appengine, billed by functions',
+    'released by connect, billed by connect',
+    'released by connect, billed by functions',
+  ]);
+});
+
 test('a seed is the same run again, to the last event', async () => {
-  for (const seed of seeds(1, 5)) {
+  for (const seed of seeds(1, 8)) {
     const [first, again] = [await simulate(planOf(seed), true), await simulate(planOf(seed), true)];
     expect(first.story.length).toBeGreaterThan(10);
     expect(again.story).toEqual(first.story);
