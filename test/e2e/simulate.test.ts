@@ -4,7 +4,8 @@ import { simulate } from '../support/simulator-command.ts';
 test('without a protection a run is found that misses it, and told in few lines', async () => {
   const { code, lines } = await simulate('--without', 'a new record is only created');
   expect(code).toBe(1);
-  expect(lines.at(-1)).toMatch(/^seed \d+ breaks “The handler of a finished message has run once”: /);
+  // The story is of the first promise that the run breaks.
+  expect(lines.find((line) => line.startsWith('seed '))).toMatch(/^seed \d+ breaks “The handler of a finished message has run once”: /);
   expect(lines.filter((line) => / publishes /.test(line)).length).toBeLessThan(5);
 });
 
