@@ -1,7 +1,7 @@
 import { ToolkitError } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { within } from '../shared/core/time.ts';
-import type { DelaysWithin } from '../shared/delay/transactional.ts';
+import type { DelaysWithin, LookedUp } from '../shared/delay/transactional.ts';
 import { createBatches } from '../shared/outbox/batches.ts';
 import { createCallOrder, type Run } from '../shared/outbox/call-order.ts';
 import { createLimiter } from '../shared/outbox/limiter.ts';
@@ -47,14 +47,14 @@ export function createPublishing<Transaction>(
   const limited = createLimiter(clock, transactionsAtOnce, transactionMs);
 
   /** Writes delayed messages in a transaction of the toolkit's own. After its commit they are delivered even if this process dies. */
-  const commitDelayed = async (group: readonly Prepared[]): Promise<Published[]> => {
+  const commitDelayed = async (group: readonly Prepared[], calledAtMs: number): Promise<Published[]> => {
     const { store } = await outbox();
     const later = await delays();
     const untilMs = clock.monotonicMs() + transactionMs;
     const work = store.transaction(async (transaction) => {
       // A frozen process retries too. By then another process may have published the message, and moved or cancelled it.
       if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
-      return writer.writeOwn(transaction, group);
+      return writer.writeOwn(transaction, group, (entries) => refuseOvertaken(entries, clock.monotonicMs() - calledAtMs));
     });
     const { published, written } = await within(clock, transactionMs, 'STORE_UNAVAILABLE', store.name, work);
     await Promise.all(written.map((entry) => later.makeTask(entry)));
@@ -62,27 +62,27 @@ export function createPublishing<Transaction>(
   };
 
   /** A transaction that is refused for good is bisected, so that only the message at fault fails. */
-  const publishLater = async (group: readonly Prepared[]): Promise<Outcome[]> => {
+  const publishLater = async (group: readonly Prepared[], calledAtMs: number): Promise<Outcome[]> => {
     try {
-      return (await limited(() => commitDelayed(group))).map((value) => ({ status: 'fulfilled', value }));
+      return (await limited(() => commitDelayed(group, calledAtMs))).map((value) => ({ status: 'fulfilled', value }));
     } catch (reason) {
       if (!isHopeless(reason) || group.length === 1) return group.map(() => ({ status: 'rejected', reason }));
       const [first = [], second = []] = halvesOf(group);
-      const outcomes = await publishLater(first);
+      const outcomes = await publishLater(first, calledAtMs);
       const failure = outcomes.find(isRetryable);
-      return [...outcomes, ...(failure ? second.map(() => failure) : await publishLater(second))];
+      return [...outcomes, ...(failure ? second.map(() => failure) : await publishLater(second, calledAtMs))];
     }
   };
 
   /** Opens what a route needs. */
-  const routes: Record<Route, (group: readonly Prepared[]) => Promise<Run<Published>>> = {
+  const routes: Record<Route, (group: readonly Prepared[], calledAtMs: number) => Promise<Run<Published>>> = {
     atOnce: async (group) => () => group.map(({ unnumbered }) => publishAtOnce(unnumbered)),
     async numbered(group) {
       const { sequencer } = await outbox();
       return () => group.map(({ draft }) => sequencer.publish(draft).then(({ epoch: _, ...published }) => published));
     },
-    later: async (group) => () => {
-      const outcomes = publishLater(group);
+    later: async (group, calledAtMs) => () => {
+      const outcomes = publishLater(group, calledAtMs);
       return group.map(async (_, index) => publishedOf((await outcomes)[index]));
     },
   };
@@ -93,11 +93,12 @@ export function createPublishing<Transaction>(
     const messages = given.map((one) => prepared(context, topic, one, Boolean(transaction)));
     if (transaction) return writer.publish(transaction, topic, messages);
     refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
+    const calledAtMs = clock.monotonicMs();
     const checked = resources.topic(topic);
     const outcomes = new Map<Prepared, Outcome | undefined>();
     // Before the first await too: each step takes its place behind those of earlier calls.
     const steps = stepsOf(messages).map(async ({ route, group, queues }) => {
-      const ready = checked.then(() => routes[route](group));
+      const ready = checked.then(() => routes[route](group, calledAtMs));
       const settled = await inOrder(ready, { queues, isPipelined: route !== 'later' }).catch((reason: unknown) =>
         group.map((): Outcome => ({ status: 'rejected', reason })),
       );
@@ -119,4 +120,10 @@ const isRetryable = (outcome: Outcome | undefined): boolean => outcome?.status =
 function publishedOf(outcome: Outcome | undefined): Published {
   if (outcome?.status !== 'fulfilled') throw outcome?.reason;
   return outcome.value;
+}
+
+/** The caller of a publish that stalled before its transaction may have retried elsewhere, and then moved or cancelled the message. */
+function refuseOvertaken(entries: readonly LookedUp[], elapsedMs: number): void {
+  if (elapsedMs >= transactionMs && entries.some(({ nowMs, stored }) => stored && nowMs - stored.writtenAtMs < elapsedMs))
+    throw new ToolkitError('STORE_UNAVAILABLE', 'the publish took too long, and its delayed message was changed meanwhile');
 }

@@ -1,11 +1,14 @@
 import { instantOf } from '../shared/core/due.ts';
-import type { DelaysWithin, WrittenEntry } from '../shared/delay/transactional.ts';
+import type { DelaysWithin, LookedUp, WrittenEntry } from '../shared/delay/transactional.ts';
 import { callsIn } from '../shared/outbox/calls.ts';
 import { numbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
 import type { Published } from './message.ts';
 import { type Prepared, refuseSameId } from './prepare.ts';
+
+/** Sees the ledger entries that a transaction is about to replace, and may refuse by throwing. */
+type CheckEntries = (entries: readonly LookedUp[]) => void;
 
 /**
  * Writes prepared messages into a transaction.
@@ -20,7 +23,7 @@ export function createTransactionWriter<Transaction>(
   const { resources, system } = context;
 
   /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
-  const publishWithin = async (transaction: Transaction, group: readonly Prepared[], isOwn: boolean) => {
+  const publishWithin = async (transaction: Transaction, group: readonly Prepared[], checkOwn?: CheckEntries) => {
     const { streams } = await context.store();
     const delayed = group.flatMap(({ delay }) => delay ?? []);
     refuseSameId(delayed);
@@ -34,6 +37,7 @@ export function createTransactionWriter<Transaction>(
       ),
       collection.add(inOutbox.map(({ unnumbered }) => unnumbered)),
     ]);
+    checkOwn?.(looked);
     const entries = await collection.write();
     const published: Published[] = [];
     const written: WrittenEntry[] = [];
@@ -48,7 +52,7 @@ export function createTransactionWriter<Transaction>(
       }
       const dueAtMs = instantOf(delay.when, found.nowMs, delay.name);
       const message = entry ? numbered(unnumbered, entry, found.nowMs) : unnumbered.message;
-      written.push(await later.write(transaction, found, { id: delay.id, dueAtMs, target: topic, key, message }, isOwn));
+      written.push(await later.write(transaction, found, { id: delay.id, dueAtMs, target: topic, key, message }, checkOwn !== undefined));
       published.push({ ...one, dueAt: new Date(dueAtMs) });
     }
     return { published, written };
@@ -62,13 +66,13 @@ export function createTransactionWriter<Transaction>(
 
   return {
     /** For the toolkit's own transaction, whose caller creates the tasks of `written` after the commit. */
-    writeOwn: (transaction: Transaction, group: readonly Prepared[]) => publishWithin(transaction, group, true),
+    writeOwn: (transaction: Transaction, group: readonly Prepared[], check: CheckEntries) => publishWithin(transaction, group, check),
     /** For a transaction of the user or of a handler. */
     publish: (transaction: Transaction, topic: string, group: readonly Prepared[]): Promise<Published[]> =>
       inTurn(transaction, async () => {
         await resources.topic(topic);
         await startRelay();
-        return (await publishWithin(transaction, group, false)).published;
+        return (await publishWithin(transaction, group)).published;
       }),
   };
 }
