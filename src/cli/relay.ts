@@ -1,11 +1,11 @@
+import type { BackgroundPass } from '../runtime/background.ts';
 import { configOf } from '../runtime/config.ts';
 import type { Environment } from '../shared/core/options.ts';
-import type { RelayPass } from '../shared/outbox/relay.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { withRuntime } from './command-line/with-runtime.ts';
 
 /**
- * Publishes what dead publishers and transactions left, until SIGTERM or SIGINT; then finishes what is in flight and releases its streams.
+ * Publishes what dead publishers and transactions left and creates missing tasks, until SIGTERM or SIGINT; then finishes what is in flight and releases its streams.
  * Prints each pass that did something.
  *
  * @returns the exit code: 1 if `--once` left something that it could not publish
@@ -15,12 +15,12 @@ export async function runRelay(
   environment: Environment,
   print: (line: string) => void,
 ): Promise<number> {
-  const report = (pass: RelayPass) => print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
+  const report = (pass: BackgroundPass) => print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
   return withRuntime(configOf('relay', environment), async ({ relayOnce, runBackground }) => {
     if (once) {
       const pass = await (await relayOnce())({ signal: new AbortController().signal });
       report(pass);
-      return pass.failed > 0 ? 1 : 0;
+      return pass.failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
     }
     const background = await runBackground(report);
     await new Promise<void>((resolve) => {
@@ -32,5 +32,5 @@ export async function runRelay(
   });
 }
 
-const lineOf = ({ published, failed, dead, streams }: RelayPass): string =>
-  `published ${published}, failed ${failed}, dead ${dead}, of ${streams} streams`;
+const lineOf = ({ published, failed, dead, streams, tasks }: BackgroundPass): string =>
+  `published ${published}, failed ${failed}, dead ${dead}, of ${streams} streams${tasks ? `; tasks created ${tasks.created}, failed ${tasks.failed}` : ''}`;

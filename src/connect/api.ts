@@ -40,7 +40,7 @@ export type ConnectOptions = {
   readonly release?: ReleaseTarget | undefined;
   /** Makes topics, subscriptions and queues that are not there; an emulator's are always made. */
   readonly create?: boolean | undefined;
-  /** `false`: what dead publishers and transactions left is published by other processes. */
+  /** `false`: no background work. What transactions and dead publishers left is published by other processes, or by `flush` and `close`. */
   readonly relay?: boolean | undefined;
   /** `compact`: messages of streams take half the writes, where you use a key in one stream only (`docs/in-order.md`). */
   readonly numbering?: 'outbox' | 'compact' | undefined;
@@ -140,6 +140,12 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
   };
   /** Answers the tasks that release delayed messages: `app.post('/tasks/release', ptk.release)`. */
   release(request: IncomingMessage & { readonly body?: unknown }, response: ServerResponse): Promise<void>;
-  /** Ends the subscriptions, what is being published, and the clients that it made. What an embedded emulator holds is gone. */
+  /**
+   * Resolves once what this connection has committed is in its topic, or has its task if it is delayed. Call it after a transaction where the process
+   * may lose its CPU, as on Cloud Run after a response. It also works with `relay: false`.
+   * @throws SERVICE_UNAVAILABLE, STORE_UNAVAILABLE, after at most 45 s: the messages stay stored, for a relay; REFUSED for a message that it finds its topic refuses
+   */
+  flush(): Promise<void>;
+  /** Ends the subscriptions, flushes for up to 8 s, and closes the clients that it made. What an embedded emulator holds is gone. */
   close(): Promise<void>;
 };

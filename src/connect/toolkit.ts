@@ -45,6 +45,7 @@ export function toolkitOf<Transaction>(
     delays: delaysOf(runtime),
     streams: streamsOf(runtime),
     release: runtime.delays.release,
+    flush: runtime.flush,
     close: () => (closing ??= runtime.close().then(clients.close)),
   };
   // What a dead process left is published as soon as another process starts; otherwise from its first call that needs the database.

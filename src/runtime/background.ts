@@ -1,17 +1,29 @@
 import { startDueWork } from '../shared/core/due-work.ts';
+import { textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { readOptions } from '../shared/core/options.ts';
+import { requestRunMs, within } from '../shared/core/time.ts';
+import type { TasksPass } from '../shared/delay/missing-tasks.ts';
+import { createOutboxFlush } from '../shared/outbox/flush.ts';
 import { outboxOptions } from '../shared/outbox/options.ts';
 import { createRelay, type RelayPass, startRelay } from '../shared/outbox/relay.ts';
-import { watchAbandonedDelays } from './abandoned-delays.ts';
 import type { Context } from './context.ts';
 import type { DelayParts } from './delays.ts';
 
 const expireEveryMs = 60_000;
+/** Listeners report new work, so polling only covers a listener that has gone silent. */
+const idlePollMs = 900_000;
+/** Longer than the lease of a relay that has died. */
+const flushMs = 45_000;
+/** Cloud Run kills a process 10 s after SIGTERM. */
+const closeFlushMs = 8_000;
+
+/** `tasks` is there if delayed messages had no task. */
+export type BackgroundPass = RelayPass & { readonly tasks?: TasksPass };
 
 /** Work that no request waits for: the outbox relay, tasks that a publisher did not create, and the deletion of expired rows. */
 export function createBackground<Transaction>(context: Context<Transaction>, delays: DelayParts<Transaction>) {
-  const { config, publisher, system, log } = context;
+  const { config, publisher, ownWrites, system, log } = context;
 
   const relayParts = async (tuning = config.tuning) => {
     const options = readOptions(outboxOptions, {}, tuning);
@@ -21,30 +33,78 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
 
   /** Starts all timers. @param onPass called after each pass of the relay that did something */
   const run = async (onPass?: (pass: RelayPass) => void) => {
-    const relay = startRelay({ ...(await relayParts()), ...(onPass && { onPass }) });
-    const store = await context.store();
+    const [parts, store, missingTasks] = await Promise.all([relayParts(), context.store(), delays.missingTasks()]);
+    const relay = startRelay({
+      ...parts,
+      ...(onPass && { onPass }),
+      ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
+      // `pubsub-toolkit relay` does not know how its publishers number.
+      watchesCounters: config.numbering === 'compact' || !config.relays,
+    });
     const pass = store.expire?.bind(store);
     const expiry =
       pass && startDueWork({ name: 'the expiry', pass, watch: () => () => {}, pollMs: () => expireEveryMs, clock: system.clock, log });
-    const abandoned = config.relays ? watchAbandonedDelays(context, store, delays.transactional) : undefined;
-    // Once the delays are open, they create every task that is missing.
-    void delays.whenOpen.then(() => abandoned?.stop());
-    return { stop: () => Promise.all([abandoned?.stop(), relay.stop(), expiry?.stop()]) };
+    const tasks = missingTasks.start(idlePollMs);
+    return { stop: () => Promise.all([tasks.stop(), relay.stop(), expiry?.stop()]) };
   };
   const running = lazy(run);
 
+  const outboxFlush = lazy(async () => createOutboxFlush(await relayParts(), ownWrites.entries));
+  const flushes = new Set<Promise<unknown>>();
+
+  const finishOwnWrites = async (signal: AbortSignal): Promise<void> => {
+    const results = await Promise.allSettled([
+      !ownWrites.entries.isEmpty() && outboxFlush().then((flush) => flush(signal)),
+      ownWrites.hasMarks() && delays.missingTasks().then(({ flush }) => flush(signal)),
+    ]);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  };
+
+  /** @param before what must end first; it counts towards the time limit */
+  const flush = async (timeoutMs: number, before?: Promise<unknown>): Promise<void> => {
+    const ended = new AbortController();
+    const work = Promise.resolve(before).then(() => finishOwnWrites(ended.signal));
+    const bounded = within(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'flush', work);
+    flushes.add(bounded);
+    try {
+      await bounded;
+    } finally {
+      flushes.delete(bounded);
+      ended.abort();
+    }
+  };
+
+  /** Creates missing tasks, for as long as a request may take unless there is a signal. */
+  const createTasks = async (signal?: AbortSignal): Promise<TasksPass> => {
+    const late = new AbortController();
+    const missingTasks = await delays.missingTasks();
+    return missingTasks.once(signal ?? late.signal).finally(system.clock.after(requestRunMs, () => late.abort()));
+  };
+
   return {
     run,
+    createTasks,
     /** Runs the timers until `stop`, if this process relays. */
     start: async (): Promise<void> => void (config.relays && (await running())),
-    stop: async () => (await running.opened())?.stop(),
-    /** For programs without timers. @returns makes one pass of the relay, and deletes one batch of expired rows */
-    async relayOnce(tuning?: typeof config.tuning): Promise<ReturnType<typeof createRelay>> {
+    /** Publishes the outbox entries that this process wrote, and creates the tasks of its delayed messages. */
+    flush: (before: Promise<unknown>) => flush(flushMs, before),
+    /** Stops the timers, and flushes. What cannot be finished in time is logged. */
+    async stop(): Promise<void> {
+      const flushed = flush(closeFlushMs, Promise.allSettled([...flushes])).catch((error: unknown) =>
+        log.warn(
+          { reason: textOf(error) },
+          'closed with unfinished messages; they are stored, and the next process or relay finishes them',
+        ),
+      );
+      await Promise.all([flushed, running.opened().then((work) => work?.stop())]);
+    },
+    /** For programs without timers. @returns makes one pass of the relay, creates missing tasks, and deletes one batch of expired rows */
+    async relayOnce(tuning?: typeof config.tuning): Promise<(how?: { readonly signal?: AbortSignal }) => Promise<BackgroundPass>> {
       const relay = createRelay(await relayParts(tuning));
       return async (how) => {
-        const pass = await relay(how);
+        const [pass, tasks] = await Promise.all([relay(how), createTasks(how?.signal)]);
         await (await context.store()).expire?.();
-        return pass;
+        return { ...pass, ...(tasks.created + tasks.failed > 0 && { tasks }) };
       };
     },
   };

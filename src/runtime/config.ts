@@ -144,6 +144,8 @@ export function configOf(program: Program, environment: Environment, overrides: 
       finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
       targets: preset.allowsAnyTarget ? ('any' as const) : listOf(settings.TARGET_TOPICS).map(full),
       release: overrides.release ?? release,
+      /** Whether it creates the tasks that publishers left: never on Google Cloud for an emulator's data, nor in a `connect` without queues. */
+      mayCreateTasks: Boolean(emulators.tasks) || (!emulators.pubsub && !emulators.firestore && (queues.length > 0 || !preset.hasTimers)),
       /** App Engine removes its own headers from outside requests, so there they prove that a task is calling. */
       isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
       /** Where the keys of tasks' tokens are, if not at Google. */

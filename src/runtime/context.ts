@@ -8,6 +8,7 @@ import { checkStore } from '../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../shared/dedup/two-tier.ts';
 import type { KeyStore } from '../shared/store/store.ts';
 import type { Config } from './config.ts';
+import { createOwnWrites } from './own-writes.ts';
 import type { Ports } from './ports.ts';
 import { createResources } from './resources.ts';
 
@@ -17,10 +18,11 @@ export type Context<Transaction = unknown> = ReturnType<typeof createContext<Tra
 export function createContext<Transaction>(config: Config, ports: Ports<Transaction>) {
   const { keyStore, preset } = config;
   const { broker, system, log } = ports;
+  const ownWrites = createOwnWrites();
   const store = lazy(async () => {
     const opened = await ports.store();
     if (config.mayCreate) await opened.migrate?.();
-    return opened;
+    return preset.hasTimers ? ownWrites.recording(opened) : opened;
   });
   const redis = lazy(async () => {
     if (!ports.redis) throw invalid(`store "${keyStore}" needs redis: a connected client`);
@@ -48,6 +50,7 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     log,
     emulator: ports.emulator,
     store,
+    ownWrites,
     redis,
     /** The dedup records. @throws INVALID_SETTINGS */
     records: lazy(async () => {

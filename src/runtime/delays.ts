@@ -5,6 +5,7 @@ import { hash } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
 import { createDelays } from '../shared/delay/client.ts';
 import type { ReleaseParts } from '../shared/delay/dispatch.ts';
+import { createMissingTasks } from '../shared/delay/missing-tasks.ts';
 import { delayOptions } from '../shared/delay/options.ts';
 import { createRelease } from '../shared/delay/release.ts';
 import { createRepair } from '../shared/delay/repair.ts';
@@ -48,7 +49,17 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
     return serveReleases(context, listener, { queues: releasedQueues, service: 'url' in release ? '' : (release.service ?? ''), standby });
   };
 
-  const opened = Promise.withResolvers<void>();
+  /** Works from the marks alone, so it checks no queue and loads no client until a task is missing. */
+  const missingTasks = lazy(async () => {
+    const { delays: ledger, delayTransactions: transactions, location } = await context.store();
+    return createMissingTasks({
+      ...{ ledger, transactions, publisher, queues: releasedQueues, system, log, own: context.ownWrites },
+      release: releaseTargetOf(config, location),
+      schedulerFor: config.delays.mayCreateTasks ? (release) => tasks.schedulerFor(release) : undefined,
+      storeTimeoutMs: readOptions(delayOptions, {}, config.tuning).storeTimeoutMs,
+    });
+  });
+
   /** For a program that delays messages itself. After a failure the next call tries again: a missing queue may exist by then. */
   const open = lazy(async () => {
     if (config.isLocal && !config.emulators.tasks)
@@ -63,19 +74,11 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
     const transactional = createDelaysWithin({
       ...parts,
       transactions: (await context.store()).delayTransactions,
-      schedulerFor: tasks.schedulerFor,
       storeTimeoutMs: parts.options.storeTimeoutMs,
     });
     const listener = releaseListener(createTaskCalls(await taskCalls()));
     const server = config.isLocal ? await serve(listener, false) : undefined;
-    opened.resolve();
-    return {
-      transactional,
-      listener,
-      server,
-      client: createDelays(parts),
-      taskMaking: config.relays ? transactional.startTaskMaking() : undefined,
-    };
+    return { transactional, listener, server, client: createDelays(parts) };
   });
   const release: ReleaseListener = async (request, response) => (await open()).listener(request, response);
 
@@ -84,7 +87,7 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
     services,
     taskCalls,
     release,
-    whenOpen: opened.promise,
+    missingTasks,
     /** For operators. Unlike `client` it checks no queue, and starts nothing. */
     async commands() {
       const parts = await services();
@@ -103,8 +106,7 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
     async close(): Promise<void> {
       // First, because a task that reaches this server opens the rest.
       await (await standby)?.close();
-      const { taskMaking, server } = (await open.opened()) ?? {};
-      await Promise.all([taskMaking?.stop(), server?.close()]);
+      await (await open.opened())?.server?.close();
     },
   };
 }

@@ -110,7 +110,11 @@ export function createPublishing<Transaction>(
     const failure = inList.find(isRetryable);
     return (failure ? [failure] : inList).map(publishedOf);
   };
-  return { publish, close: async () => (await outbox.opened())?.sequencer.close() };
+  return {
+    publish,
+    flush: async () => (await outbox.opened())?.sequencer.flush(),
+    close: async () => (await outbox.opened())?.sequencer.close(),
+  };
 }
 
 type Outcome = PromiseSettledResult<Published>;

@@ -25,9 +25,13 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   let isClosed = false;
   let closing: Promise<void> | undefined;
 
+  const checkOpen = () => {
+    if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
+  };
+
   /** Makes a call that `close` waits for. @throws SERVICE_UNAVAILABLE after `close` */
   const whileOpen = async <T>(call: () => Promise<T>): Promise<T> => {
-    if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
+    checkOpen();
     const work = call();
     inFlight.add(work);
     try {
@@ -42,8 +46,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     await Promise.all([...subscriptions].map((subscription) => subscription.close()));
     isClosed = true;
     await Promise.allSettled(inFlight);
-    // The background work may be opening the delays, so they close after it.
-    await Promise.all([context.meter.close(), publishing.close(), background.stop().then(delays.close)]);
+    await Promise.all([context.meter.close(), publishing.close().finally(background.stop).finally(delays.close)]);
     await ports.close?.();
   };
 
@@ -57,6 +60,12 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     whileOpen,
     subscriptions: subscriptions as ReadonlySet<RunningSubscription>,
     relayOnce: background.relayOnce,
+    createMissingTasks: background.createTasks,
+    /** Waits for the calls in flight, and finishes what this process wrote. */
+    async flush(): Promise<void> {
+      checkOpen();
+      await background.flush(Promise.allSettled([...inFlight]).then(publishing.flush));
+    },
     startBackground: background.start,
     runBackground: background.run,
     /** Whether the stores that this runtime has opened answer. */
@@ -77,7 +86,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
           },
         };
       }),
-    /** Ends the subscriptions, then the calls in flight, then the background work, then the clients. */
+    /** Ends the subscriptions, then the calls in flight, then flushes and ends the background work, then the clients. */
     close() {
       closing ??= shutDown();
       return closing;

@@ -59,7 +59,7 @@ export async function fifoService<Transaction>(runtime: Runtime<Transaction>, si
   return { ...pushService(runtime, handle), commands: { '/relay': relay, ...(handle.sweep && { '/sweep': handle.sweep }) } };
 }
 
-/** Turns messages with a due time into tasks. */
+/** Turns messages with a due time into tasks. `/relay` creates the tasks that dead publishers left. */
 export async function delayService<Transaction>(runtime: Runtime<Transaction>): Promise<PushService> {
   const { DELAY_LEDGER, DELAY_MODE } = runtime.config.settings;
   const [parts] = await Promise.all([runtime.delays.services(), runtime.tasks.load()]);
@@ -69,7 +69,8 @@ export async function delayService<Transaction>(runtime: Runtime<Transaction>): 
   const handlerless = DELAY_MODE === 'handler-less';
   // A handler-less function keeps the store out of a message's path, so a message that waits here may be published twice.
   const store = !handlerless && { store: (await runtime.store()).records };
-  return pushService(runtime, createDelay({ ...parts, ...store, ledgerAll: DELAY_LEDGER === 'all', handlerless, topicOf }));
+  const handle = createDelay({ ...parts, ...store, ledgerAll: DELAY_LEDGER === 'all', handlerless, topicOf });
+  return { ...pushService(runtime, handle), commands: { '/relay': async () => ({ tasks: await runtime.createMissingTasks() }) } };
 }
 
 /** Publishes delayed messages when their tasks are due, and counts how late. */

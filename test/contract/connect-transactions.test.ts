@@ -6,6 +6,7 @@ import { connections, createSubscription, recorder } from '../support/connected.
 
 const { connected, connectedAnew, tasks } = connections();
 
+// A connection with `relay: false` that is neither flushed nor closed stands for a process that died after its commit.
 describe('what is published in a transaction', () => {
   test('comes once it has committed, in the order of its stream, also where a message waits for its time', async () => {
     const ptk = await connectedAnew();
@@ -74,7 +75,6 @@ describe('what is published in a transaction', () => {
         { transaction },
       ),
     );
-    await dying.close();
     const next = await connected();
     const { got, handle, until } = recorder();
     await next.subscribe('billing', handle, { topic: 'orders' });
@@ -98,7 +98,6 @@ describe('what is published in a transaction', () => {
     await dying.firestore.runTransaction((transaction) =>
       dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
     );
-    await dying.close();
     await connected({ queues: [`projects/${dying.projectId}/locations/local/queues/other`] });
     await expect
       .poll(tasks)
@@ -127,7 +126,6 @@ describe('what is published in a transaction', () => {
     const { docs } = await db.collection('ptk-untasked').get();
     expect(docs.map((mark) => mark.get('release'))).toEqual([{ service: '' }]);
     await docs[0]?.ref.update({ release: FieldValue.delete() });
-    await dying.close();
     await connected();
     await expect.poll(tasks).toMatchObject([{ url: '/tasks/release' }]);
   });

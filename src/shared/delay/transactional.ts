@@ -1,7 +1,5 @@
-import { type RunningWork, startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
-import type { Scheduler, Stored } from '../core/ports.ts';
-import { isReadable, settledGet } from '../core/records.ts';
+import type { Stored } from '../core/ports.ts';
 import { inTimeOf, timed } from '../core/time.ts';
 import { contentOf } from './attributes.ts';
 import { decideSchedule } from './decide.ts';
@@ -50,8 +48,6 @@ export type DelaysWithinParts<Transaction> = EntryParts & {
   readonly transactions: DelayTransactions<Transaction>;
   /** The release service that this process's tasks call. */
   readonly release: ReleaseTarget;
-  /** Creates tasks that call another process's release. */
-  readonly schedulerFor: (release: ReleaseTarget) => Scheduler;
 };
 
 /** An entry that was written in a transaction, which may not have committed. */
@@ -59,64 +55,29 @@ export type WrittenEntry = { readonly record: DelayRecord; readonly markId: stri
 
 /** After a transaction of the toolkit's own, the publisher has this long to create the task before other processes try. */
 const ownMs = 5_000;
-/** How long a claim on a mark lasts. It doubles with each attempt, up to `longestClaimMs`. */
-const claimMs = 30_000;
-const longestClaimMs = 300_000;
-const marksAtOnce = 100;
-const pollMs = 10_000;
+
+/** Creates the task of an entry if it is pending, and removes its mark. @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE */
+export async function createMarkedTask(
+  parts: Pick<EntryParts, 'scheduler' | 'publisher' | 'log'> & { readonly transactions: Pick<DelayTransactions<unknown>, 'unmark'> },
+  record: DelayRecord,
+  markId: string,
+): Promise<void> {
+  const { scheduler, transactions } = parts;
+  if (record.state === 'pending') await armEntry(scheduler, record);
+  // A process that cancelled or replaced the message may have crashed before it published the tombstone for the sequence number.
+  await publishOwed(parts, record.owed);
+  await transactions.unmark(markId);
+}
 
 /**
  * Delays messages inside the user's transactions. The entry commits with the user's data and can be cancelled from then on. Its task cannot be
- * created before the commit, so a mark commits too, and any process that runs `startTaskMaking` creates the task.
+ * created before the commit, so a mark commits too, and any process may create the task (`missing-tasks.ts`).
  */
 export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transaction>) {
   const { system, log, storeTimeoutMs } = given;
   const { clock } = inTimeOf(given.transactions, system);
   const transactions = timed(given.transactions, clock, storeTimeoutMs);
   const parts = { ...given, payloads: given.payloads && timedPayloads(given.payloads, system, storeTimeoutMs) };
-
-  /** Creates the task of a pending entry, and removes the mark. @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE */
-  const makeTask = async (record: DelayRecord, markId: string, scheduler = parts.scheduler): Promise<void> => {
-    if (record.state === 'pending') await armEntry(scheduler, record);
-    // A process that cancelled or replaced the message may have crashed before it published the tombstone for the sequence number.
-    await publishOwed(parts, record.owed);
-    await transactions.unmark(markId);
-  };
-
-  const makeTaskOf = async (mark: TaskMark): Promise<boolean> => {
-    const waitMs = Math.min(claimMs * 2 ** mark.attempts, longestClaimMs);
-    if (!(await transactions.claim(mark, clock.nowMs() + waitMs))) return false;
-    const stored = await settledGet({ ...parts, store: parts.ledger }, mark.entryKey);
-    if (stored && !isReadable(stored.record)) return false;
-    if (stored) await makeTask(stored.record, mark.id, mark.release && given.schedulerFor(mark.release));
-    else await transactions.unmark(mark.id);
-    return true;
-  };
-
-  /** @returns whether a task was created or a mark removed. @throws STORE_UNAVAILABLE */
-  const makeTasksDue = async (atMs: number, signal?: AbortSignal): Promise<boolean> => {
-    const marks = await transactions.marks(atMs, marksAtOnce);
-    const made = marks.map(async (mark) => {
-      if (signal?.aborted) return false;
-      return makeTaskOf(mark).catch((error: unknown) => {
-        log.warn({ reason: textOf(error) }, 'the task of a delayed message is not made yet; it will be tried again');
-        return false;
-      });
-    });
-    return (await Promise.all(made)).includes(true);
-  };
-
-  /** The due time of the latest mark that this process wrote in a user's transaction. */
-  let lastWrittenAtMs: number | undefined;
-
-  /** Never throws: the next process handles the remaining marks. */
-  const makeRemainingTasks = async (): Promise<void> => {
-    try {
-      while (lastWrittenAtMs !== undefined && (await makeTasksDue(lastWrittenAtMs)));
-    } catch (error) {
-      log.warn({ reason: textOf(error) }, 'could not check for delayed messages without a task before closing; the next process checks');
-    }
-  };
 
   return {
     look: (transaction: Transaction, ids: readonly string[]): Promise<readonly LookedUp[]> =>
@@ -139,28 +100,14 @@ export function createDelaysWithin<Transaction>(given: DelaysWithinParts<Transac
       const record = isUncommitted ? decision.record : await withoutOlderOwed(parts, decision.record, stored?.record);
       const markId = system.randomId();
       await given.transactions.setWithin(transaction, record, markId, nowMs + (isOwn ? ownMs : 0), given.release);
-      if (!isOwn) lastWrittenAtMs = Math.max(lastWrittenAtMs ?? 0, nowMs);
       return { record, markId };
     },
 
-    /** Never throws: after a failure `startTaskMaking` retries, in this process or another. */
+    /** Never throws: after a failure the mark stays, for this process or another. */
     async makeTask({ record, markId }: WrittenEntry): Promise<void> {
-      await makeTask(record, markId).catch((error: unknown) =>
+      await createMarkedTask({ ...parts, transactions }, record, markId).catch((error: unknown) =>
         log.warn({ delayId: record.id, reason: textOf(error) }, 'the task of a delayed message is not made yet; it will be tried again'),
       );
-    },
-
-    /** Creates the tasks of marked entries; any number of processes may run it. `stop` first creates those of the entries that this process wrote. */
-    startTaskMaking(): RunningWork {
-      const work = startDueWork({
-        name: 'the making of tasks',
-        pass: (signal) => makeTasksDue(clock.nowMs(), signal),
-        watch: (fromMs, onNext, onError) => given.transactions.watch(fromMs, onNext, onError),
-        pollMs: () => pollMs,
-        clock,
-        log,
-      });
-      return { stop: () => work.stop().then(makeRemainingTasks) };
     },
   };
 }

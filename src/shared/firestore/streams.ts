@@ -144,6 +144,11 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       }
     },
 
+    watchCounters(fromMs, onNext, onError) {
+      const next = counters.where(carriedDueAt, '>=', new Date(fromMs)).orderBy(carriedDueAt).limit(1);
+      return next.onSnapshot(({ docs: [first] }) => onNext((first?.get(carriedDueAt) as Timestamp | undefined)?.toMillis()), onError);
+    },
+
     // In a transaction: a write on the counter's version might lose against a busy publisher each time.
     unload: (stream, nowMs) =>
       guarded(() =>
@@ -186,15 +191,15 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       return later === -1 ? entries : entries.slice(0, later);
     },
 
-    async dueUnordered(nowMs, limit) {
+    async dueUnordered(nowMs, limit, accepts = () => true) {
       const due = pendingOnes.where('stream', '==', '').where('nextAttemptAt', '<=', new Date(nowMs)).orderBy('nextAttemptAt');
       const page = due.limit(limit).select(...pendingFields);
       const readable: PendingEntry[] = [];
       let later: PendingEntry | undefined;
       for (let query = page; readable.length < limit; ) {
         const { entries, last } = await found('', query);
-        readable.push(...entries.filter(({ entry }) => isReadable(entry)));
-        later ??= entries.find(({ entry }) => !isReadable(entry));
+        readable.push(...entries.filter((pending) => isReadable(pending.entry) && accepts(pending)));
+        later ??= entries.find((pending) => !isReadable(pending.entry) && accepts(pending));
         if (entries.length < limit || !last) break;
         query = page.startAfter(last);
       }

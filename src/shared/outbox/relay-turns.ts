@@ -1,3 +1,4 @@
+import { type Denials, isPermissionDenied } from '../core/denials.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { encodeName, hash } from '../core/message.ts';
@@ -19,8 +20,11 @@ export type RelayParts = {
   readonly options?: Partial<Options<typeof outboxOptions>>;
 };
 
-/** What one turn of a stream did; `isLeft`: the turn was over before the stream's entries were. */
-export type RelayTurn = { published: number; failed: number; dead: number; isLeft: boolean };
+/** `denials`: the topics that this relay leaves alone. Without it every topic is tried, and the caller reports a denial. */
+type TurnParts = RelayParts & { readonly denials?: Denials };
+
+/** What one turn of a stream did; `isLeft`: the turn was over before the stream's entries were; `error`: its last failure. */
+export type RelayTurn = { published: number; failed: number; dead: number; isLeft: boolean; error?: unknown };
 
 /** After so long a relay looks which other streams have something: one stream may always have more than a relay can publish. */
 const turnMs = 1_000;
@@ -29,6 +33,8 @@ const entriesAtOnce = 100;
 const leaseKeepMs = 86_400_000;
 /** Each time that another relay took some of what was read, the next read has others. */
 const claimTries = 20;
+/** A denied entry that has been due for this long belongs to no running service. */
+const ownerlessMs = 600_000;
 
 /**
  * Publishes what is pending in a stream, from the lowest number, while no other relay does (protocol 3.6, L2 to L7). A relay that outlives its lease
@@ -39,7 +45,7 @@ const claimTries = 20;
  * @returns runs one turn of a stream; `undefined` while another relay holds the stream or its lowest entry backs off
  */
 export function createStreamRelay(
-  parts: RelayParts,
+  parts: TurnParts,
   mark: Marker,
   isAsked = false,
 ): (stream: string, signal?: AbortSignal) => Promise<RelayTurn | undefined> {
@@ -47,6 +53,8 @@ export function createStreamRelay(
   const { relayLeaseMs: leaseMs, storeTimeoutMs } = readOptions(outboxOptions, parts.options);
   const { clock } = system;
   const storeParts = { store: leases, system, storeTimeoutMs };
+
+  const isDenied = (pending: PendingEntry | undefined) => pending && parts.denials?.has(pending.entry.topic);
 
   const claim = async (stream: string) => {
     const key = hash(encodeName(stream, 'the stream'));
@@ -89,13 +97,17 @@ export function createStreamRelay(
       if (plan.kind === 'wait') return plan.restMs;
       const requests = relayRequestsOf(pending);
       for (let request = requests.shift(); request; request = requests.shift()) {
-        if (signal?.aborted || !(await isHeld())) return 0;
+        if (signal?.aborted || isDenied(request.entries[0]) || !(await isHeld())) return 0;
         try {
           if (request.error) throw request.error;
           await publish(request.entries);
           turn.published += request.entries.length;
         } catch (error) {
           const [lowest] = request.entries;
+          if (lowest && isPermissionDenied(error)) {
+            noteDenial(parts, lowest, error, turn);
+            return 0;
+          }
           if (isHopeless(error) && request.entries.length > 1) {
             requests.unshift(...halvesOf(request.entries).map((half) => ({ entries: half })));
             continue;
@@ -112,6 +124,9 @@ export function createStreamRelay(
   };
 
   return async (stream, signal) => {
+    // Taking the lease would hold up the relay that may publish the stream.
+    if (parts.denials?.hasAny() && isDenied((await streams.pending(stream, 1))[0]))
+      return { published: 0, failed: 0, dead: 0, isLeft: false };
     const held = await claim(stream);
     if (!held) return undefined;
     const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
@@ -127,23 +142,28 @@ export function createStreamRelay(
   };
 }
 
-/**
- * Publishes entries without a stream. A relay claims them by making them due again only after the time of a lease, so that relays share them without
- * a lease of their own. An entry that fails holds up no other.
- */
-export function createUnorderedRelay(parts: RelayParts, mark: Marker): (signal?: AbortSignal) => Promise<RelayTurn> {
-  const { streams, publisher, system } = parts;
-  const { relayLeaseMs } = readOptions(outboxOptions, parts.options);
-  const { clock } = system;
+/** @returns publishes claimed entries without a stream; `before` has them as they were before the claim */
+export function createUnorderedPublisher(parts: TurnParts, mark: Marker) {
+  const { streams, publisher } = parts;
 
-  const publish = async ({ entries, error: unsound }: RelayRequest, turn: RelayTurn): Promise<void> => {
+  const publish = async ({ entries, error: unsound }: RelayRequest, turn: RelayTurn, before: readonly PendingEntry[]): Promise<void> => {
     let messageIds: readonly string[];
     try {
       if (unsound) throw unsound;
       messageIds = await publishRequest(publisher, entries);
     } catch (error) {
+      if (entries[0] && isPermissionDenied(error)) {
+        const unclaimed = new Map(before.map((pending) => [pending.id, pending]));
+        noteDenial(parts, unclaimed.get(entries[0].id) ?? entries[0], error, turn);
+        // Undoes the claim, which has counted an attempt and hides the entries from other relays.
+        const restore = (pending: PendingEntry) => {
+          const { attempts, nextAttemptAtMs } = (unclaimed.get(pending.id) ?? pending).entry;
+          return streams.note(pending, { attempts, nextAttemptAtMs });
+        };
+        return void (await Promise.all(entries.map(restore)));
+      }
       const isOneRefused = isHopeless(error) && entries.length > 1;
-      if (isOneRefused) await Promise.all(halvesOf(entries).map((half) => publish({ entries: half }, turn)));
+      if (isOneRefused) await Promise.all(halvesOf(entries).map((half) => publish({ entries: half }, turn, before)));
       else await Promise.all(entries.map((pending) => noteFailure(parts, pending, error, turn)));
       return;
     }
@@ -152,19 +172,36 @@ export function createUnorderedRelay(parts: RelayParts, mark: Marker): (signal?:
     turn.published += entries.length;
   };
 
+  return async (claimed: readonly PendingEntry[], before: readonly PendingEntry[], turn: RelayTurn): Promise<void> => {
+    const places = [...Map.groupBy(claimed, ({ entry }) => placeOf(entry)).values()];
+    await Promise.all(places.flatMap(relayRequestsOf).map((request) => publish(request, turn, before)));
+  };
+}
+
+/**
+ * Publishes entries without a stream. A relay claims them by making them due again only after the time of a lease, so that relays share them without
+ * a lease of their own. An entry that fails holds up no other.
+ */
+export function createUnorderedRelay(parts: TurnParts, mark: Marker): (signal?: AbortSignal) => Promise<RelayTurn> {
+  const { streams, system } = parts;
+  const { relayLeaseMs } = readOptions(outboxOptions, parts.options);
+  const { clock } = system;
+  const publishClaimed = createUnorderedPublisher(parts, mark);
+  const isAllowed = ({ entry }: PendingEntry) => !parts.denials?.has(entry.topic);
+
   return async (signal) => {
     const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
     const untilMs = clock.monotonicMs() + turnMs;
     for (let tries = 0; tries < claimTries && !turn.isLeft && !signal?.aborted; ) {
-      const due = await streams.dueUnordered(clock.nowMs(), entriesAtOnce);
+      // A user's store may ignore the filter.
+      const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, isAllowed)).filter(isAllowed);
       if (due.length === 0) break;
       const claimed = await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs);
       if (!claimed) {
         tries += 1;
         continue;
       }
-      const places = [...Map.groupBy(claimed, ({ entry }) => placeOf(entry)).values()];
-      await Promise.all(places.flatMap(relayRequestsOf).map((request) => publish(request, turn)));
+      await publishClaimed(claimed, due, turn);
       if (due.length < entriesAtOnce) break;
       turn.isLeft = clock.monotonicMs() >= untilMs;
     }
@@ -191,6 +228,18 @@ function relayRequestsOf(pending: readonly PendingEntry[]): RelayRequest[] {
   return requests();
 }
 
+/** Records that this account may not publish to an entry's topic. The entry stays as it is, for a relay that may. */
+function noteDenial({ denials, system, log }: TurnParts, { entry }: PendingEntry, error: unknown, turn: RelayTurn): void {
+  const fields = { topic: entry.topic, reason: textOf(error) };
+  turn.failed += 1;
+  turn.error = error;
+  if (!denials || denials.has(entry.topic)) return;
+  const advice = 'if the topic is its own, grant roles/pubsub.publisher on it';
+  if (denials.add(entry.topic))
+    log.warn(fields, `this account may not publish to a topic, and leaves its outbox entries to other relays; ${advice}`);
+  if (system.clock.nowMs() - entry.nextAttemptAtMs > ownerlessMs) log.error(fields, 'entry not published');
+}
+
 /** Logs why an entry is not published, writes down what becomes of it, and counts it. @returns how long it has to wait; 0 where it is dead */
 async function noteFailure(parts: RelayParts, pending: PendingEntry, error: unknown, turn: RelayTurn): Promise<number> {
   const { streams, system, log } = parts;
@@ -200,6 +249,7 @@ async function noteFailure(parts: RelayParts, pending: PendingEntry, error: unkn
   const attempts = stream === '' ? entry.attempts : entry.attempts + 1;
   const place = stream === '' ? { topic, entry: id } : { stream, seq };
   const isRefused = isHopeless(error);
+  turn.error = error;
   log.error({ ...place, attempts, reason: textOf(error) }, isRefused ? 'entry can never be published' : 'entry not published');
   const isGivenBack = async () => {
     const unpublished = await giveNumberBack(parts, entry).catch((reason: unknown) => textOf(reason));

@@ -1,4 +1,5 @@
-import { type RunningWork, startDueWork } from '../core/due-work.ts';
+import { createDenials, deniedMs } from '../core/denials.ts';
+import { type DueWork, type RunningWork, startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
@@ -53,27 +54,38 @@ export type RunningRelay = RunningWork;
 
 /**
  * A relay that runs until it is stopped. It makes round after round while it publishes something. Then it rests until the store tells that the next
- * entry is due (`StreamStore.watch`), and at most for `relayPollMs`.
+ * entry is due (`StreamStore.watch`), and at most for `relayPollMs`. It leaves the entries of a topic that it is denied to other relays.
  *
- * @param parts with `onPass`, which hears of each pass that did something
+ * @param parts with `onPass`, which hears of each pass that did something; `idlePollMs`, the longest rest while nothing is due (by default
+ *   `relayPollMs`); and `watchesCounters`, with which the store also wakes it for compact streams
  * @example
  * const relay = startRelay({ streams, leases, publisher: pubsubPublisher(pubsub), system, log });
  * process.once('SIGTERM', () => void relay.stop());
  */
-export function startRelay(parts: RelayParts & { readonly onPass?: (pass: RelayPass) => void }): RunningRelay {
+export function startRelay(
+  parts: RelayParts & { readonly onPass?: (pass: RelayPass) => void; readonly idlePollMs?: number; readonly watchesCounters?: boolean },
+): RunningRelay {
   const { streams, system, log, onPass } = parts;
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
-  const { round, atWork } = createRounds(parts);
+  const { idlePollMs = relayPollMs, watchesCounters } = parts;
+  const { round, atWork, denials } = createRounds(parts);
+  let hasUnfinished = false;
+  const pollMs = () => {
+    if (atWork.size > 0) return Math.min(relayPollMs, slowMs);
+    if (hasUnfinished) return relayPollMs;
+    return denials.hasAny() ? Math.min(deniedMs, idlePollMs) : idlePollMs;
+  };
   const work = startDueWork({
     name: 'the relay',
     async pass(signal) {
-      const { isLeft: _, ...done } = await round(signal);
+      const { isLeft: _, held, ...done } = await round(signal);
+      hasUnfinished = held + done.failed > 0;
       const moved = done.published + done.dead;
       if (moved + done.failed > 0) onPass?.(done);
       return moved > 0;
     },
-    watch: (fromMs, onNext, onError) => streams.watch(fromMs, onNext, onError),
-    pollMs: () => (atWork.size > 0 ? Math.min(relayPollMs, slowMs) : relayPollMs),
+    watch: (...call) => (watchesCounters ? watchWithCounters(streams, ...call) : streams.watch(...call)),
+    pollMs,
     recheckMs: relayPollMs,
     clock: inTimeOf(streams, system).clock,
     log,
@@ -86,6 +98,33 @@ export function startRelay(parts: RelayParts & { readonly onPass?: (pass: RelayP
   };
 }
 
+/** Watches entries and carried groups. The first report of a group ends that watch: every further change of a busy counter would cost a read. */
+function watchWithCounters(streams: RelayParts['streams'], ...[fromMs, onNext, onError]: Parameters<DueWork['watch']>): () => void {
+  const dueAtMs = { entry: Number.POSITIVE_INFINITY, group: Number.POSITIVE_INFINITY };
+  const report = (kind: keyof typeof dueAtMs, atMs = Number.POSITIVE_INFINITY) => {
+    dueAtMs[kind] = atMs;
+    const earliestMs = Math.min(dueAtMs.entry, dueAtMs.group);
+    onNext(Number.isFinite(earliestMs) ? earliestMs : undefined);
+  };
+  let stopCounters: (() => void) | undefined;
+  const endCounters = () => {
+    stopCounters?.();
+    stopCounters = undefined;
+  };
+  const onGroup = (atMs: number | undefined) => {
+    if (atMs === undefined) return;
+    endCounters();
+    report('group', atMs);
+  };
+  const stopEntries = streams.watch(fromMs, (atMs) => report('entry', atMs), onError);
+  // Each pass reports a missing index. Without the index no group is carried.
+  stopCounters = streams.watchCounters?.(fromMs, onGroup, () => {});
+  return () => {
+    endCounters();
+    stopEntries();
+  };
+}
+
 /** @returns `round` runs one round, in which each stream with due entries has one turn; `atWork`: turns that are not over */
 function createRounds(given: RelayParts) {
   checkParts('a relay', given, { streams: 'streams', leases: 'records', publisher: 'publisher', system: 'system', log: 'log' });
@@ -94,7 +133,8 @@ function createRounds(given: RelayParts) {
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, given.options);
   const streams = timed(given.streams, system.clock, storeTimeoutMs);
   const mark = createMarker(streams, stubTtlSeconds * 1000);
-  const parts = { ...given, streams, system, publisher: patientPublisher(given.publisher, system) };
+  const denials = createDenials(system.clock);
+  const parts = { ...given, streams, system, denials, publisher: patientPublisher(given.publisher, system) };
   const relayStream = createStreamRelay(parts, mark);
   const relayUnordered = createUnorderedRelay(parts, mark);
   const unloadDue = createUnloading({ streams, clock: system.clock, log, handoffMs });
@@ -102,7 +142,8 @@ function createRounds(given: RelayParts) {
   /** The stream at which the last round was when it was cut off; the next round begins behind it, so that each stream has its turn. */
   let from: string | undefined;
   const atWork = new Map<string | symbol, Promise<void>>();
-  const nothing = { published: 0, failed: 0, dead: 0, streams: 0, isLeft: false };
+  /** `held`: streams with due entries that another relay holds, or that back off. */
+  const nothing = { published: 0, failed: 0, dead: 0, streams: 0, held: 0, isLeft: false };
   /** Of the turns that ended since the last round did. */
   let done = { ...nothing };
 
@@ -112,7 +153,10 @@ function createRounds(given: RelayParts) {
       log.warn({ stream, reason: textOf(error) }, 'stream not relayed');
       return { ...nothing, failed: 1 };
     });
-    if (!turn) return;
+    if (!turn) {
+      done.held += 1;
+      return;
+    }
     add(done, turn);
     done.streams += 1;
     done.isLeft ||= turn.isLeft;
@@ -139,10 +183,10 @@ function createRounds(given: RelayParts) {
     done = { ...nothing };
     return ended;
   };
-  return { round, atWork };
+  return { round, atWork, denials };
 }
 
-type Counts = Omit<RelayTurn, 'isLeft'>;
+type Counts = Pick<RelayTurn, 'published' | 'failed' | 'dead'>;
 
 function add(sum: Counts, counts: Counts): void {
   for (const name of ['published', 'failed', 'dead'] as const) sum[name] += counts[name];

@@ -60,12 +60,14 @@ export interface StreamStore<Transaction = unknown> {
   dueStreams(nowMs: number, after?: string): AsyncIterable<string>;
   /** The streams whose counters carry a group that is due at that instant. A store without it and `unload` is never given a group to carry. */
   dueCounters?(nowMs: number): AsyncIterable<string>;
+  /** Tells, now and at each change, when the next carried group is due, as `watch` does for entries. Without it such groups are found by polling. */
+  watchCounters?: StreamStore['watch'];
   /** One commit, where the stream's counter carries a group that is due at that instant: its entries become pending, and the counter drops it. */
   unload?(stream: string, nowMs: number): Promise<void>;
   /** Pending entries of a stream from the lowest number. */
   pending(stream: string, limit: number): Promise<readonly PendingEntry[]>;
-  /** Entries without a stream that are due, the longest due first. */
-  dueUnordered(nowMs: number, limit: number): Promise<readonly PendingEntry[]>;
+  /** Entries without a stream that are due, the longest due first. Entries that `accepts` refuses do not count towards the limit. */
+  dueUnordered(nowMs: number, limit: number, accepts?: (pending: PendingEntry) => boolean): Promise<readonly PendingEntry[]>;
   /**
    * One commit: each entry has one attempt more and is not due before the instant.
    * @returns them as they are now, or `undefined` when one of them changed meanwhile: then none is claimed

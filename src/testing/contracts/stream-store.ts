@@ -262,6 +262,14 @@ export function compactStoreContract({ test }: ContractHooks, open: OpenStore<{ 
     assert.deepEqual([await due(0), await due(2_000)], [[], ['s']]);
   });
 
+  test('a watch of counters, where the store has one, tells when the next carried group is due', async () => {
+    const { streams } = await carrying();
+    if (!streams.watchCounters) return;
+    const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
+    const stop = streams.watchCounters(0, resolve, reject);
+    assert.equal(await promise.finally(stop), 1_000);
+  });
+
   test('a write of the counter that does not name its group leaves it there', async () => {
     const { streams, version, due } = await carrying();
     assert.ok(await streams.append('s', numberingOf(['b'], 2, version)), 'the next number was refused');

@@ -7,10 +7,10 @@ const request = { id: 'order-7', dueAtMs: 60_000, target: 'final', key: 'k', mes
 
 function setUp() {
   const db = sqlDatabase();
-  const { parts, scheduler } = setUpDelay();
+  const { parts } = setUpDelay();
   const delays = createDelaysWithin({
     ...{ ...parts, storeTimeoutMs: 1_000, transactions: sqlDelayTransactions },
-    ...{ release: { service: 'release' }, schedulerFor: () => scheduler },
+    release: { service: 'release' },
   });
   const write = () =>
     db.transaction(async (transaction) => {

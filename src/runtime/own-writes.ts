@@ -1,0 +1,89 @@
+import type { Entry } from '../shared/outbox/decide.ts';
+import type { OwnEntries } from '../shared/outbox/flush.ts';
+import type { Store } from '../shared/store/store.ts';
+
+/** How many streams, entries without a stream, and marks are remembered, of each kind. */
+const capacity = 10_000;
+
+/** The latest values, by key. Nothing is removed otherwise: a transaction may commit long after its writes were made. */
+function recent<Value>() {
+  const values = new Map<string, Value>();
+  let hasForgotten = false;
+  return {
+    values,
+    hasForgotten: () => hasForgotten,
+    set(key: string, value: Value) {
+      values.delete(key);
+      values.set(key, value);
+      if (values.size <= capacity) return;
+      hasForgotten = true;
+      // Half at once: finding the oldest key of a Map gets slower with every deletion.
+      for (const old of [...values.keys()].slice(0, capacity / 2)) values.delete(old);
+    },
+  };
+}
+
+export type OwnWrites = ReturnType<typeof createOwnWrites>;
+
+/**
+ * Records the outbox entries and task marks that this process writes, for `flush`. It sees writes and not commits, so some never reach the store.
+ * Once it has forgotten some, it also claims those of other processes that could be its own.
+ */
+export function createOwnWrites() {
+  const lastOfStream = recent<Pick<Entry, 'epoch' | 'seq'>>();
+  const unordered = recent<true>();
+  const marks = recent<true>();
+  const topics = new Set<string>();
+  let hasCarried = false;
+
+  const recordNumbered = (stream: string, entries: readonly Entry[]) => {
+    for (const { topic } of entries) topics.add(topic);
+    const [last, known] = [entries.at(-1), lastOfStream.values.get(stream)];
+    if (last) lastOfStream.set(stream, { epoch: last.epoch, seq: Math.max(last.seq, known?.epoch === last.epoch ? known.seq : 0) });
+  };
+
+  const entries: OwnEntries = {
+    isEmpty: () => topics.size === 0,
+    hasCarried: () => hasCarried,
+    lastOf: (stream) => lastOfStream.values.get(stream),
+    mayBeForgotten: ({ topic }) => lastOfStream.hasForgotten() && topics.has(topic),
+    hasUnordered: ({ id, entry }) => unordered.values.has(id) || (unordered.hasForgotten() && topics.has(entry.topic)),
+  };
+
+  return {
+    entries,
+    hasMarks: () => marks.values.size > 0,
+    hasMark: (id: string) => marks.values.has(id) || marks.hasForgotten(),
+    /** The store, with its writes recorded here. */
+    recording<Transaction>(store: Store<Transaction>): Store<Transaction> {
+      const { streams, delayTransactions } = store;
+      return {
+        ...store,
+        streams: {
+          ...streams,
+          append(stream, numbering) {
+            hasCarried ||= Boolean(numbering.counter.carried);
+            recordNumbered(stream, numbering.entries);
+            return streams.append(stream, numbering);
+          },
+          appendWithin(transaction, stream, numbering) {
+            recordNumbered(stream, numbering.entries);
+            return streams.appendWithin(transaction, stream, numbering);
+          },
+          setWithin(transaction, id, entry) {
+            topics.add(entry.topic);
+            unordered.set(id, true);
+            return streams.setWithin(transaction, id, entry);
+          },
+        },
+        delayTransactions: {
+          ...delayTransactions,
+          setWithin(transaction, record, markId, ...rest) {
+            marks.set(markId, true);
+            return delayTransactions.setWithin(transaction, record, markId, ...rest);
+          },
+        },
+      };
+    },
+  };
+}

@@ -1,0 +1,30 @@
+import type { Clock } from './ports.ts';
+
+/** How long a process leaves a topic or queue alone that it may not use. A new grant takes minutes to apply. */
+export const deniedMs = 300_000;
+
+const permissionDenied = 7;
+
+/** Whether an error, or its cause, says that this account lacks a permission. */
+export function isPermissionDenied(error: unknown): boolean {
+  const { code, cause } = Object(error) as { code?: unknown; cause?: unknown };
+  return code === permissionDenied || Object(cause).code === permissionDenied;
+}
+
+export type Denials = ReturnType<typeof createDenials>;
+
+/** The topics or queues that this process was denied. Their work belongs to another service that shares the database. */
+export function createDenials(clock: Pick<Clock, 'monotonicMs'>) {
+  const untilMs = new Map<string, number>();
+  const has = (name: string) => clock.monotonicMs() < (untilMs.get(name) ?? Number.NEGATIVE_INFINITY);
+  return {
+    has,
+    hasAny: () => [...untilMs.keys()].some(has),
+    /** @returns whether this is the first denial of that name */
+    add(name: string): boolean {
+      const isFirst = !untilMs.has(name);
+      untilMs.set(name, clock.monotonicMs() + deniedMs);
+      return isFirst;
+    },
+  };
+}

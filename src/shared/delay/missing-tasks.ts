@@ -1,0 +1,194 @@
+import { createDenials, deniedMs, isPermissionDenied } from '../core/denials.ts';
+import { type RunningWork, startDueWork } from '../core/due-work.ts';
+import { textOf } from '../core/errors.ts';
+import type { Scheduler } from '../core/ports.ts';
+import { isReadable, settledGet } from '../core/records.ts';
+import { inTimeOf, timed } from '../core/time.ts';
+import type { EntryParts } from './entries.ts';
+import type { DelayRecord } from './ledger.ts';
+import type { ReleaseTarget } from './tasks.ts';
+import { createMarkedTask, type DelayTransactions, type TaskMark } from './transactional.ts';
+
+export type MissingTasksParts = Pick<EntryParts, 'ledger' | 'publisher' | 'queues' | 'system' | 'log' | 'storeTimeoutMs'> & {
+  readonly transactions: Omit<DelayTransactions<unknown>, 'lookWithin' | 'setWithin'>;
+  /** This process's release, for marks that name none. */
+  readonly release: ReleaseTarget;
+  /** Absent in a process that must not call Cloud Tasks. */
+  readonly schedulerFor: ((release: ReleaseTarget) => Scheduler) | undefined;
+  /** The marks that this process wrote. */
+  readonly own: { hasMarks(): boolean; hasMark(id: string): boolean };
+};
+
+/** What a pass did: marks whose tasks exist now, and marks that stay. */
+export type TasksPass = { readonly created: number; readonly failed: number };
+
+/** How long a claim on a mark lasts. It doubles with each attempt, up to `longestClaimMs`. */
+const claimMs = 30_000;
+const longestClaimMs = 300_000;
+const marksAtOnce = 100;
+/** A running publisher creates its own tasks within this time. */
+const graceMs = 1_500;
+const retryMs = 10_000;
+/** Longer than any claim, so that every mark is due by then. */
+const horizonMs = 3_600_000;
+
+/**
+ * Creates the tasks of marked ledger entries; any number of processes may do so. The entry names the queue and the mark names the release, so a task
+ * is the same whoever creates it, and is created once.
+ */
+export function createMissingTasks(parts: MissingTasksParts) {
+  const { queues, schedulerFor, own, log } = parts;
+  const { clock } = inTimeOf(parts.transactions, parts.system);
+  const transactions = timed(parts.transactions, clock, parts.storeTimeoutMs);
+  const denials = createDenials(clock);
+  /** Queues in which this process has created a task. A claim hides a mark from others, so it claims no mark of any other queue. */
+  const usable = new Set<string>();
+  /** Due marks that this process leaves to others, with the time at which it looks at them again. */
+  const skippedUntilMs = new Map<string, number>();
+  let isReported = false;
+
+  const skip = (mark: TaskMark, forMs = deniedMs): 'failed' => {
+    skippedUntilMs.set(mark.id, clock.monotonicMs() + forMs);
+    return 'failed';
+  };
+
+  const claim = (mark: TaskMark) => transactions.claim(mark, clock.nowMs() + Math.min(claimMs * 2 ** mark.attempts, longestClaimMs));
+
+  /** The entry of a mark; `undefined` if there is none or a later version wrote it. A mark without an entry is removed. */
+  const entryOf = async (mark: TaskMark): Promise<DelayRecord | undefined> => {
+    const stored = await settledGet({ ...parts, store: parts.ledger }, mark.entryKey);
+    if (!stored) await transactions.unmark(mark.id);
+    else if (!isReadable(stored.record)) skip(mark);
+    else return stored.record;
+    return undefined;
+  };
+
+  const schedulerOf = ({ release }: TaskMark, { queue }: DelayRecord) =>
+    release || queues.includes(queue) ? schedulerFor?.(release ?? parts.release) : undefined;
+
+  const createFor = async (mark: TaskMark): Promise<keyof TasksPass | 'none'> => {
+    const record = await entryOf(mark);
+    if (!record) return 'none';
+    const { queue } = record;
+    const scheduler = schedulerOf(mark, record);
+    if (!scheduler && !isReported) {
+      isReported = true;
+      log.warn({}, 'a delayed message has no task, and this process cannot create it: give connect queues, or set TASK_QUEUES');
+    }
+    if (!scheduler || denials.has(queue)) return skip(mark);
+    const isClaimed = usable.has(queue);
+    if (isClaimed && !(await claim(mark))) return 'none';
+    try {
+      await createMarkedTask({ ...parts, transactions, scheduler }, record, mark.id);
+    } catch (error) {
+      if (!isPermissionDenied(error)) {
+        // A claim is the back-off of all processes, so for another service's queue this process backs off alone.
+        if (!isClaimed && queues.includes(queue)) await claim(mark);
+        else if (!isClaimed) skip(mark, claimMs);
+        throw error;
+      }
+      usable.delete(queue);
+      const advice = 'this account may not create the task of a delayed message, and leaves it to other processes';
+      if (denials.add(queue))
+        log.warn({ queue, reason: textOf(error) }, `${advice}; if the queue is its own, grant roles/cloudtasks.enqueuer`);
+      return skip(mark);
+    }
+    if (record.state === 'pending') usable.add(queue);
+    return 'created';
+  };
+
+  /** Up to `most` marks that are due and accepted. Marks that are not accepted hide none. */
+  const marksDue = async (atMs: number, accepts: (mark: TaskMark) => boolean, most: number): Promise<TaskMark[]> => {
+    for (let limit = marksAtOnce; ; limit *= 4) {
+      const marks = await transactions.marks(atMs, limit);
+      const accepted = marks.filter(accepts);
+      if (marks.length < limit || accepted.length >= most) return accepted.slice(0, most);
+    }
+  };
+
+  const openMarks = (atMs: number) => {
+    for (const [id, untilMs] of skippedUntilMs) if (untilMs <= clock.monotonicMs()) skippedUntilMs.delete(id);
+    return marksDue(atMs, ({ id }) => !skippedUntilMs.has(id), marksAtOnce);
+  };
+
+  const nextSkippedInMs = () =>
+    [...skippedUntilMs.values()].reduce((first, atMs) => Math.min(first, atMs), Number.POSITIVE_INFINITY) - clock.monotonicMs();
+
+  const createAll = async (marks: readonly TaskMark[]): Promise<TasksPass> => {
+    const outcomes = await Promise.all(
+      marks.map((mark) =>
+        createFor(mark).catch((error: unknown) => {
+          log.warn({ reason: textOf(error) }, 'the task of a delayed message is not made yet; it will be tried again');
+          return 'failed';
+        }),
+      ),
+    );
+    const count = (outcome: string) => outcomes.filter((one) => one === outcome).length;
+    return { created: count('created'), failed: count('failed') };
+  };
+
+  const afterGrace = (signal: AbortSignal) =>
+    new Promise<void>((resolve) => {
+      const end = () => {
+        cancel();
+        signal.removeEventListener('abort', end);
+        resolve();
+      };
+      const cancel = clock.after(graceMs, end);
+      signal.addEventListener('abort', end);
+      if (signal.aborted) end();
+    });
+
+  return {
+    /** Creates the tasks of all marks that are due, until the signal aborts. @throws STORE_UNAVAILABLE */
+    async once(signal: AbortSignal): Promise<TasksPass> {
+      const atMs = clock.nowMs();
+      const total = { created: 0, failed: 0 };
+      for (let isLeft = true; isLeft && !signal.aborted; ) {
+        const [marks, skipped] = [await openMarks(atMs), skippedUntilMs.size];
+        const { created, failed } = await createAll(marks);
+        total.created += created;
+        total.failed += failed;
+        isLeft = marks.length === marksAtOnce && (created > 0 || skippedUntilMs.size > skipped);
+      }
+      return total;
+    },
+
+    /** Creates tasks as their marks become due, until it is stopped. @param idlePollMs how often it polls while no mark is due */
+    start(idlePollMs: number): RunningWork {
+      let isAnyDue = false;
+      return startDueWork({
+        name: 'the making of tasks',
+        async pass(signal) {
+          const atMs = clock.nowMs();
+          let marks = await openMarks(atMs);
+          // A process that delays nothing itself does not load Cloud Tasks' client for a mark whose publisher is running.
+          if (marks.length > 0 && !own.hasMarks() && usable.size === 0) {
+            await afterGrace(signal);
+            marks = signal.aborted ? [] : await openMarks(atMs);
+          }
+          isAnyDue = marks.length > 0;
+          return !signal.aborted && (await createAll(marks)).created > 0;
+        },
+        watch: (fromMs, onNext, onError) => parts.transactions.watch(fromMs, onNext, onError),
+        pollMs: () => (isAnyDue ? retryMs : Math.max(Math.min(idlePollMs, nextSkippedInMs()), retryMs)),
+        clock,
+        log,
+      });
+    },
+
+    /** Creates the tasks of this process's marks, also of claimed ones. @throws the first failure, after all were tried */
+    async flush(signal: AbortSignal): Promise<void> {
+      if (!own.hasMarks()) return;
+      const marks = await marksDue(clock.nowMs() + horizonMs, ({ id }) => own.hasMark(id), Number.POSITIVE_INFINITY);
+      const create = async (mark: TaskMark) => {
+        const record = await entryOf(mark);
+        const scheduler = record && queues.includes(record.queue) && schedulerOf(mark, record);
+        if (scheduler) await createMarkedTask({ ...parts, transactions, scheduler }, record, mark.id);
+      };
+      const results: PromiseSettledResult<void>[] = [];
+      while (marks.length > 0 && !signal.aborted) results.push(...(await Promise.allSettled(marks.splice(0, marksAtOnce).map(create))));
+      for (const result of results) if (result.status === 'rejected') throw result.reason;
+    },
+  };
+}

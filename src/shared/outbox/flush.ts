@@ -1,0 +1,128 @@
+import { ToolkitError } from '../core/errors.ts';
+import { readOptions } from '../core/options.ts';
+import { atOnce, inTimeOf, pause, timed } from '../core/time.ts';
+import type { Entry } from './decide.ts';
+import { outboxOptions } from './options.ts';
+import { createMarker, patientPublisher } from './publishing.ts';
+import { createStreamRelay, createUnorderedPublisher, type RelayParts, type RelayTurn } from './relay-turns.ts';
+import type { PendingEntry } from './store.ts';
+
+/** The entries that one process wrote. */
+export type OwnEntries = {
+  isEmpty(): boolean;
+  /** Whether it has put a group into a counter, as compact streams do. */
+  hasCarried(): boolean;
+  /** The highest sequence number that it wrote in a stream, if it remembers one. */
+  lastOf(stream: string): Pick<Entry, 'epoch' | 'seq'> | undefined;
+  /** Whether it may have written an entry of a stream that it does not remember. */
+  mayBeForgotten(entry: Entry): boolean;
+  hasUnordered(pending: PendingEntry): boolean;
+};
+
+const streamsAtOnce = 16;
+const entriesAtOnce = 100;
+/** Longer than any hand-off, claim or back-off, so that every pending entry is due by then. */
+const horizonMs = 3_600_000;
+/** An entry without a stream that is not due may be claimed by a running relay. After this time it is published anyway, at worst as a duplicate. */
+const claimWaitMs = 5_000;
+
+/**
+ * Publishes the pending entries of one process, without waiting for their back-off. Where another relay is publishing them, it waits for that.
+ * @returns resolves once none is pending or the signal aborts
+ *   @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic refused a message for good
+ */
+export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: AbortSignal) => Promise<void> {
+  const system = inTimeOf(given.streams, given.system);
+  const { clock } = system;
+  const { storeTimeoutMs, stubTtlSeconds, relayLeaseMs } = readOptions(outboxOptions, given.options);
+  const streams = timed(given.streams, clock, storeTimeoutMs);
+  const mark = createMarker(streams, stubTtlSeconds * 1000);
+  const parts = { ...given, streams, system, publisher: patientPublisher(given.publisher, system) };
+  const relayStream = createStreamRelay(parts, mark, true);
+  const publishClaimed = createUnorderedPublisher(parts, mark);
+  const backOff = (waits: number) => pause(clock, Math.min(20 * 2 ** waits, 500));
+
+  /** The last entry of a stream that must be published, given its lowest pending one. */
+  const targetOf = async (stream: string, lowest: Entry) => {
+    const last = own.lastOf(stream);
+    if (last || !own.mayBeForgotten(lowest)) return last;
+    // A new entry that is not due belongs to a publisher that is publishing it now.
+    const isHandedOff = lowest.attempts > 0 || lowest.nextAttemptAtMs <= clock.nowMs();
+    return isHandedOff ? (await streams.pending(stream, entriesAtOnce)).at(-1)?.entry : undefined;
+  };
+
+  const flushStream = async (stream: string, signal: AbortSignal, failures: Failures): Promise<void> => {
+    const lowestPending = async () => (await streams.pending(stream, 1))[0]?.entry;
+    let lowest = await lowestPending();
+    const last = lowest && (await targetOf(stream, lowest));
+    for (let waits = 0; last && lowest && !isAfter(lowest, last) && !signal.aborted; lowest = await lowestPending()) {
+      const turn = await relayStream(stream, signal);
+      if (!turn) await backOff(waits++);
+      else if (!failures.add(turn)) return;
+    }
+  };
+
+  const flushUnordered = async (signal: AbortSignal, failures: Failures): Promise<void> => {
+    const startMs = clock.monotonicMs();
+    const pendingOf = (accepts: (pending: PendingEntry) => boolean, limit: number) =>
+      streams.dueUnordered(clock.nowMs() + horizonMs, limit, accepts);
+    // Entries that are written from now on are left out, or a busy process would never finish.
+    const ids = new Set<string>();
+    const collectId = (pending: PendingEntry) => {
+      if (own.hasUnordered(pending)) ids.add(pending.id);
+      // Accepting none reads all pages, and keeps no body in memory.
+      return false;
+    };
+    await pendingOf(collectId, entriesAtOnce);
+    for (let waits = 0; ids.size > 0 && !signal.aborted; ) {
+      const pending = await pendingOf(({ id }) => ids.has(id), entriesAtOnce);
+      if (pending.length === 0) return;
+      const isWaitOver = clock.monotonicMs() - startMs >= claimWaitMs;
+      const due = pending.filter(({ entry }) => isWaitOver || entry.attempts === 0 || entry.nextAttemptAtMs <= clock.nowMs());
+      const claimed = due.length > 0 && (await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs));
+      if (!claimed) await backOff(waits++);
+      else {
+        const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
+        await publishClaimed(claimed, due, turn);
+        failures.add(turn);
+        for (const { id } of claimed) ids.delete(id);
+      }
+    }
+  };
+
+  return async (signal) => {
+    const failures = createFailures();
+    const mayContinue = () => !signal.aborted;
+    const flush = async (stream: string) => {
+      if (stream === '') return flushUnordered(signal, failures);
+      return flushStream(stream, signal, failures);
+    };
+    const unload = async (stream: string) => own.lastOf(stream) && streams.unload?.(stream, clock.nowMs() + horizonMs);
+    const carrying = own.hasCarried() && streams.dueCounters?.(clock.nowMs() + horizonMs);
+    if (carrying) await atOnce(streamsAtOnce, carrying, unload, mayContinue);
+    await atOnce(streamsAtOnce, streams.dueStreams(clock.nowMs() + horizonMs), flush, mayContinue);
+    failures.throwFirst();
+  };
+}
+
+const isAfter = (entry: Entry, last: Pick<Entry, 'epoch' | 'seq'>): boolean =>
+  entry.epoch > last.epoch || (entry.epoch === last.epoch && entry.seq > last.seq);
+
+type Failures = ReturnType<typeof createFailures>;
+
+/** Every entry is tried before the first failure is thrown. */
+function createFailures() {
+  let first: ToolkitError | undefined;
+  return {
+    /** @returns whether the turn's stream can go on */
+    add({ failed, dead, error }: RelayTurn): boolean {
+      const reason = error instanceof Error ? error.message : 'see the log';
+      if (failed > 0) first ??= new ToolkitError('SERVICE_UNAVAILABLE', `a message stays in the outbox, for a relay: ${reason}`, error);
+      else if (dead > 0) first ??= new ToolkitError('REFUSED', `a message of the outbox can never be published: ${reason}`, error);
+      return failed === 0;
+    },
+    throwFirst(): void {
+      if (first) throw first;
+    },
+  };
+}

@@ -1,0 +1,190 @@
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { configOf, type Overrides } from '../../src/runtime/config.ts';
+import type { Outgoing } from '../../src/runtime/message.ts';
+import { createOwnWrites } from '../../src/runtime/own-writes.ts';
+import { createRuntime } from '../../src/runtime/runtime.ts';
+import { delayService } from '../../src/runtime/services.ts';
+import type { Program } from '../../src/runtime/settings.ts';
+import { ToolkitError } from '../../src/shared/core/errors.ts';
+import type { ReleaseTarget } from '../../src/shared/delay/tasks.ts';
+import { firestoreStore } from '../../src/shared/firestore/store.ts';
+import type { Entry } from '../../src/shared/outbox/decide.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { firestoreDatabases } from '../support/databases.ts';
+import { gate } from '../support/manual-system.ts';
+import { patientSystem } from '../support/patient-system.ts';
+import { recordingPublisher } from '../support/recording-publisher.ts';
+
+const databases = await firestoreDatabases();
+
+const denied = () => new ToolkitError('SERVICE_UNAVAILABLE', 'denied', Object.assign(new Error('7 PERMISSION_DENIED'), { code: 7 }));
+const down = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
+const later = { delayMs: 3_600_000, text: 'later' };
+
+/** A database, and processes on it. None runs timers. */
+function setUp() {
+  const { projectId, client } = databases.open();
+  const db = client();
+  const queue = `projects/${projectId}/locations/here/queues/shop`;
+  const start = (program: Program, overrides: Overrides = {}, variables = {}) => {
+    const publisher = recordingPublisher();
+    const cloudTasks = { created: [] as ReleaseTarget[], refusal: undefined as Error | undefined };
+    const schedulerFor = (release: ReleaseTarget) => ({
+      ...{ remove: vi.fn(), exists: vi.fn(), stateOf: vi.fn() },
+      async schedule() {
+        if (cloudTasks.refusal) throw cloudTasks.refusal;
+        cloudTasks.created.push(release);
+      },
+    });
+    const log = { ...silentLog, warn: vi.fn(), error: vi.fn() };
+    const runtime = createRuntime(configOf(program, { GOOGLE_CLOUD_PROJECT: projectId, ...variables }, { relay: false, ...overrides }), {
+      store: async () => firestoreStore(db, patientSystem.clock),
+      broker: { publisher, getTopic: async () => ({}) } as never,
+      tasks: { schedulerFor, getQueue: async () => ({}), load: async () => {} } as never,
+      system: patientSystem,
+      log,
+    });
+    onTestFinished(runtime.close);
+    return {
+      runtime,
+      publisher,
+      cloudTasks,
+      log,
+      keys: () => publisher.published.map(({ message }) => message.attributes['ptk-key']).sort(),
+      commit: (topic: string, ...messages: Outgoing[]) => db.runTransaction((transaction) => runtime.publish(topic, messages, transaction)),
+    };
+  };
+  const fieldsIn = async (collection: string) => (await db.collection(collection).get()).docs.map((document) => document.data());
+  const shop = (overrides?: Overrides) => start('connect', { queues: [queue], release: { service: 'shop' }, ...overrides });
+  return { db, queue, start, shop, fieldsIn };
+}
+
+describe('flush', () => {
+  test.each(['flush', 'close'] as const)('%s finishes what this process committed, and nothing of another process', async (call) => {
+    const { shop, fieldsIn } = setUp();
+    const [own, other] = [shop(), shop()];
+    await other.commit('orders', { key: 'x', text: 'x' }, { key: 'y', text: 'y', stream: 't' }, { key: 'z', ...later });
+    await own.commit('orders', { key: 'a', text: 'a' }, { key: 'b', text: 'b', stream: 's' }, { key: 'c', ...later });
+    await own.runtime[call]();
+    expect([own.keys(), own.cloudTasks.created]).toEqual([['a', 'b'], [{ service: 'shop' }]]);
+    expect(await fieldsIn('ptk-untasked')).toHaveLength(1);
+  });
+
+  test('finishes a transaction that was still open during an earlier flush', async () => {
+    const { db, shop } = setUp();
+    const { runtime, keys } = shop();
+    const [written, commit] = [gate(), gate()];
+    const committed = db.runTransaction(async (transaction) => {
+      await runtime.publish('orders', [{ key: 'a', text: 'a' }], transaction);
+      written.open();
+      await commit.opened;
+    });
+    await written.opened;
+    await runtime.flush();
+    commit.open();
+    await committed;
+    await runtime.flush();
+    expect(keys()).toEqual(['a']);
+  });
+
+  test.each(['outbox', 'compact'] as const)('publishes what a failed publish left to the relay, with numbering %s', async (numbering) => {
+    const { runtime, publisher, keys } = setUp().shop({ numbering });
+    publisher.refusal = down;
+    await runtime.publish('orders', [{ key: 'a', text: 'a', stream: 's' }], undefined);
+    await expect(runtime.flush()).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE', message: expect.stringContaining('down') });
+    publisher.refusal = () => undefined;
+    await runtime.flush();
+    expect(keys()).toEqual(['a']);
+  });
+
+  test('rejects if a task cannot be created; close warns instead', async () => {
+    const { runtime, commit, cloudTasks, log } = setUp().shop();
+    await commit('orders', { key: 'a', ...later });
+    cloudTasks.refusal = down();
+    await expect(runtime.flush()).rejects.toThrow('down');
+    await runtime.close();
+    expect(log.warn).toHaveBeenCalledWith({ reason: expect.stringContaining('down') }, expect.stringContaining('unfinished messages'));
+    await expect(runtime.flush()).rejects.toThrow('this connection is closed');
+  });
+
+  test('falls back on topics once the process has written to more streams than it remembers', () => {
+    const own = createOwnWrites();
+    const { streams } = own.recording({ streams: { appendWithin() {} } } as never);
+    const entry = { topic: 'orders', epoch: 1, seq: 1 } as Entry;
+    const write = (stream: number) => streams.appendWithin(undefined, `s${stream}`, { entries: [entry] } as never);
+    write(0);
+    expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([{ epoch: 1, seq: 1 }, false]);
+    for (let stream = 1; stream <= 10_000; stream++) write(stream);
+    expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([undefined, true]);
+    expect(own.entries.mayBeForgotten({ ...entry, topic: 'mails' })).toBe(false);
+  });
+});
+
+describe('a task that its publisher did not create', () => {
+  test('is created by a pass of the relay, which needs no queue, and calls the publisher’s release', async () => {
+    const { shop, start, fieldsIn } = setUp();
+    await shop().commit('orders', { key: 'a', ...later });
+    const { runtime, cloudTasks } = start('relay');
+    expect(await (await runtime.relayOnce())()).toMatchObject({ tasks: { created: 1, failed: 0 } });
+    expect([cloudTasks.created, await fieldsIn('ptk-untasked')]).toEqual([[{ service: 'shop' }], []]);
+  });
+
+  test('is created by a running relay', async () => {
+    const { shop, start } = setUp();
+    await shop().commit('orders', { key: 'a', ...later });
+    const { runtime, cloudTasks } = start('relay');
+    const running = await runtime.runBackground();
+    onTestFinished(async () => void (await running.stop()));
+    await expect.poll(() => cloudTasks.created).toEqual([{ service: 'shop' }]);
+  });
+
+  test('is created by the schedule of the delay function', async () => {
+    const { shop, start, queue } = setUp();
+    await shop().commit('orders', { key: 'a', ...later });
+    const { commands } = await delayService(start('delay', {}, { TASK_QUEUES: queue, FINAL_TOPIC: 'final' }).runtime);
+    expect(await commands?.['/relay']?.()).toEqual({ tasks: { created: 1, failed: 0 } });
+  });
+
+  test('is not created on Google Cloud from an emulator’s data', async () => {
+    const { shop, start } = setUp();
+    await shop().commit('orders', { key: 'a', ...later });
+    const { runtime, cloudTasks } = start('relay', {}, { FIRESTORE_EMULATOR_HOST: '127.0.0.1:9' });
+    expect([await runtime.createMissingTasks(), cloudTasks.created]).toEqual([{ created: 0, failed: 1 }, []]);
+  });
+});
+
+describe('a process of another service', () => {
+  test('that is denied a queue leaves its marks as they are, and warns once', async () => {
+    const { shop, start, fieldsIn } = setUp();
+    await shop().commit('orders', { key: 'a', ...later }, { key: 'b', ...later });
+    const before = await fieldsIn('ptk-untasked');
+    const { runtime, cloudTasks, log } = start('relay');
+    cloudTasks.refusal = denied();
+    await runtime.createMissingTasks();
+    await runtime.createMissingTasks();
+    expect(await fieldsIn('ptk-untasked')).toEqual(before);
+    expect(log.warn).toHaveBeenCalledOnce();
+  });
+
+  test('that is denied a topic leaves its entries as they are, warns once, and publishes those of other topics', async () => {
+    const { shop, start, fieldsIn } = setUp();
+    const owner = shop();
+    await owner.commit('orders', { key: 'a', text: 'a' }, { key: 'b', text: 'b', stream: 's' });
+    const before = await fieldsIn('ptk-outbox');
+    const { runtime, publisher, log, keys } = start('relay');
+    let tries = 0;
+    publisher.refusal = (topic) => (topic.endsWith('/orders') && ++tries ? denied() : undefined);
+    const relay = await runtime.relayOnce();
+    await relay();
+    const [leases, firstTries] = [await fieldsIn('ptk-relays'), tries];
+    expect(await fieldsIn('ptk-outbox')).toEqual(before);
+    expect(leases.filter(({ runId, restMs }) => runId || restMs)).toEqual([]);
+
+    // More than one page of denied entries is due before this one.
+    await owner.commit('orders', ...Array.from({ length: 100 }, (_, index) => ({ key: `k${index}`, text: 'k' })));
+    await owner.commit('mails', { key: 'm', text: 'm' });
+    await relay();
+    expect([keys(), tries, await fieldsIn('ptk-relays')]).toEqual([['m'], firstTries, leases]);
+    expect([log.warn.mock.calls.length, log.error.mock.calls]).toEqual([1, []]);
+  });
+});
