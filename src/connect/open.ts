@@ -3,36 +3,18 @@ import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config.ts';
 import { type LogLevel, lineLog, terminalLog } from '../runtime/log.ts';
 import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
-import { invalid } from '../shared/core/errors.ts';
 import { checkParts } from '../shared/core/guards.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
 import { pubsubSettings } from '../shared/google/broker.ts';
 import { publishingClient } from '../shared/google/pubsub-internals.ts';
 import type { ConnectOptions, Toolkit } from './api.ts';
+import { checkedConnect } from './options.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';
 
-const optionNames: Readonly<Record<keyof ConnectOptions, true>> = {
-  projectId: true,
-  emulator: true,
-  pubsub: true,
-  firestore: true,
-  redis: true,
-  store: true,
-  log: true,
-  meter: true,
-  deadLetterTopic: true,
-  queues: true,
-  release: true,
-  create: true,
-  relay: true,
-  numbering: true,
-};
-
 /** Starts the emulator that is asked for, finds the project, and connects. */
-export async function openToolkit(options: ConnectOptions, given: Environment = process.env): Promise<Toolkit> {
-  const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
-  if (unknown !== undefined) throw invalid(`connect has no option ${unknown}; there are ${Object.keys(optionNames).join(', ')}`);
+export async function openToolkit(unchecked: ConnectOptions, given: Environment = process.env): Promise<Toolkit> {
+  const options = checkedConnect(unchecked);
   const own = options.emulator === true ? await (await import('../console/emulator.ts')).startEmulator() : undefined;
   const emulator = own ?? (typeof options.emulator === 'object' ? options.emulator : undefined);
   const environment = { ...given, ...emulator?.env };
@@ -65,6 +47,7 @@ export async function loadConnect() {
     return toolkitOf(openRuntime(config, { log, meter, emulator, pubsub, database, redis }), {
       pubsub,
       firestore: database,
+      environment,
       async close() {
         await Promise.all([own && closeFirestore(own), options.pubsub ?? pubsub.close()]);
         await afterClose?.();

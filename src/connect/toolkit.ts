@@ -11,13 +11,26 @@ import { fullTopicName } from '../shared/core/message.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Delayed, Delays } from '../shared/delay/client.ts';
 import type { ConnectOptions, SubscribeOptions, Toolkit, TransactionHandler } from './api.ts';
+import {
+  checkedCommand,
+  checkedRecurrence,
+  checkedState,
+  checkedSubscribe,
+  dueTimeIn,
+  ignoredVariables,
+  transactionIn,
+} from './options.ts';
 
 /** @throws INVALID_SETTINGS */
 export const configOfOptions = (options: ConnectOptions, environment: Environment): Config =>
   configOf('connect', { ...environment, GOOGLE_CLOUD_PROJECT: options.projectId ?? environment.GOOGLE_CLOUD_PROJECT }, options);
 
-/** The clients that a toolkit shows to its user. */
-export type Clients = Pick<Toolkit, 'pubsub'> & { firestore(): Toolkit['firestore']; close?(): Promise<void> };
+/** The clients that a toolkit shows to its user, and the variables that they were opened with. */
+export type Clients = Pick<Toolkit, 'pubsub'> & {
+  firestore(): Toolkit['firestore'];
+  close?(): Promise<void>;
+  readonly environment?: Environment;
+};
 
 /** The public interface of a runtime. */
 export function toolkitOf<Transaction>(
@@ -32,12 +45,16 @@ export function toolkitOf<Transaction>(
     get firestore() {
       return clients.firestore();
     },
-    publish: (async (topic: string, message: Outgoing | readonly Outgoing[], { transaction } = {}) => {
+    publish: (async (topic: string, message: Outgoing | readonly Outgoing[], how?: { transaction?: Transaction }) => {
+      const transaction = transactionIn(how);
       const published = await runtime.publish(topic, Array.isArray(message) ? message : [message as Outgoing], transaction);
       return Array.isArray(message) ? published : published[0];
     }) as Toolkit<Transaction>['publish'],
-    async subscribe(name: string, handle: TransactionHandler<Transaction>, options: SubscribeOptions = {}) {
+    async subscribe(name: string, handle: TransactionHandler<Transaction>, given?: SubscribeOptions) {
       checkHandler('subscribe', handle);
+      const options = checkedSubscribe(name, given);
+      for (const [variable, option] of Object.entries(ignoredVariables(clients.environment ?? {}, options)))
+        runtime.log.warn({ subscription: name, variable }, `connect ignores ${variable}; give subscribe the option ${option}`);
       // A handler in plain JavaScript may throw synchronously.
       const sink: Sink = async (message, context) => handle(delivered(message), context as never);
       return runtime.subscribe(subscriptionOf(name, options), sink);
@@ -75,13 +92,12 @@ function delaysOf<Transaction>({ config, delays: parts, resources, system, while
   return {
     cancel: (id) => on(async (delays) => (await delays.cancel(id)).outcome),
     async reschedule(id, when) {
-      const isInstant = typeof when !== 'object' || when instanceof Date;
-      const instant = isInstant ? when : 'delayMs' in when ? system.clock.nowMs() + when.delayMs : when.deliverAt;
-      const copy = instant instanceof Date ? new Date(instant) : instant;
-      return on(async (delays) => (await delays.reschedule(id, copy)).outcome);
+      const instant = dueTimeIn(when, system.clock.nowMs());
+      return on(async (delays) => (await delays.reschedule(id, instant)).outcome);
     },
     get: (id) => on((delays) => delays.get(id)).then((delayed) => delayed && dated(delayed)),
-    async *list(state) {
+    async *list(given) {
+      const state = checkedState(given);
       for await (const delayed of await on(async (delays) => delays.list(state))) yield dated(delayed);
     },
     async schedule(topic, message, when) {
@@ -90,7 +106,7 @@ function delaysOf<Transaction>({ config, delays: parts, resources, system, while
       if (delayMs !== undefined || deliverAt !== undefined)
         throw malformed('the recurrence says when the message comes, and delayMs or deliverAt too');
       // Copied before the first await, as in publish.
-      const [draft, recurrence] = [draftOf(message), { ...when, ...(id !== undefined && { id }) }];
+      const [draft, recurrence] = [draftOf(message), { ...checkedRecurrence(when), ...(id !== undefined && { id }) }];
       return on(async (delays) => {
         await resources.topic(topic);
         return dated(await delays.schedule({ ...draft, target: fullTopicName(topic, config.projectId) }, recurrence));
@@ -117,15 +133,29 @@ function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Trans
       );
       return (await Promise.all(lists)).flat();
     },
-    status: async (name, stream) => ({ subscription: shortName(name), ...(await (await commandsOf(name)).status(stream)) }),
+    async status(subscription, stream) {
+      checkedCommand('status', { subscription, stream });
+      return { subscription: shortName(subscription), ...(await (await commandsOf(subscription)).status(stream)) };
+    },
     // Options are copied at the call, before the store opens.
-    skip: async (name, stream, sequence, { ...how } = {}) =>
-      (await commandsOf(name)).skip(stream, sequence, how).catch((error: unknown) => {
+    async skip(subscription, stream, sequence, given) {
+      const how = checkedCommand('skip', { subscription, stream, sequence }, given);
+      return (await commandsOf(subscription)).skip(stream, sequence, how).catch((error: unknown) => {
         if (!(error instanceof NoDeadLetterTopic)) throw error;
         return { kind: 'refused', reason: `the message with sequence number ${sequence} would be lost: ${noTopic}` };
-      }),
-    resume: async (name, stream, { ...how } = {}) => (await commandsOf(name)).resume(stream, how),
-    reset: async (name, stream, { ...position }) => (await commandsOf(name)).reset(stream, position),
-    replay: async (name, stream, from, { ...how } = {}) => (await commandsOf(name)).replay(stream, from, how),
+      });
+    },
+    async resume(subscription, stream, given) {
+      const how = checkedCommand('resume', { subscription, stream }, given);
+      return (await commandsOf(subscription)).resume(stream, how);
+    },
+    async reset(subscription, stream, given) {
+      const position = checkedCommand('reset', { subscription, stream }, given);
+      return (await commandsOf(subscription)).reset(stream, position);
+    },
+    async replay(subscription, stream, from, given) {
+      const how = checkedCommand('replay', { subscription, stream, sequence: from }, given);
+      return (await commandsOf(subscription)).replay(stream, from, how);
+    },
   };
 }

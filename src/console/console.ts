@@ -1,7 +1,8 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Emulator } from '../emulator/server.ts';
 import { lineLog } from '../runtime/log.ts';
-import { failureOf, invalid, textOf } from '../shared/core/errors.ts';
+import { failureOf, textOf } from '../shared/core/errors.ts';
+import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import type { Caller } from './guard.ts';
@@ -24,26 +25,25 @@ export type ConsoleOptions = {
   readonly log?: Log | undefined;
 };
 
-const optionNames: Readonly<Record<keyof ConsoleOptions, true>> = {
-  environment: true,
-  emulator: true,
-  access: true,
-  hosts: true,
-  payloads: true,
-  redact: true,
-  log: true,
+const shape: Shape<ConsoleOptions> = {
+  environment: is.having('an object of variables, such as process.env'),
+  emulator: is.having('the awaited result of startEmulator', 'env'),
+  access: is.function,
+  hosts: is.listOf(is.string),
+  payloads: is.boolean,
+  redact: is.function,
+  log: is.having('a logger with debug, info, warn and error', 'debug', 'info', 'warn', 'error'),
 };
 
 /**
  * The web console as a part of your own app, behind its login: a listener as Node and Express take it.
  *
- * @throws INVALID_SETTINGS for an option that there is not: a misspelt one would show what it should hide
+ * @throws INVALID_SETTINGS for an unknown option or a wrong value: a mistake would show what the option should hide
  * @example
  * app.use('/admin/ptk', login, consoleHandler({ hosts: ['admin.example.com'] }));
  */
-export function consoleHandler(options: ConsoleOptions = {}): RequestListener {
-  const unknown = Object.keys(options).find((name) => !Object.hasOwn(optionNames, name));
-  if (unknown !== undefined) throw invalid(`consoleHandler has no option ${unknown}; there are ${Object.keys(optionNames).join(', ')}`);
+export function consoleHandler(given: ConsoleOptions = {}): RequestListener {
+  const options = checkedOptions('consoleHandler', given, shape);
   const { environment = process.env, emulator, log = lineLog((line) => process.stderr.write(line)), ...rules } = options;
   const open = async () => (await import('./connection.ts')).openConnection({ environment, emulator, log });
   // An app does not wait at its start for what only the console needs.

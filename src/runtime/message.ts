@@ -1,6 +1,7 @@
 import { malformed } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
 import { bytesOf, checkedAttributes, typeNameOf } from '../shared/core/message-limits.ts';
+import { nearestName } from '../shared/core/option-checks.ts';
 import { type Draft, type Json, jsonTextOf } from '../shared/core/publishing.ts';
 
 /** A message to publish. Set exactly one of `json`, `text` and `data` as its body. */
@@ -62,8 +63,7 @@ const knownProperties: Readonly<Record<keyof Outgoing, true>> = {
 export function draftOf(given: Outgoing): Draft {
   if (typeof given !== 'object' || given === null) throw malformed(`the message is of type ${typeNameOf(given)}; it must be an object`);
   const unknown = Object.keys(given).find((name) => !Object.hasOwn(knownProperties, name));
-  if (unknown !== undefined)
-    throw malformed(`a message has no ${JSON.stringify(unknown.slice(0, 40))}; it has ${Object.keys(knownProperties).join(', ')}`);
+  if (unknown !== undefined) throw malformed(unknownProperty(unknown));
   const { key, attributes, orderingKey, json, text, data } = given;
   const bodies = Object.entries({ json, text, data }).flatMap(([name, body]) => (body === undefined ? [] : [name]));
   if (bodies.length !== 1)
@@ -79,6 +79,14 @@ export function draftOf(given: Outgoing): Draft {
   };
   const body = json === undefined ? (text ?? data ?? '') : jsonTextOf(json);
   return { ...head, data: typeof body === 'string' ? body : bytesOf(body) };
+}
+
+function unknownProperty(name: string): string {
+  const known = Object.keys(knownProperties);
+  const refusal = `a message has no ${JSON.stringify(name.slice(0, 40))}; it has ${known.join(', ')}`;
+  if (name === 'transaction') return `${refusal}. Write publish(topic, message, { transaction })`;
+  const nearest = nearestName(name, known);
+  return nearest === undefined ? refusal : `${refusal}. Did you mean ${nearest}?`;
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });

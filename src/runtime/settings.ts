@@ -25,6 +25,7 @@ type Setting = {
 const topic = String.raw`(projects\/[^/,]+\/topics\/)?[A-Za-z][\w.~+%-]{2,254}`;
 export const topicName = new RegExp(`^${topic}$`);
 const queue = String.raw`projects\/[^/,]+\/locations\/[^/,]+\/queues\/[A-Za-z0-9-]+`;
+export const queueName = new RegExp(`^${queue}$`);
 
 /** Every string setting of the deployables (**wire**). Numeric settings are in the option tables of their features. */
 export const settings = {

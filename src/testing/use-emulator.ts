@@ -1,7 +1,10 @@
 import type { ConnectOptions, Toolkit } from '../connect/api.ts';
+import { checkedConnect, ofConnect } from '../connect/options.ts';
 import { startEmulator } from '../console/emulator.ts';
 import type { Time } from '../emulator/core/time.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
+import { invalid } from '../shared/core/errors.ts';
+import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 
 /** The hooks of a test runner: Vitest's `beforeAll`, `afterEach` and `afterAll`, or `before`, `afterEach` and `after` of `node:test`. */
 export type TestHooks = {
@@ -13,6 +16,21 @@ export type TestHooks = {
 /** How long, in real ms, a client that was closed may take until the emulator has seen it. */
 const closingMs = 1_000;
 const lookAgainMs = 10;
+
+/** `startEmulator` validates the values. */
+const emulatorShape: Shape<EmulatorOptions & { connect: unknown }> = {
+  time: is.any,
+  faults: is.any,
+  host: is.any,
+  ports: is.any,
+  appEngineUrl: is.any,
+  dataDir: is.any,
+  allowedHosts: is.any,
+  pubsub: is.any,
+  firestore: is.any,
+  tasks: is.any,
+  connect: is.any,
+};
 
 /** Which project a test has whose environment names none. */
 const anyProject = 'local';
@@ -35,8 +53,11 @@ export type EmulatorInUse<T extends Time = Time> = Emulator<T> & {
  */
 export function useEmulator<T extends Time = Time>(
   hooks: TestHooks,
-  { connect: connecting = {}, ...options }: EmulatorOptions & { time?: T; readonly connect?: Omit<ConnectOptions, 'emulator'> } = {},
+  { connect: given, ...options }: EmulatorOptions & { time?: T; readonly connect?: Omit<ConnectOptions, 'emulator'> } = {},
 ): () => EmulatorInUse<T> {
+  const connecting = checkedConnect(given, "useEmulator's connect");
+  if ('emulator' in connecting) throw invalid("useEmulator's connect has no option emulator; it connects to the emulator of useEmulator");
+  checkedOptions('useEmulator', options, emulatorShape, ofConnect);
   let running: EmulatorInUse<T> | undefined;
   let connection: { readonly toolkit: Toolkit; readonly started: Promise<void> } | undefined;
   let restore = () => {};

@@ -51,7 +51,7 @@ export function cloudTasksScheduler({ client, release, publishing, system }: Clo
     }
     if ('url' in release) {
       const oidcToken = { serviceAccountEmail: release.account, audience: release.url };
-      return { httpRequest: { ...request, url: `${release.url}/tasks/release`, oidcToken } };
+      return { httpRequest: { ...request, url: releaseUrlOf(release.url), oidcToken } };
     }
     const routing = release.service ? { appEngineRouting: { service: release.service } } : {};
     return { appEngineHttpRequest: { ...request, relativeUri: '/tasks/release', ...routing } };
@@ -101,6 +101,9 @@ async function unlessGone<T>(gone: T, call: () => Promise<T>): Promise<T> {
 }
 
 const queueStates: Readonly<Record<string, QueueState>> = { RUNNING: 'running', PAUSED: 'paused', DISABLED: 'disabled' };
+
+/** The URL may end in a slash, or in the path itself. The audience stays as it was given: the tokens of waiting tasks have it so. */
+const releaseUrlOf = (url: string): string => `${url.replace(/(\/tasks\/release)?\/*$/, '')}/tasks/release`;
 
 const fullName = ({ queue, id }: TaskName): string => `${queue}/tasks/${id}`;
 

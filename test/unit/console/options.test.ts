@@ -6,3 +6,7 @@ test('an option that is misspelt is refused, and not left out', () => {
     'consoleHandler has no option payload; there are environment, emulator, access, hosts, payloads, redact, log',
   );
 });
+
+test('a value of the wrong type is refused', () => {
+  expect(() => consoleHandler({ payloads: 'false' as never })).toThrow('consoleHandler: payloads is "false"; it must be true or false');
+});

@@ -1,0 +1,167 @@
+import { queueName, topicName } from '../runtime/settings.ts';
+import { invalid } from '../shared/core/errors.ts';
+import { checkedOptions, checkValue, type Hints, is, type Shape, shapeOf } from '../shared/core/option-checks.ts';
+import type { Environment } from '../shared/core/options.ts';
+import { dedupOptions } from '../shared/dedup/options.ts';
+import type { Schedule } from '../shared/delay/client.ts';
+import type { DelayState } from '../shared/delay/ledger.ts';
+import type { Forced } from '../shared/fifo/commands.ts';
+import { fifoOptions } from '../shared/fifo/options.ts';
+import { pullOptions } from '../shared/transports/pull.ts';
+import type { ConnectOptions, SubscribeOptions } from './api.ts';
+
+// Validates the arguments of `connect` and of its toolkit. Each function returns a copy without `undefined` and `null`, or throws INVALID_SETTINGS.
+
+const hint = (names: readonly string[], text: string): Hints => Object.fromEntries(names.map((name) => [name, text]));
+
+const topic = is.matching(topicName, 'a topic name: 3 to 255 letters, digits or -._~+%, the first a letter');
+const name = is.matching(/./s, 'a string that is not empty');
+
+const connectShape: Shape<ConnectOptions> = {
+  projectId: is.string,
+  emulator: is.either(is.boolean, is.having('the awaited result of startEmulator', 'env')),
+  pubsub: is.having('a PubSub client of @google-cloud/pubsub', 'topic'),
+  firestore: is.having('a Firestore client'),
+  redis: is.having('a connected client of the package redis, or ioredisClient(client)', 'evalSha'),
+  store: is.either(is.oneOf('firestore', 'redis', 'two-tier'), is.having('a record store', 'get', 'put')),
+  log: is.having('a logger with debug, info, warn and error', 'debug', 'info', 'warn', 'error'),
+  meter: is.having('a meter with record, such as otelMeter returns', 'record'),
+  deadLetterTopic: topic,
+  queues: is.listOf(is.matching(queueName, 'a full name, projects/P/locations/L/queues/Q')),
+  release: is.object({
+    service: is.matching(/^[a-z\d-]{0,63}$/i, 'the name of an App Engine service'),
+    url: is.matching(/^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/i, 'a URL such as https://shop.example.com, without a query'),
+    account: is.matching(/^[^\s@]+@[^\s@]+$/, 'the email address of a service account'),
+  }),
+  create: is.boolean,
+  relay: is.boolean,
+  numbering: is.oneOf('outbox', 'compact'),
+};
+
+const subscribeShape: Shape<SubscribeOptions> = {
+  topic,
+  transaction: is.boolean,
+  consumer: name,
+  concurrency: is.integer(pullOptions.concurrency.min, pullOptions.concurrency.max),
+  dedup: is.object(shapeOf(dedupOptions)),
+  fifo: is.object({
+    ...shapeOf(fifoOptions),
+    onPoison: is.either(
+      is.oneOf('block', 'deadLetter'),
+      is.rule('{ divert: { publisher, topic } }', (value) => is.having('', 'publisher', 'topic').accepts(Object(value).divert)),
+    ),
+    onNewEpoch: is.oneOf('block', 'follow'),
+    startAt: is.either(is.integer(1), is.oneOf('firstSeen')),
+  }),
+  pull: is.object(shapeOf(pullOptions)),
+};
+
+export const ofConnect = hint(Object.keys(connectShape), 'It is an option of connect');
+const ofSubscribe = hint(
+  Object.entries(subscribeShape).flatMap(([option, { shape = {} }]) => [option, ...Object.keys(shape)]),
+  'It is an option of subscribe',
+);
+const ofMessage = hint(
+  ['key', 'stream', 'json', 'text', 'data', 'attributes', 'orderingKey', 'delayMs', 'deliverAt', 'id'],
+  'It belongs in the message',
+);
+
+export function checkedConnect(given: ConnectOptions | undefined, call = 'connect'): ConnectOptions {
+  const options = checkedOptions(call, given, connectShape, {
+    ...ofSubscribe,
+    ...hint(['credentials', 'keyFilename', 'apiEndpoint'], 'Create the clients with it, and pass them as pubsub and firestore'),
+    ...hint(['database', 'databaseId'], 'Set FIRESTORE_DATABASE, or pass a client as firestore'),
+  });
+  const { release = {} } = options;
+  if ('url' in release !== 'account' in release) throw invalid(`${call}: release needs both url and account, or neither`);
+  if ('url' in release && 'service' in release) throw invalid(`${call}: release has both url and service; a task calls only one of them`);
+  return options;
+}
+
+export function checkedSubscribe(subscription: string, given: SubscribeOptions | undefined): SubscribeOptions {
+  checkValue('subscribe', 'the subscription', subscription, name);
+  const options = checkedOptions('subscribe', given, subscribeShape, { ...ofConnect, flowControl: 'Use concurrency' });
+  const { concurrency, pull } = options;
+  if (concurrency !== undefined && (pull?.concurrency ?? concurrency) !== concurrency)
+    throw invalid(`subscribe: concurrency is ${concurrency} and pull.concurrency is ${pull?.concurrency}; set only one of them`);
+  return options;
+}
+
+/** Variables that configure a deployed function but not `subscribe`, each with the option to set instead. */
+export function ignoredVariables(environment: Environment, { concurrency, ...options }: SubscribeOptions): Record<string, string> {
+  const given = { ...options, pull: { concurrency, ...options.pull } };
+  const ignored: Record<string, string> = {};
+  for (const [group, table] of [
+    ['dedup', dedupOptions],
+    ['fifo', fifoOptions],
+    ['pull', pullOptions],
+  ] as const)
+    for (const [option, { env }] of Object.entries(table))
+      if (environment[env] && Reflect.get(given[group] ?? {}, option) === undefined) ignored[env] = `${group}.${option}`;
+  return ignored;
+}
+
+/** The transaction in the third argument of `publish`. */
+export function transactionIn<Transaction>(how: { readonly transaction?: Transaction | undefined } | undefined): Transaction | undefined {
+  if (typeof how === 'object' && how !== null) {
+    // The context of a handler with `transaction: true` has always been a valid argument.
+    if ('send' in how && how.transaction) return how.transaction;
+    if (!('transaction' in how) && ['get', 'set', 'query'].some((method) => typeof Reflect.get(how, method) === 'function'))
+      throw invalid('publish was given a transaction as its options; write publish(topic, message, { transaction })');
+  }
+  const transaction = is.rule("the database's transaction object", (value) => typeof value === 'object' || value === false);
+  return checkedOptions('publish', how, { transaction }, { ...ofConnect, ...ofMessage }).transaction || undefined;
+}
+
+/** The new due time in the second argument of `delays.reschedule`. An instant is validated where it is parsed. */
+export function dueTimeIn(when: unknown, nowMs: number): Date | string | number {
+  if (typeof when !== 'object' || when instanceof Date) return copied(when as Date | string | number);
+  const shape = { delayMs: is.rule('a number of ms', Number.isFinite), deliverAt: is.any };
+  const hints = { at: 'Did you mean deliverAt?', inMs: 'Did you mean delayMs?' };
+  const { delayMs, deliverAt } = checkedOptions('delays.reschedule', when as { delayMs?: number; deliverAt?: Date }, shape, hints);
+  if (delayMs !== undefined && deliverAt === undefined) return nowMs + delayMs;
+  if (delayMs === undefined && deliverAt !== undefined) return copied(deliverAt);
+  throw invalid('delays.reschedule needs either delayMs or deliverAt');
+}
+
+const copied = <Instant>(instant: Instant): Instant | Date => (instant instanceof Date ? new Date(instant) : instant);
+
+/** The third argument of `delays.schedule`. The calendar validates the values. */
+export function checkedRecurrence(given: object): Schedule {
+  const shape = { cron: is.any, timeZone: is.any, everyMs: is.any, at: is.any, id: is.any };
+  const when: Record<string, unknown> = checkedOptions('delays.schedule', given as Record<string, unknown>, shape, {
+    ...ofMessage,
+    ...hint(['tz', 'zone'], 'Did you mean timeZone?'),
+    ...hint(['pattern', 'schedule', 'expression'], 'Did you mean cron?'),
+    ...hint(['interval', 'intervalMs'], 'Did you mean everyMs?'),
+    ...hint(['delayMs', 'deliverAt', 'inMs'], 'To send a message once, publish it with delayMs or deliverAt'),
+  });
+  if (!('cron' in when || 'everyMs' in when || 'at' in when)) throw invalid('delays.schedule needs cron or everyMs');
+  const ignored = ('cron' in when ? ['everyMs', 'at'] : ['timeZone']).find((option) => option in when);
+  if (ignored) throw invalid(`delays.schedule: ${ignored} has no effect ${'cron' in when ? 'with' : 'without'} cron`);
+  return { ...when, ...('at' in when && { at: copied(when.at) }) } as Schedule;
+}
+
+const delayStates: Readonly<Record<DelayState, true>> = { pending: true, releasing: true, fired: true, cancelled: true };
+
+export function checkedState(state: DelayState | undefined): DelayState {
+  checkValue('delays.list', 'the state', state ?? 'pending', is.oneOf(...Object.keys(delayStates)));
+  return state ?? 'pending';
+}
+
+const forced = { force: is.boolean };
+const streamShapes = { status: {}, skip: forced, resume: forced, replay: forced, reset: { epoch: is.integer(1), to: is.any, ...forced } };
+
+/** The arguments of a command of `streams`. @returns its options */
+export function checkedCommand<Options extends Forced>(
+  command: keyof typeof streamShapes,
+  names: { readonly subscription: string; readonly stream: string; readonly sequence?: number },
+  options?: Options,
+): Options {
+  const call = `streams.${command}`;
+  checkValue(call, 'the subscription', names.subscription, name);
+  checkValue(call, 'the stream', names.stream, name);
+  // A number out of range is an outcome of the command, `refused`, which names the stream's next number.
+  if ('sequence' in names) checkValue(call, 'the sequence number', names.sequence, is.rule('a number', Number.isFinite));
+  return checkedOptions(call, options, streamShapes[command]);
+}

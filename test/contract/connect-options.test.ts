@@ -1,0 +1,111 @@
+import { describe, expect, test, vi } from 'vitest';
+import type { Toolkit } from '../../src/connect/api.ts';
+import { openToolkit } from '../../src/connect/open.ts';
+import { useEmulator } from '../../src/testing/use-emulator.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { newProjectId } from '../support/unique-names.ts';
+
+const { emulator, connectedAnew, waitingKeys, tasks } = connections();
+const account = 'tasks@shop.iam.gserviceaccount.com';
+const refusal = (text: string) => ({ code: 'INVALID_SETTINGS', message: expect.stringContaining(text) });
+const message = { key: 'k', text: 'a' };
+
+describe('connect refuses', () => {
+  test.each([
+    [{ queue: 'q' }, 'Did you mean queues?'],
+    [{ maxAttempts: 3 }, 'It is an option of subscribe'],
+    [{ url: 'https://shop.example' }, 'It belongs at release.url'],
+    [{ create: 'false' }, 'connect: create is "false"; it must be true or false'],
+    [{ queues: 'projects/p/locations/l/queues/q' }, 'it must be an array'],
+    [{ redis: 'redis://:secret@cache' }, 'connect: redis is "redis://…@cache"; it must be a connected client'],
+    [{ release: { url: 'shop.example', account } }, 'release.url is "shop.example"; it must be a URL'],
+    [{ release: { url: 'https://shop.example' } }, 'release needs both url and account'],
+    [{ release: { url: 'https://shop.example', account, service: 'a' } }, 'release has both url and service'],
+    [{ release: { url: 'https://shop.example', serviceAccount: account } }, 'connect has no option release.serviceAccount'],
+  ])('%j', async (options, text) => {
+    await expect(connectedAnew(options as never)).rejects.toMatchObject(refusal(text));
+  });
+});
+
+describe('the toolkit refuses', () => {
+  const subscribe = (options: unknown) => (ptk: Toolkit) => ptk.subscribe('billing', () => {}, options as never);
+  const publish = (options: unknown) => (ptk: Toolkit) => ptk.publish('orders', message, options as never);
+  const schedule = (when: unknown) => (ptk: Toolkit) => ptk.delays.schedule('orders', message, when as never);
+  const reschedule = (when: unknown) => (ptk: Toolkit) => ptk.delays.reschedule('id', when as never);
+  test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
+    ['Did you mean topic?', subscribe({ topics: 'orders' })],
+    ['It belongs at dedup.maxAttempts or fifo.maxAttempts', subscribe({ maxAttempts: 3 })],
+    ['It is an option of connect', subscribe({ deadLetterTopic: 'dead' })],
+    ['fifo.onPoison is "dead-letter"; it must be block or deadLetter', subscribe({ fifo: { onPoison: 'dead-letter' } })],
+    ['transaction is "false"; it must be true or false', subscribe({ transaction: 'false' })],
+    ['subscribe was given "orders" as its options', subscribe('orders')],
+    ['set only one of them', subscribe({ concurrency: 1, pull: { concurrency: 5 } })],
+    ['It belongs in the message', publish({ delayMs: 1_000 })],
+    ['publish: transaction is true', publish({ transaction: true })],
+    ['no option timezone', schedule({ cron: '0 8 * * *', timezone: 'Europe/Berlin' })],
+    ['Did you mean timeZone?', schedule({ cron: '0 8 * * *', tz: 'Europe/Berlin' })],
+    ['everyMs has no effect with cron', schedule({ cron: '0 8 * * *', everyMs: 1_000 })],
+    ['timeZone has no effect without cron', schedule({ everyMs: 1_000, timeZone: 'UTC' })],
+    ['needs cron or everyMs', schedule(undefined)],
+    ['delayMs is "5000"; it must be a number of ms', reschedule({ delayMs: '5000' })],
+    ['needs either delayMs or deliverAt', reschedule({ delayMs: 1, deliverAt: new Date() })],
+    [
+      'the state is "waiting"',
+      (ptk) =>
+        ptk.delays
+          .list('waiting' as never)
+          [Symbol.asyncIterator]()
+          .next(),
+    ],
+    ['Did you mean force?', (ptk) => ptk.streams.resume('billing', 's', { forced: true } as never)],
+    ['force is "false"', (ptk) => ptk.streams.skip('billing', 's', 1, { force: 'false' as never })],
+    ['streams.reset was given 5 as its options', (ptk) => ptk.streams.reset('billing', 's', 5 as never)],
+    ['the sequence number is "3"', (ptk) => ptk.streams.replay('billing', 's', '3' as never)],
+    ['the stream is undefined', (ptk) => ptk.streams.status('s', undefined as never)],
+  ])('a call with the text: %s', async (text, call) => {
+    await expect(call(await connectedAnew())).rejects.toMatchObject(refusal(text));
+  });
+
+  test('a transaction without braces, and publishes nothing', async () => {
+    const ptk = await connectedAnew();
+    await createSubscription(ptk, 'orders');
+    const work = ptk.firestore.runTransaction((transaction) => ptk.publish('orders', message, transaction as never));
+    await expect(work).rejects.toMatchObject(refusal('write publish(topic, message, { transaction })'));
+    expect(waitingKeys('orders')).toEqual([]);
+  });
+});
+
+test("a handler's context is valid as the options of publish, and null is the default", async () => {
+  const ptk = await connectedAnew();
+  const { handle, until } = recorder();
+  await ptk.subscribe('mails', handle, { dedup: { leaseMs: null }, fifo: null } as never);
+  await ptk.subscribe('orders', (_, context) => ptk.publish('mails', message, context), { transaction: true });
+  await ptk.publish('orders', message, null as never);
+  await until(1);
+});
+
+test.each(['/', '/tasks/release'])('a release URL may end in %s', async (ending) => {
+  const ptk = await connectedAnew({ release: { url: `http://127.0.0.1:8080${ending}`, account } });
+  await ptk.publish('orders', { ...message, delayMs: 3_600_000 });
+  expect(JSON.stringify(tasks())).toContain('"http://127.0.0.1:8080/tasks/release"');
+  expect(JSON.stringify(tasks())).not.toMatch(/\/\/tasks|release\/tasks/);
+});
+
+test('subscribe warns of a variable that only the functions read, unless its option is set', async () => {
+  const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
+  const environment = { DEDUP_MAX_ATTEMPTS: '1', FIFO_MAX_ATTEMPTS: '2' };
+  const ptk = await openToolkit({ projectId: newProjectId(), emulator: emulator(), log }, environment);
+  await ptk.subscribe('billing', () => {}, { fifo: { maxAttempts: 2 } });
+  await ptk.close();
+  expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([
+    'connect ignores DEDUP_MAX_ATTEMPTS; give subscribe the option dedup.maxAttempts',
+  ]);
+});
+
+test.each([
+  [{ connect: { project: 'shop' } }, 'Did you mean projectId?'],
+  [{ projectId: 'shop' }, 'It is an option of connect'],
+  [{ connect: { emulator: true } }, 'has no option emulator'],
+])('useEmulator refuses %j', (options, text) => {
+  expect(() => useEmulator({ beforeAll() {}, afterEach() {}, afterAll() {} }, options as never)).toThrow(text);
+});
