@@ -3,6 +3,7 @@ import type { Firestore, Transaction as FirestoreTransaction } from '@google-clo
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { Delivered, Outgoing, Published } from '../runtime/message.ts';
+import type { SentMessage } from '../runtime/send.ts';
 import type { Context } from '../shared/core/delivery.ts';
 import type { Options } from '../shared/core/options.ts';
 import type { Log, Meter, RecordStore, Recurrence } from '../shared/core/ports.ts';
@@ -68,7 +69,13 @@ export type Subscribed = {
 };
 
 /** A handler whose writes commit with the record that its message is done. */
-export type TransactionHandler<Transaction = FirestoreTransaction> = (message: Delivered, context: InboxContext<Transaction>) => unknown;
+export type TransactionHandler<Transaction = FirestoreTransaction> = (
+  message: Delivered,
+  context: Omit<InboxContext<Transaction>, 'send'> & {
+    /** `publish` in this transaction, under a key that is the same in every run: the incoming message's, and the number of earlier calls. */
+    send(message: SentMessage): Promise<Published>;
+  },
+) => unknown;
 
 type PublishWithin<Transaction> = { readonly transaction?: Transaction | undefined };
 type When = Date | string | number | { readonly delayMs: number } | { readonly deliverAt: Date | string | number };

@@ -5,7 +5,7 @@ import { delivered, draftOf, type Outgoing } from '../runtime/message.ts';
 import { shortName } from '../runtime/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { SubscriptionConfig } from '../runtime/subscribe.ts';
-import { malformed } from '../shared/core/errors.ts';
+import { failOwnCall, malformed } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
 import { fullTopicName } from '../shared/core/message.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -59,7 +59,7 @@ export function toolkitOf<Transaction>(
       const sink: Sink = async (message, context) => handle(delivered(message), context as never);
       return runtime.subscribe(subscriptionOf(name, options), sink);
     },
-    delays: delaysOf(runtime),
+    delays: withOwnCallErrors(delaysOf(runtime)),
     streams: streamsOf(runtime),
     release: runtime.delays.release,
     flush: runtime.flush,
@@ -114,6 +114,13 @@ function delaysOf<Transaction>({ config, delays: parts, resources, system, while
     },
   };
 }
+
+/** These two validate their arguments before they reach the runtime, which does the same for its own errors. */
+const withOwnCallErrors = (delays: Toolkit['delays']): Toolkit['delays'] => ({
+  ...delays,
+  schedule: (...call) => delays.schedule(...call).catch(failOwnCall),
+  reschedule: (...call) => delays.reschedule(...call).catch(failOwnCall),
+});
 
 /** What a command unblocks runs at once if its subscription is handled in this process. */
 function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Transaction>): Toolkit['streams'] {

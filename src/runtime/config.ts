@@ -24,6 +24,10 @@ export type Preset = {
   readonly bursts: 'park' | 'wait';
   /** Whether a delayed message may go to any topic: yes where the program names the topic, no where a publisher does. */
   readonly allowsAnyTarget: boolean;
+  /** Whether a handler's `send` is `publish` in its transaction. Otherwise it is the low-level outbox: no sequence numbers, no delay ledger. */
+  readonly sendsByPublish: boolean;
+  /** Whether any error with one of the toolkit's codes has that code's effect, or only a `ToolkitError`. A sink module may be unable to import it. */
+  readonly trustsErrorCodes: boolean;
   /** Whether its release is deployed on App Engine unless it has a URL, and accepts the tokens of a Cloud Tasks emulator. */
   readonly isDeployedRelease: boolean;
 };
@@ -39,6 +43,8 @@ export const presets = {
     withoutDeadLetterTopic: 'drop',
     bursts: 'park',
     allowsAnyTarget: false,
+    sendsByPublish: false,
+    trustsErrorCodes: true,
     isDeployedRelease: true,
   },
   connect: {
@@ -51,6 +57,8 @@ export const presets = {
     withoutDeadLetterTopic: 'keep',
     bursts: 'wait',
     allowsAnyTarget: true,
+    sendsByPublish: true,
+    trustsErrorCodes: false,
     isDeployedRelease: false,
   },
 } as const satisfies Record<string, Preset>;

@@ -112,6 +112,7 @@ export function createPublishing<Transaction>(
   };
   return {
     publish,
+    send: writer.send,
     flush: async () => (await outbox.opened())?.sequencer.flush(),
     close: async () => (await outbox.opened())?.sequencer.close(),
   };

@@ -1,9 +1,10 @@
-import { ToolkitError } from '../shared/core/errors.ts';
+import { failOwnCall, ToolkitError } from '../shared/core/errors.ts';
 import { createBackground } from './background.ts';
 import type { Config } from './config.ts';
 import { type ConsumerConfig, createConsumer, type Sink } from './consumer.ts';
 import { createContext } from './context.ts';
 import { createDelayParts } from './delays.ts';
+import { createHandlers } from './handler.ts';
 import { createOperations } from './operations.ts';
 import type { Ports } from './ports.ts';
 import { createPublishing } from './publisher.ts';
@@ -20,6 +21,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const background = createBackground(context, delays);
   const publishing = createPublishing(context, background.start, delays.transactional);
   const { streamCommands, redeliver, redrive } = createOperations(context);
+  const handlerOf = createHandlers(context, publishing.send);
   const subscriptions = new Set<RunningSubscription>();
   const inFlight = new Set<Promise<unknown>>();
   let isClosed = false;
@@ -36,6 +38,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     inFlight.add(work);
     try {
       return await work;
+    } catch (error) {
+      return failOwnCall(error);
     } finally {
       inFlight.delete(work);
     }
@@ -72,12 +76,12 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     isReady: createReadiness(probes, system.clock, log),
     publish: (...call: Parameters<typeof publishing.publish>) => whileOpen(() => publishing.publish(...call)),
     /** The layers in front of a sink, for a transport of the caller's. */
-    consumer: (consumer: ConsumerConfig, sink: Sink) => createConsumer(context, consumer, sink),
+    consumer: (consumer: ConsumerConfig, sink: Sink) => createConsumer(context, consumer, handlerOf(consumer, sink)),
     /** Pulls a subscription until it is closed. */
     subscribe: (subscription: SubscriptionConfig, sink: Sink) =>
       whileOpen(async () => {
         delays.standBy();
-        const running = await subscribe(context, subscription, sink, background.start);
+        const running = await subscribe(context, subscription, handlerOf(subscription.consumer, sink), background.start);
         subscriptions.add(running);
         return {
           async close() {

@@ -1,4 +1,5 @@
 import { instantOf } from '../shared/core/due.ts';
+import { errorCodeOf, failOwnCall } from '../shared/core/errors.ts';
 import type { DelaysWithin, LookedUp, WrittenEntry } from '../shared/delay/transactional.ts';
 import { callsIn } from '../shared/outbox/calls.ts';
 import { numbered } from '../shared/outbox/decide.ts';
@@ -6,6 +7,7 @@ import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
 import type { Published } from './message.ts';
 import { type Prepared, refuseSameId } from './prepare.ts';
+import { fittedTo } from './send.ts';
 
 /** Sees the ledger entries that a transaction is about to replace, and may refuse by throwing. */
 type CheckEntries = (entries: readonly LookedUp[]) => void;
@@ -23,12 +25,12 @@ export function createTransactionWriter<Transaction>(
   const { resources, system } = context;
 
   /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
-  const publishWithin = async (transaction: Transaction, group: readonly Prepared[], checkOwn?: CheckEntries) => {
+  const publishWithin = async (transaction: Transaction, group: readonly Prepared[], checkOwn?: CheckEntries, sender = '') => {
     const { streams } = await context.store();
     const delayed = group.flatMap(({ delay }) => delay ?? []);
     refuseSameId(delayed);
     const later = delayed.length > 0 ? await delays() : undefined;
-    const collection = collectedIn(transaction, { streams, system });
+    const collection = collectedIn(transaction, { streams, system }, sender);
     const inOutbox = group.filter(({ unnumbered, delay }) => unnumbered.stream !== '' || !delay);
     const [looked = []] = await Promise.all([
       later?.look(
@@ -64,15 +66,37 @@ export function createTransactionWriter<Transaction>(
     return store ? callsIn(store.streams, transaction).run(call) : context.store().then(() => inTurn(transaction, call));
   };
 
+  const write = async (transaction: Transaction, topic: string, group: readonly Prepared[], sender?: string): Promise<Published[]> => {
+    await resources.topic(topic);
+    await startRelay();
+    return (await publishWithin(transaction, group, undefined, sender)).published;
+  };
+
+  const writeSent = async (transaction: Transaction, sender: string, one: Prepared): Promise<Published> => {
+    const { topic, stream, key } = one.unnumbered;
+    const [published = { key }] = await write(transaction, topic, [one], sender).catch(async (error: unknown) => {
+      if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
+      const { state } = await (await context.store()).streams.lookWithin(transaction, stream, []);
+      const fitted = 'counter' in state && fittedTo(state.counter, one);
+      if (!fitted) throw error;
+      const written = await write(transaction, topic, [fitted], sender);
+      return fitted.unnumbered.plain ? written.map(({ sequence: _, ...rest }) => rest) : written;
+    });
+    return published;
+  };
+
   return {
     /** For the toolkit's own transaction, whose caller creates the tasks of `written` after the commit. */
     writeOwn: (transaction: Transaction, group: readonly Prepared[], check: CheckEntries) => publishWithin(transaction, group, check),
     /** For a transaction of the user or of a handler. */
     publish: (transaction: Transaction, topic: string, group: readonly Prepared[]): Promise<Published[]> =>
-      inTurn(transaction, async () => {
-        await resources.topic(topic);
-        await startRelay();
-        return (await publishWithin(transaction, group)).published;
-      }),
+      inTurn(transaction, () => write(transaction, topic, group)),
+    /** For a handler's `send`. It returns the queue's own promise: if the handler does not await it, the run fails and not the process. */
+    send(transaction: Transaction, sender: string, prepare: () => Prepared): Promise<Published> {
+      // The executor runs at once, so the message is copied before the call returns.
+      const preparing = new Promise<Prepared>((resolve) => resolve(prepare()));
+      preparing.catch(() => undefined);
+      return inTurn(transaction, () => preparing.then((one) => writeSent(transaction, sender, one)).catch(failOwnCall));
+    },
   };
 }

@@ -7,7 +7,7 @@ const databases = await firestoreDatabases();
 const setUp = () => sequencing(databases, system);
 const other = (stream = 's', to = 'u') => ({
   code: 'MALFORMED_MESSAGE',
-  message: `stream ${stream} is numbered for topic t, not ${to}: a stream has one topic`,
+  message: `stream ${stream} is numbered for topic t, not ${to}: a stream has one topic in the whole database, so give this one another name, such as ${stream}@${to.split('/').at(-1)}`,
 });
 
 describe.concurrent('the topic of a stream', () => {

@@ -1,5 +1,5 @@
 import type { DeadLetter, DeadLetterReason } from './dead-letter.ts';
-import { type ErrorCode, errorCodeOf, type Failure, failureOf, keptFailureOf, textOf } from './errors.ts';
+import { type ErrorCode, errorCodeOf, type Failure, failureOf, isHandlerFailure, keptFailureOf, textOf } from './errors.ts';
 import { attribute, type Message } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
@@ -110,7 +110,7 @@ const nackReasons: Readonly<Partial<Record<ErrorCode, NackReason>>> = {
 
 /** What an error that reached the toolkit means for the delivery; by its code, or `failed` where it came from a handler. */
 export function verdictOfError(error: unknown): Verdict {
-  const code = errorCodeOf(error);
+  const code = isHandlerFailure(error) ? undefined : errorCodeOf(error);
   const reason = code && deadLetterReasons[code];
   if (reason) return deadLetter(reason, textOf(error));
   const known = code && nackReasons[code];

@@ -45,6 +45,28 @@ export function errorCodeOf(error: unknown): ErrorCode | undefined {
   return typeof code === 'string' && Object.hasOwn(errorCodes, code) ? (code as ErrorCode) : undefined;
 }
 
+/** Registered, so that another copy of this package knows it too. */
+const handlerFailure = Symbol.for('pubsub-toolkit.handlerFailure');
+
+/** Whether an error counts as a failure of the handler that throws it, whatever its code. */
+export const isHandlerFailure = (error: unknown): boolean => Reflect.get(Object(error), handlerFailure) === true;
+
+/** A copy of an error, for which `isHandlerFailure` is true. Other callers may hold the original. */
+export function asHandlerFailure(error: unknown): Error {
+  const { name, message, stack, code, cause } = Object(error);
+  const copy = new Error(message, cause === undefined ? undefined : { cause });
+  if (error instanceof Error) Object.setPrototypeOf(copy, Object.getPrototypeOf(error));
+  for (const [key, value] of Object.entries({ ...Object(error), name: name ?? 'Error', code, stack }))
+    Object.defineProperty(copy, key, { value, writable: true, configurable: true, enumerable: key !== 'stack' });
+  return Object.defineProperty(copy, handlerFailure, { value: true });
+}
+
+/** Rethrows the error of a call that a handler may make, such as `publish`. It is not about the incoming message, so it must not dead-letter that. */
+export function failOwnCall(error: unknown): never {
+  const code = errorCodeOf(error);
+  throw code && errorCodes[code].fate === 'deadLetter' && !isHandlerFailure(error) ? asHandlerFailure(error) : error;
+}
+
 export const invalid = (message: string): ToolkitError => new ToolkitError('INVALID_SETTINGS', message);
 
 export const malformed = (message: string): ToolkitError => new ToolkitError('MALFORMED_MESSAGE', message);
@@ -80,7 +102,7 @@ const mostCauses = 3;
  */
 export function failureOf(error: unknown): { readonly reason: string; readonly error?: string; readonly stack_trace?: string } {
   const reason = textOf(error);
-  if (!(error instanceof Error) || errorCodeOf(error)) return { reason };
+  if (!(error instanceof Error) || (errorCodeOf(error) && !isHandlerFailure(error))) return { reason };
   const told = [[`${error.name}: ${reason}`, ...placesOf(error)].join('\n')];
   for (let { cause } = error; cause instanceof Error && told.length <= mostCauses; cause = cause.cause)
     told.push([`caused by ${cause.name}`, ...placesOf(cause)].join('\n'));

@@ -1,6 +1,6 @@
 import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
 import { ack, nack, neverThrowing, telemetry, verdictOf } from '../core/delivery.ts';
-import { errorCodeOf, keptFailureOf, ToolkitError } from '../core/errors.ts';
+import { errorCodeOf, failOwnCall, isHandlerFailure, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { checkedKey, isTombstone } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
@@ -184,7 +184,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
       return verdict;
     } catch (error) {
       // Nor is an outage of the store. What it has not answered may land yet, and be a dead letter's last attempt though nothing has run.
-      const isOutage = errorCodeOf(error) === 'STORE_UNAVAILABLE';
+      const isOutage = errorCodeOf(error) === 'STORE_UNAVAILABLE' && !isHandlerFailure(error);
       const takeBack = () => count(delivery, -1);
       if (!isOutage) await count(delivery, { ...keptFailureOf(error), failedAtMs: system.clock.nowMs() }).catch(() => undefined);
       else if (isLimited) await takeBack().catch(() => void writtenLater(system, options.leaseMs, takeBack));
@@ -201,6 +201,10 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
     });
   };
 }
+
+/** The key of a handler's message, by the number of messages that the run has sent before it. */
+export const sentKeyOf = (idempotencyKey: string, sentBefore: number): string =>
+  checkedKey(`${idempotencyKey}>${sentBefore}`, 'the key of a sent message');
 
 type Sending = {
   send(draft: WithBody<Omit<OutboxDraft, 'key'>>): Promise<Sent>;
@@ -219,8 +223,8 @@ export function sendingOf<Transaction>(
   return {
     async send(draft) {
       if (!outgoing) throw new ToolkitError('INVALID_SETTINGS', 'a handler that sends needs an inbox with an outbox');
-      return outgoing.send({ ...draft, key: checkedKey(`${key}>${sent++}`, 'the key of a sent message') });
+      return outgoing.send({ ...draft, key: sentKeyOf(key, sent++) }).catch(failOwnCall);
     },
-    write: async () => outgoing?.write(),
+    write: async () => outgoing?.write().catch(failOwnCall),
   };
 }

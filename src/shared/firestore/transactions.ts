@@ -1,4 +1,5 @@
 import type { DocumentSnapshot, Firestore, Transaction } from '@google-cloud/firestore';
+import { failOwnCall } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
@@ -33,6 +34,7 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
     async transact(key, work, keepMs) {
       const ref = db.collection(collection).doc(key);
       let isHandling = false;
+      let hasPublished = false;
       const reads: Reads = { areLost: false };
       try {
         await db.runTransaction(
@@ -50,7 +52,9 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
             isHandling = false;
             // The handler may have caught the error of an aborted read, and continued without its data.
             if (!write || reads.areLost) throw nothing;
-            for (const one of attempt.end()) writeTo(transaction, one);
+            const published = attempt.end();
+            hasPublished = published.length > 0;
+            for (const one of published) writeTo(transaction, one);
             // Not `create`: the read above already isolates, and an expired marker may still exist.
             transaction.set(ref, fieldsOf(write, clock, keepMs));
           },
@@ -60,7 +64,10 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
       } catch (error) {
         if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
         if (error === nothing) return 'nothing';
-        throw isConflict(error) || isHandling ? error : writeError(error);
+        if (isConflict(error) || isHandling) throw error;
+        // Firestore does not say which write it refused, and it may be what the handler published.
+        if (hasPublished) failOwnCall(writeError(error));
+        throw writeError(error);
       }
     },
   };

@@ -15,6 +15,8 @@ export type Counter = {
   readonly topic?: string;
   /** The numbers only order the entries and do not go out. A number that went out later would come after a gap. */
   readonly isPlain?: true;
+  /** A handler's `send` created the counter. What `send` adds for another topic goes into a stream of its own. */
+  readonly bySend?: true;
   /** The run that wrote the counter last in direct mode, where no entry tells. */
   readonly runId?: string;
   /** A write that does not name it leaves it as it is. */
@@ -79,7 +81,7 @@ const pending = { v: 1, state: 'pending', attempts: 0, messageId: null } as cons
 export function planNumbers(
   state: CounterState,
   group: readonly Unnumbered[],
-  { nowMs, handoffMs }: { nowMs: number; handoffMs: number },
+  { nowMs, handoffMs, isSent }: { nowMs: number; handoffMs: number; isSent?: boolean },
 ): Numbering {
   const before: Counter = 'counter' in state ? state.counter : { next: 1, epoch: state.absentAtMs, rev: 0 };
   const { epoch } = before;
@@ -98,7 +100,9 @@ export function planNumbers(
   });
   const topic = topicOf(state, group);
   const kind = { ...(topic !== undefined && { topic }), ...(group.every(({ plain }) => plain) && { isPlain: true as const }) };
-  return { counter: { v: 1, next, epoch, rev: before.rev + 1, ...kind }, expected: 'version' in state ? state.version : 'absent', entries };
+  const origin = ('counter' in state ? before.bySend : isSent && !kind.isPlain) && { bySend: true as const };
+  const counter: Counter = { v: 1, next, epoch, rev: before.rev + 1, ...kind, ...origin };
+  return { counter, expected: 'version' in state ? state.version : 'absent', entries };
 }
 
 /** A counter is one document, which holds 1 MiB with the names of its fields. */
@@ -163,7 +167,8 @@ export function streamConflict(state: CounterState, group: readonly Unnumbered[]
     return `${named} has messages without numbers, which would be gaps before this one; take another stream`;
   const own = topicOf(state, group);
   if (!isBound(message) || own === undefined || isSameTopic(own, topic)) return undefined;
-  return `${named} is numbered for topic ${own}, not ${topic}: a stream has one topic`;
+  const fix = `in the whole database, so give this one another name, such as ${stream.slice(0, 100)}@${topic.split('/').at(-1)}`;
+  return `${named} is numbered for topic ${own}, not ${topic}: a stream has one topic ${fix}`;
 }
 
 /** One may be given by its short name, the other by its full one. */

@@ -198,7 +198,7 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
   };
 
   const append = async (stream: string, { state, writesBefore, fresh }: Collected) => {
-    const numbering = planNumbers(state, [...fresh.values()], { nowMs: clock.nowMs(), handoffMs: 0 });
+    const numbering = planNumbers(state, [...fresh.values()], { nowMs: clock.nowMs(), handoffMs: 0, isSent: sender !== '' });
     for (const entry of numbering.entries) entries.set(collectedIdOf(entry), entry);
     writes.set(stream, writesBefore + 1);
     await streams.appendWithin(transaction, stream, { ...numbering, entries: numbering.entries.map(withoutDelayedBody) });

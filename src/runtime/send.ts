@@ -1,0 +1,70 @@
+import { instantOf } from '../shared/core/due.ts';
+import { malformed } from '../shared/core/errors.ts';
+import { attribute, fittingKey } from '../shared/core/message.ts';
+import type { Counter } from '../shared/outbox/decide.ts';
+import type { Context } from './context.ts';
+import type { Outgoing } from './message.ts';
+import { type Prepared, prepared } from './prepare.ts';
+import { checkTopicName, shortName } from './resources.ts';
+
+/** What a handler sends: a message as `publish` takes it, with its topic and without a key. */
+export type SentMessage = Omit<Outgoing, 'key'> & {
+  readonly topic: string;
+  /** @deprecated Use `deliverAt`. */
+  readonly deliverAtMs?: number | undefined;
+};
+
+/** @returns a function that validates and copies a handler's message, as `prepared` does for `publish`. It also accepts the drafts of the low-level inbox. */
+export function createSentMessages(context: Pick<Context, 'config' | 'system' | 'log'>) {
+  const warned = new Set<string>();
+  const warnOnce = (consumer: string, text: string) => {
+    if (!warned.has(text)) context.log.warn({ consumer }, text);
+    warned.add(text);
+  };
+
+  return (given: SentMessage, key: string, consumer: string): Prepared => {
+    if (typeof given !== 'object' || given === null) throw malformed('send takes one object: the message with its topic');
+    const { topic, deliverAtMs, delayMs, ...rest } = given;
+    checkTopicName(topic);
+    if (Reflect.get(rest, 'key') !== undefined)
+      warnOnce(
+        consumer,
+        'send ignores key, and derives one from the incoming message; for a key of your own use publish with the transaction',
+      );
+    if (deliverAtMs !== undefined && rest.deliverAt !== undefined) throw malformed('deliverAtMs and deliverAt are both set');
+    const isNumeral = typeof delayMs === 'string' && /^\d/.test(delayMs);
+    const message = { ...rest, key, deliverAt: rest.deliverAt ?? deliverAtMs, delayMs: isNumeral ? Number(delayMs) : delayMs };
+    const one = prepared(context, topic, message, true);
+    const { delay } = one;
+    if (!delay || message.id !== undefined) return one;
+    // Two consumers of one message derive the same key. Under one id, the message of the second would replace that of the first.
+    if (context.config.delays.queues.length > 0) return { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } };
+
+    warnOnce(
+      consumer,
+      'without queues, send publishes a delayed message at once with ptk-deliver-at, for a delay function; give connect queues',
+    );
+    const now = prepared(context, topic, { ...message, deliverAt: undefined, delayMs: undefined }, true);
+    const dueAt = new Date(instantOf(delay.when, context.system.clock.nowMs(), delay.name));
+    return withAttributes(now, { ...now.unnumbered.message.attributes, [attribute.deliverAt]: dueAt.toISOString() });
+  };
+}
+
+const withAttributes = ({ unnumbered, ...one }: Prepared, attributes: Readonly<Record<string, string>>): Prepared => ({
+  ...one,
+  unnumbered: { ...unnumbered, message: { ...unnumbered.message, attributes } },
+});
+
+/**
+ * The form in which a sent message fits a stream that has refused it, if there is one. Handlers may rely on two things that `publish` does not offer:
+ * a stream that began without sequence numbers continues without them, and a stream that `send` began may span topics.
+ */
+export function fittedTo(counter: Counter, one: Prepared): Prepared | undefined {
+  const { unnumbered, delay } = one;
+  if (counter.isPlain) {
+    const { [attribute.numberedOnce]: _, ...attributes } = unnumbered.message.attributes;
+    return withAttributes({ ...one, unnumbered: { ...unnumbered, plain: true, ...(delay && { stream: '' }) } }, attributes);
+  }
+  if (!counter.bySend || counter.topic === unnumbered.topic) return undefined;
+  return { ...one, unnumbered: { ...unnumbered, stream: fittingKey(`${unnumbered.stream}@${shortName(unnumbered.topic)}`) } };
+}

@@ -1,0 +1,98 @@
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { Toolkit, TransactionHandler } from '../../src/connect/api.ts';
+import { openToolkit } from '../../src/connect/open.ts';
+import { system } from '../../src/entry/index.ts';
+import type { Delivered } from '../../src/runtime/message.ts';
+import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
+import { createOutbox } from '../../src/shared/outbox/outbox.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { connections } from '../support/connected.ts';
+
+const { connectedAnew } = connections();
+const hourMs = 3_600_000;
+
+/** Subscribes to each topic. @returns what has arrived, as `topic key stream sequence body` */
+async function listen(ptk: Toolkit, ...topics: string[]): Promise<string[]> {
+  const got: string[] = [];
+  const note = (topic: string, { attributes, text }: Delivered) =>
+    got.push([topic, attributes['ptk-key'], attributes['ptk-stream'] ?? '-', attributes['ptk-seq'] ?? '-', text()].join(' '));
+  for (const topic of topics) await ptk.subscribe(topic, (message) => void note(topic, message));
+  return got;
+}
+
+/** Runs a handler for one message with the key `k`. */
+async function handleOne(ptk: Toolkit, handle: TransactionHandler): Promise<void> {
+  await ptk.subscribe('orders', handle, { transaction: true });
+  await ptk.publish('orders', { key: 'k', text: 'order' });
+}
+
+async function delayed(ptk: Toolkit) {
+  const all = [];
+  for await (const one of ptk.delays.list()) all.push(one);
+  return all;
+}
+
+describe('send', () => {
+  test('numbers a stream in the order of the calls, awaited or not, and the handler may read afterwards', async () => {
+    const ptk = await connectedAnew();
+    const got = await listen(ptk, 'steps');
+    await handleOne(ptk, async (_, { send, transaction }) => {
+      await send({ topic: 'steps', stream: 's', json: 1 });
+      await transaction.get(ptk.firestore.doc('orders/17'));
+      transaction.set(ptk.firestore.doc('orders/17'), {});
+      void send({ topic: 'steps', stream: 's', text: 'two', delayMs: 1 });
+      const data = Buffer.from('3');
+      void send({ topic: 'steps', stream: 's', data });
+      data.fill('x');
+    });
+    await expect.poll(() => got).toEqual(['steps k>0 s 1 1', 'steps k>1 s 2 two', 'steps k>2 s 3 3']);
+  });
+
+  test('delays, also by the low-level `deliverAtMs`, and two consumers do not replace each other’s message', async () => {
+    const ptk = await connectedAnew();
+    const dueAtMs = Date.now() + hourMs;
+    const remind: TransactionHandler = (_, { send }) => send({ topic: 'calls', json: {}, deliverAtMs: dueAtMs });
+    await ptk.subscribe('second', remind, { topic: 'orders', transaction: true });
+    await handleOne(ptk, remind);
+    await expect.poll(() => delayed(ptk)).toMatchObject([{ dueAtMs }, { dueAtMs }]);
+  });
+
+  test('continues a stream that began without sequence numbers, to any topic', async () => {
+    const ptk = await connectedAnew();
+    const got = await listen(ptk, 'steps', 'mails');
+    const outbox = createOutbox({ streams: firestoreStreamStore(ptk.firestore, system.clock), system });
+    await ptk.firestore.runTransaction((transaction) => outbox.add(transaction, { topic: 'steps', stream: 's', key: 'old', data: 'old' }));
+    await handleOne(ptk, async (_, { send }) => {
+      await send({ topic: 'steps', stream: 's', text: 'new' });
+      await send({ topic: 'mails', stream: 's', text: 'mail' });
+      await send({ topic: 'mails', stream: 's', text: 'later', delayMs: 1 });
+    });
+    await expect
+      .poll(() => got.toSorted())
+      .toEqual(['mails k>1 - - mail', 'mails k>2 - - later', 'steps k>0 - - new', 'steps old - - old']);
+  });
+
+  test('may use one stream name for several topics', async () => {
+    const ptk = await connectedAnew();
+    const got = await listen(ptk, 'steps', 'mails');
+    await handleOne(ptk, async (_, { send }) => {
+      for (const topic of ['steps', 'steps', 'mails', 'mails']) await send({ topic, stream: 's', text: 'x' });
+    });
+    await expect
+      .poll(() => got.toSorted())
+      .toEqual(['mails k>2 s@mails 1 x', 'mails k>3 s@mails 2 x', 'steps k>0 s 1 x', 'steps k>1 s 2 x']);
+  });
+
+  test('without queues leaves the delay to a delay function, and warns', async () => {
+    const { projectId, pubsub, firestore } = await connectedAnew();
+    const warn = vi.fn();
+    // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
+    const ptk = await openToolkit({ projectId, pubsub, firestore, create: true, relay: false, log: { ...silentLog, warn } }, {});
+    onTestFinished(() => ptk.close());
+    await handleOne(ptk, (_, { send }) => send({ topic: 'calls', json: {}, deliverAt: '2100-01-01T00:00:00Z' }));
+    const entries = async () => (await firestore.collection('ptk-outbox').get()).docs.map((entry) => entry.get('key'));
+    await expect.poll(entries).toEqual(['k>0']);
+    expect(warn.mock.calls).toContainEqual([{ consumer: 'orders' }, expect.stringContaining('give connect queues')]);
+    await ptk.close();
+  });
+});
