@@ -1,7 +1,5 @@
 import { configOf } from '../runtime/config.ts';
-import { NoDeadLetterTopic } from '../runtime/dead-letters.ts';
 import { topicName } from '../runtime/settings.ts';
-import { invalid } from '../shared/core/errors.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
 import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
 import { UsageError } from './command-line/failure.ts';
@@ -21,11 +19,7 @@ export async function runFifo(invocation: Invocation<'fifo'>, environment: Envir
   });
   const answer = await withRuntime(config, async ({ streamCommands, redeliver }) =>
     act(await streamCommands(config.settings.CONSUMER, { bring: redeliver })),
-  ).catch((error: unknown) => {
-    throw error instanceof NoDeadLetterTopic
-      ? invalid('its message is parked; DEAD_LETTER_TOPIC or --dead-letter-topic must say where that goes')
-      : error;
-  });
+  );
   if ('kind' in answer && answer.kind === 'refused') {
     print(flags.json ? JSON.stringify({ fifo: { refused: answer.reason } }) : `refused: ${answer.reason}`);
     return 1;

@@ -7,6 +7,8 @@ import type { SentMessage } from '../runtime/send.ts';
 import type { Context } from '../shared/core/delivery.ts';
 import type { Options } from '../shared/core/options.ts';
 import type { Log, Meter, RecordStore, Recurrence } from '../shared/core/ports.ts';
+import type { StoredDeadLetter } from '../shared/dead-letters/commands.ts';
+import type { DeadLetterFilter } from '../shared/dead-letters/filter.ts';
 import type { DedupRecord } from '../shared/dedup/decide.ts';
 import type { InboxContext } from '../shared/dedup/inbox.ts';
 import type { dedupOptions } from '../shared/dedup/options.ts';
@@ -33,8 +35,10 @@ export type ConnectOptions = {
   readonly store?: 'firestore' | 'redis' | 'two-tier' | RecordStore<DedupRecord> | undefined;
   readonly log?: Log | undefined;
   readonly meter?: Meter | undefined;
-  /** Where messages go that can never be handled. Without one they stay on their subscription, and each delivery is an error in the log. */
+  /** A topic that gets a copy of each dead letter. With the keys in Redis alone it is their only place: without it they stay on their subscription. */
   readonly deadLetterTopic?: string | undefined;
+  /** How long a dead letter stays in the store if nobody retries or discards it: 1 to 3650 days, 90 by default. */
+  readonly deadLetterRetentionDays?: number | undefined;
   /** Full names of the queues of Cloud Tasks that hold delayed messages. */
   readonly queues?: readonly string[] | undefined;
   /** Whom the tasks call: an App Engine service (default), or a URL where `release` is mounted, in the name of a service account. */
@@ -133,7 +137,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     /** Those that stand still, of every subscription of this connection. */
     blocked(): Promise<NamedStream[]>;
     status(subscription: string, stream: string): Promise<NamedStream>;
-    /** Skips the next sequence number; its message becomes a dead letter. Refused if the message is parked and there is no dead-letter topic. */
+    /** Skips the next sequence number; its message becomes a dead letter. With Redis alone that needs a dead-letter topic. */
     skip(subscription: string, stream: string, sequence: number, how?: Forced): Promise<CommandOutcome>;
     /** Lets a stream go on with the number at which it stopped. */
     resume(subscription: string, stream: string, how?: Forced): Promise<CommandOutcome>;
@@ -144,6 +148,22 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     ): Promise<CommandOutcome>;
     /** Has the numbers from one on handled again, as a seek of the subscription after this brings them. */
     replay(subscription: string, stream: string, from: number, how?: Forced): Promise<CommandOutcome>;
+  };
+  /**
+   * The messages that could not be handled, of every consumer on this database.
+   * @throws INVALID_SETTINGS for an invalid filter, or with the keys in Redis alone; STORE_UNAVAILABLE, and then the call may be repeated
+   */
+  readonly deadLetters: {
+    /** In no particular order; read page by page. */
+    list(filter?: DeadLetterFilter): AsyncIterable<StoredDeadLetter<Delivered>>;
+    count(filter?: DeadLetterFilter): Promise<number>;
+    /**
+     * Has each message run once more, for its consumer alone, by any process that is subscribed. If it fails, it is a dead letter again.
+     * @returns how many retries were requested; it does not wait for them
+     */
+    retry(idOrFilter: string | DeadLetterFilter): Promise<number>;
+    /** Deletes dead letters for good; `{}` selects all. @returns how many */
+    discard(idOrFilter: string | DeadLetterFilter): Promise<number>;
   };
   /** Answers the tasks that release delayed messages: `app.post('/tasks/release', ptk.release)`. */
   release(request: IncomingMessage & { readonly body?: unknown }, response: ServerResponse): Promise<void>;

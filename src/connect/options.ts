@@ -27,6 +27,7 @@ const connectShape: Shape<ConnectOptions> = {
   log: is.having('a logger with debug, info, warn and error', 'debug', 'info', 'warn', 'error'),
   meter: is.having('a meter with record, such as otelMeter returns', 'record'),
   deadLetterTopic: topic,
+  deadLetterRetentionDays: is.integer(1, 3_650),
   queues: is.listOf(is.matching(queueName, 'a full name, projects/P/locations/L/queues/Q')),
   release: is.object({
     service: is.matching(/^[a-z\d-]{0,63}$/i, 'the name of an App Engine service'),

@@ -11,6 +11,7 @@ import { fullTopicName } from '../shared/core/message.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Delayed, Delays } from '../shared/delay/client.ts';
 import type { ConnectOptions, SubscribeOptions, Toolkit, TransactionHandler } from './api.ts';
+import { deadLetterCallsOf } from './dead-letters.ts';
 import {
   checkedCommand,
   checkedRecurrence,
@@ -61,6 +62,7 @@ export function toolkitOf<Transaction>(
     },
     delays: withOwnCallErrors(delaysOf(runtime)),
     streams: streamsOf(runtime),
+    deadLetters: deadLetterCallsOf(runtime),
     release: runtime.delays.release,
     flush: runtime.flush,
     close: () => (closing ??= runtime.close().then(clients.close)),

@@ -20,6 +20,8 @@ export { type MetricName, metrics } from '../shared/core/metrics.ts';
 export type * from '../shared/core/ports.ts';
 export { createPublisher, type Draft, type Json, stamped, type WithBody } from '../shared/core/publishing.ts';
 export { system } from '../shared/core/time.ts';
+export type { StoredDeadLetter } from '../shared/dead-letters/commands.ts';
+export type { DeadLetterFilter } from '../shared/dead-letters/filter.ts';
 export {
   type DedupRecord,
   /** @deprecated An inner part, kept for programs that import it. */ decideClaim,

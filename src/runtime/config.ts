@@ -18,7 +18,9 @@ export type Preset = {
   readonly hasTimers: boolean;
   /** Whether it needs no setup on an emulator: it creates topics, subscriptions and a queue, and releases delayed messages itself. */
   readonly setsUpEmulator: boolean;
-  /** What happens to a dead letter without a topic: it is logged and acked, or stays where it is. */
+  /** Whether dead letters are records in the store. A pushed function has no process that could run their retries. */
+  readonly recordsDeadLetters: boolean;
+  /** What happens to a dead letter without a record and a topic: it is logged and acked, or stays where it is. */
   readonly withoutDeadLetterTopic: 'drop' | 'keep';
   /** Where messages wait that arrive faster than their stream runs. */
   readonly bursts: 'park' | 'wait';
@@ -40,6 +42,7 @@ export const presets = {
     checksStores: true,
     hasTimers: false,
     setsUpEmulator: false,
+    recordsDeadLetters: false,
     withoutDeadLetterTopic: 'drop',
     bursts: 'park',
     allowsAnyTarget: false,
@@ -54,6 +57,7 @@ export const presets = {
     checksStores: false,
     hasTimers: true,
     setsUpEmulator: true,
+    recordsDeadLetters: true,
     withoutDeadLetterTopic: 'keep',
     bursts: 'wait',
     allowsAnyTarget: true,
@@ -76,13 +80,17 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
   dedup: { preset: presets.function, variables: dedup },
   fifo: { preset: presets.function, variables: [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))] },
   delay: { preset: presets.function, variables: [...deployable, ...tasks, 'SUBSCRIPTION', 'TARGET_TOPICS', 'DELAY_LEDGER', 'DELAY_MODE'] },
-  appengine: { preset: presets.function, variables: [...deployable, ...keys, ...tasks, 'DRAINING_QUEUES'] },
+  // It also releases what `connect` has delayed, and any process can retry such a dead letter.
+  appengine: {
+    preset: { ...presets.function, recordsDeadLetters: true },
+    variables: [...deployable, ...keys, ...tasks, 'DRAINING_QUEUES'],
+  },
   relay: { preset: presets.function, variables: command },
-  redrive: { preset: presets.function, variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY'] },
+  redrive: { preset: { ...presets.function, recordsDeadLetters: true }, variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY'] },
   delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
   // An operator's skip must not lose the message.
   fifoCommand: {
-    preset: { ...presets.function, withoutDeadLetterTopic: 'keep' },
+    preset: { ...presets.function, recordsDeadLetters: true },
     variables: [...command, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
   },
   // It reports a store that does not answer, and goes on.
@@ -105,6 +113,7 @@ export type Overrides = {
   readonly store?: string | RecordStore<DedupRecord> | undefined;
   readonly redis?: unknown;
   readonly deadLetterTopic?: string | undefined;
+  readonly deadLetterRetentionDays?: number | undefined;
   readonly queues?: readonly string[] | undefined;
   readonly release?: ReleaseTarget | undefined;
   readonly create?: boolean | undefined;
@@ -127,6 +136,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const full = (topic: string) => fullTopicName(topic, projectId);
   const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
   const release: ReleaseTarget = RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };
+  const keyStore = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
   return {
     preset,
     settings,
@@ -137,10 +147,15 @@ export function configOf(program: Program, environment: Environment, overrides: 
     /** The variables of numeric options, for `readOptions`. */
     tuning: { ...preset.defaults, ...(preset.ownsEnvironment && environment) } as Environment,
     /** Where dedup records are kept. */
-    keyStore: overrides.store ?? (overrides.redis ? 'redis' : settings.STORE),
+    keyStore,
     /** A program that brings another place for its keys may have no database. */
     hasDatabase: !overrides.redis && typeof overrides.store !== 'object',
     deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
+    deadLetters: {
+      /** A program that keeps its keys elsewhere may have no database. */
+      records: preset.recordsDeadLetters && (keyStore === 'firestore' || keyStore === 'two-tier'),
+      keepMs: (overrides.deadLetterRetentionDays ?? 90) * 86_400_000,
+    },
     mayCreate: overrides.create ?? isLocal,
     /** Whether this process finishes, in the background, what transactions and other processes left. */
     relays: preset.hasTimers && overrides.relay !== false,

@@ -1,6 +1,5 @@
 import { type Handler, type VerdictHandler, verdictOf, verdictOfError } from '../shared/core/delivery.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
-import type { DeadLetters } from '../shared/core/ports.ts';
 import { createDedup, type DedupParts, type KeyRules } from '../shared/dedup/dedup.ts';
 import { createInbox } from '../shared/dedup/inbox.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
@@ -10,9 +9,11 @@ import { createInboxFifo } from '../shared/fifo/inbox-fifo.ts';
 import { type FifoParts, fifoOptions, type Gaps } from '../shared/fifo/options.ts';
 import { createOutbox } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
-import { deadLettersOf } from './dead-letters.ts';
+import { type DeadLetterRoute, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
 
-export type FifoConfig = Partial<Pick<FifoParts, 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'options'> & Pick<Gaps, 'onMissing'>>;
+export type FifoConfig = Partial<
+  Pick<FifoParts, 'isExpiring' | 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'options'> & Pick<Gaps, 'onMissing'>
+>;
 
 /** The options of `subscribe` and the variables of a function both become this. */
 export type ConsumerConfig = {
@@ -38,7 +39,7 @@ export async function createConsumer<Transaction>(
   context: Context<Transaction>,
   { name, mode, keys, lease, fifo, dedup }: ConsumerConfig,
   sink: Sink,
-  deadLetters: DeadLetters = deadLettersOf(context),
+  deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name }),
 ): Promise<Consumer> {
   const { config, publisher, system, log, meter } = context;
   const layer = { consumer: name, system, log, meter };
@@ -54,7 +55,8 @@ export async function createConsumer<Transaction>(
   const fifoParts: FifoParts = {
     ...layer,
     ...rules,
-    deadLetters,
+    deadLetters: loggingDeadLetters(deadLetters, log),
+    ...(deadLetters.refuses && { onPoison: 'block', blocksOnDeadLetter: true }),
     store: cursors,
     gaps: { ledger: streams, publisher, ...(onMissing && { onMissing }) },
     // Whoever limits how many messages may wait has the others parked.

@@ -1,8 +1,16 @@
-import { ToolkitError } from '../shared/core/errors.ts';
-import type { DeadLetters } from '../shared/core/ports.ts';
+import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import { lazy } from '../shared/core/lazy.ts';
+import { traceIdOf } from '../shared/core/message.ts';
+import { readOptions, storeTimeout } from '../shared/core/options.ts';
+import type { DeadLetters, Log } from '../shared/core/ports.ts';
+import { timed } from '../shared/core/time.ts';
+import type { DeadLetterParts } from '../shared/dead-letters/parts.ts';
+import { recordDeadLetter } from '../shared/dead-letters/record.ts';
+import { timedPayloads } from '../shared/delay/payloads.ts';
 import { grpcCode } from '../shared/google/grpc.ts';
 import { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 import type { Context } from './context.ts';
+import { shortName } from './resources.ts';
 
 /** The topic, and its subscription, that a runtime creates if it may and no other topic is known. */
 export const defaultDeadLetterTopic = 'dead-letters';
@@ -18,33 +26,86 @@ export class NoDeadLetterTopic extends ToolkitError {
 
 export type DeadLetterRoute = DeadLetters & {
   /** The topic, unless it is created with the first dead letter or there is none. */
-  readonly topic?: string;
+  readonly topic?: string | undefined;
   /** Every dead letter is refused, so its message stays where it is: on its subscription, parked, or in its task. */
   readonly refuses?: true;
 };
 
+export type DeadLetterSource = {
+  /** Absent for the release of delayed messages. */
+  readonly consumer?: string;
+  /** The topic of the subscription's dead-letter policy. */
+  readonly policyTopic?: string | undefined;
+};
+
+export type DeadLetterContext = Pick<Context, 'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'records'> & {
+  store(): Promise<Pick<Awaited<ReturnType<Context['store']>>, 'deadLetters' | 'payloads' | 'cursors'>>;
+};
+
 /**
- * Decides where dead letters go: to the configured topic, else to the topic of the subscription's dead-letter policy, else to a topic that is
- * created with the first dead letter. Without any of these the preset says whether the message is dropped or kept.
+ * Decides where dead letters go. First into the store, if this runtime records them. Then to the configured topic, else to the topic of the
+ * subscription's dead-letter policy, else to a topic that is created with the first dead letter. Without a store and a topic, the preset says whether the
+ * message is dropped or kept.
  */
-export function deadLettersOf(
-  { config, publisher, resources, log }: Pick<Context, 'config' | 'publisher' | 'resources' | 'log'>,
-  policyTopic?: string,
-): DeadLetterRoute {
+export function deadLettersOf(context: DeadLetterContext, { consumer = '', policyTopic }: DeadLetterSource = {}): DeadLetterRoute {
+  const { config, publisher, log, meter } = context;
+  const { records, keepMs } = config.deadLetters;
   const topic = config.deadLetterTopic ?? policyTopic;
-  if (topic !== undefined) return { ...deadLetterTopic(publisher, topic), topic };
-  if (config.mayCreate)
+  const target = topic ?? (config.mayCreate ? defaultDeadLetterTopic : undefined);
+  if (target === undefined && !records && config.preset.withoutDeadLetterTopic !== 'drop')
     return {
-      async publish(message, verdict) {
-        await resources.subscription(defaultDeadLetterTopic, defaultDeadLetterTopic);
-        await deadLetterTopic(publisher, defaultDeadLetterTopic).publish(message, verdict);
+      refuses: true,
+      async publish(_, { reason, detail }) {
+        throw new NoDeadLetterTopic(`the message can never be handled (${reason}: ${detail}), and ${noTopic}`);
       },
     };
-  if (config.preset.withoutDeadLetterTopic === 'drop') return rejectedDeadLetters(log);
+  const onward = target !== undefined ? deadLetterTopic(publisher, target) : records ? undefined : rejectedDeadLetters(log);
+  // Whoever wrote a policy has made its topic and subscriptions.
+  const toCreate = config.mayCreate && (target === config.deadLetterTopic || topic === undefined) ? target : undefined;
+  const create = lazy(async () => toCreate !== undefined && createWithSubscription(context, toCreate));
   return {
-    refuses: true,
-    async publish(_, { reason, detail }) {
-      throw new NoDeadLetterTopic(`the message can never be handled (${reason}: ${detail}), and ${noTopic}`);
+    topic,
+    async publish(message, verdict) {
+      const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
+      const owner = { consumer, subscription: consumer === '' ? '' : shortName(message.subscription) };
+      if (records && (await recordDeadLetter(await deadLetterPartsOf(context), owner, message, verdict, keepMs))) count();
+      await create();
+      await onward?.publish(message, verdict);
+      if (!records) count();
     },
   };
 }
+
+/** A topic without a subscription drops what is published to it. */
+async function createWithSubscription({ resources, log }: Pick<Context, 'resources' | 'log'>, topic: string): Promise<void> {
+  await resources.topic(topic);
+  try {
+    await resources.subscription(shortName(topic), topic);
+  } catch (error) {
+    // The name is taken, or this account may not create it: the topic may well have another subscription.
+    const { code, cause } = error as { readonly code?: unknown; readonly cause?: { readonly code?: unknown } };
+    if (code !== 'INVALID_SETTINGS' && cause?.code !== grpcCode.permissionDenied) throw error;
+    log.warn({ topic, reason: textOf(error) }, 'no subscription was created for this topic: create one, or it drops what it gets');
+  }
+}
+
+const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
+
+/** Opens the store. */
+export async function deadLetterPartsOf({ config, store, records, system, log, meter }: DeadLetterContext): Promise<DeadLetterParts> {
+  const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  const { deadLetters, payloads, cursors } = await store();
+  return {
+    store: timed(deadLetters, system.clock, storeTimeoutMs),
+    payloads: timedPayloads(payloads, system, storeTimeoutMs),
+    ...{ records: await records(), cursors, system, storeTimeoutMs, log, meter },
+  };
+}
+
+/** Transports log the dead letters that they are given; this logs those of streams and commands in the same way. */
+export const loggingDeadLetters = (deadLetters: DeadLetters, log: Log): DeadLetters => ({
+  async publish(message, verdict) {
+    await deadLetters.publish(message, verdict);
+    log.warn({ messageId: message.messageId, traceId: traceIdOf(message), reason: verdict.reason, detail: verdict.detail }, 'dead letter');
+  },
+});

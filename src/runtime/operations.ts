@@ -2,6 +2,7 @@ import { textOf } from '../shared/core/errors.ts';
 import { documentId, hash, type KeyOf, keyOrIdOf, type Message } from '../shared/core/message.ts';
 import { forwarded } from '../shared/core/onward.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
+import { findStoredCopy } from '../shared/dead-letters/redriven.ts';
 import { consumerScope } from '../shared/dedup/run.ts';
 import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../shared/fifo/commands.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../shared/redrive/parse.ts';
@@ -9,7 +10,7 @@ import { type RedriveCounts, type RedriveParts, redrive } from '../shared/redriv
 import type { Selection } from '../shared/redrive/scan.ts';
 import { createSendNext, type SendNext } from '../shared/redrive/send-next.ts';
 import type { Context } from './context.ts';
-import { deadLettersOf } from './dead-letters.ts';
+import { deadLetterPartsOf, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
 
 export type RedriveRequest = Selection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'report'> & {
@@ -24,11 +25,11 @@ export function createOperations<Transaction>(context: Context<Transaction>) {
   const { broker, publisher, resources, system, log } = context;
 
   /** A skipped message goes where the subscription's other dead letters go. The CLI and the console know a consumer, and no subscription. */
-  const deadLettersFor = (subscription: string | undefined): DeadLetters => ({
+  const deadLettersFor = (consumer: string, subscription: string | undefined): DeadLetters => ({
     async publish(message, verdict) {
       const isPolicyNeeded = subscription !== undefined && deadLettersOf(context).topic === undefined;
       const policyTopic = isPolicyNeeded ? await resources.deadLetterPolicyTopic(subscription) : undefined;
-      await deadLettersOf(context, policyTopic).publish(message, verdict);
+      await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
     },
   });
 
@@ -40,7 +41,7 @@ export function createOperations<Transaction>(context: Context<Transaction>) {
         store: (await context.store()).cursors,
         system,
         log,
-        deadLetters: deadLettersFor(subscription),
+        deadLetters: loggingDeadLetters(deadLettersFor(consumer, subscription), log),
         ...more,
       }),
 
@@ -59,6 +60,7 @@ export function createOperations<Transaction>(context: Context<Transaction>) {
       return redrive({
         ...{ ...request, publisher, system, store: await context.records() },
         recordOf: consumer === '' ? undefined : recordIdsOf(consumer, keyOf),
+        findStored: context.config.deadLetters.records ? async (info) => findStoredCopy(await deadLetterPartsOf(context), info) : undefined,
         openPayloads: async () => (await database()).payloads,
         async sendNext(next) {
           const store = await database().catch(textOf);

@@ -3,6 +3,7 @@ import { createBackground } from './background.ts';
 import type { Config } from './config.ts';
 import { type ConsumerConfig, createConsumer, type Sink } from './consumer.ts';
 import { createContext } from './context.ts';
+import { deadLetterCommandsOf } from './dead-letter-commands.ts';
 import { createDelayParts } from './delays.ts';
 import { createHandlers } from './handler.ts';
 import { createOperations } from './operations.ts';
@@ -60,6 +61,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     streamCommands,
     redeliver,
     redrive,
+    deadLetterCommands: deadLetterCommandsOf(context, subscriptions),
     delays,
     whileOpen,
     subscriptions: subscriptions as ReadonlySet<RunningSubscription>,

@@ -11,7 +11,7 @@ import { readingOfSettings } from '../shared/keys/keys.ts';
 import { createPush } from '../shared/transports/push.ts';
 import { checkedFifoSubscription, checkedSubscription } from '../shared/transports/subscription.ts';
 import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consumer.ts';
-import { deadLettersOf } from './dead-letters.ts';
+import { type DeadLetterContext, deadLettersOf } from './dead-letters.ts';
 import type { Runtime } from './runtime.ts';
 import { doubtAbout } from './settings.ts';
 
@@ -106,7 +106,7 @@ async function checkedConsumer<Transaction>(runtime: Runtime<Transaction>, { rec
   return { name, mode: mode === 'inbox' || mode === 'off' ? mode : 'lease', dedup, keys, lease };
 }
 
-type Shared = Pick<Runtime, 'config' | 'broker' | 'publisher' | 'resources' | 'system' | 'log' | 'isReady'>;
+type Shared = DeadLetterContext & Pick<Runtime, 'broker' | 'isReady'>;
 
 const sinkTopicOf = ({ config }: Shared): string | undefined => /^topic:(.+)$/s.exec(config.settings.SINK)?.[1];
 
@@ -118,7 +118,7 @@ function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared)
 
 function pushService(runtime: Shared, handle: Consumer): PushService {
   const { system, log, isReady } = runtime;
-  const deadLetters = deadLettersOf(runtime);
+  const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   return { push: createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name }), isReady };
 }

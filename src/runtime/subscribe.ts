@@ -1,13 +1,16 @@
 import { nack, type VerdictHandler } from '../shared/core/delivery.ts';
 import { invalid } from '../shared/core/errors.ts';
-import type { Options } from '../shared/core/options.ts';
+import type { Message } from '../shared/core/message.ts';
+import { type Options, readOptions } from '../shared/core/options.ts';
+import { asPublished, startRetries } from '../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
-import { type pullOptions, startPull } from '../shared/transports/pull.ts';
+import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
 import { type Consumer, type ConsumerConfig, createConsumer, type Sink } from './consumer.ts';
 import type { Context } from './context.ts';
-import { deadLettersOf, noTopic } from './dead-letters.ts';
-import type { KnownSubscription } from './resources.ts';
+import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
+import { type KnownSubscription, shortName } from './resources.ts';
+import { expiryOf, guardingRetention } from './retention.ts';
 
 export type SubscriptionConfig = {
   readonly name: string;
@@ -17,7 +20,13 @@ export type SubscriptionConfig = {
   readonly pull: Partial<Options<typeof pullOptions>>;
 };
 
-export type RunningSubscription = Pick<Consumer, 'sweep'> & { readonly name: string; readonly consumer: string; close(): Promise<void> };
+export type RunningSubscription = Pick<Consumer, 'sweep'> & {
+  readonly name: string;
+  readonly consumer: string;
+  /** Starts the retry of one of its dead letters. */
+  offerRetry(id: string): void;
+  close(): Promise<void>;
+};
 
 /**
  * Checks a subscription, and pulls its messages into a consumer.
@@ -32,17 +41,35 @@ export async function subscribe<Transaction>(
 ): Promise<RunningSubscription> {
   const { broker, resources, log, meter } = context;
   const known = await resources.subscription(name, topic);
-  const deadLetters = deadLettersOf(context, known?.deadLetterTopic);
+  const deadLetters = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic });
   if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
   if (known) checkFits(context, name, known.facts, dedup);
-  const layers = await createConsumer(context, { ...consumer, dedup }, sink, deadLetters);
+  const isExpiring = expiryOf(known?.facts, context.system.clock);
+  const fifo = consumer.fifo && { ...consumer.fifo, isExpiring: (message: Message) => isExpiring(message, true) };
+  const layers = await createConsumer(
+    context,
+    { ...consumer, dedup, fifo },
+    (message, given) => sink(asPublished(message), given),
+    deadLetters,
+  );
+  const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
+  const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
   await startBackground();
   const sweeping = layers.sweep && { sweep: layers.sweep };
-  const handle = deadLetters.refuses ? Object.assign(keepingDeadLetters(context, layers), sweeping) : layers;
+  const guarded = guardingRetention(isExpiring, layers);
+  const handle = Object.assign(deadLetters.refuses ? keepingDeadLetters(context, guarded) : guarded, sweeping);
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
-  const pull = startPull({ ...(await broker.pull(name)), handle, deadLetters, log, meter, options });
-  return { name, consumer: consumer.name, ...sweeping, close: () => pull.close() };
+  const pull = startSharedPull({ ...(await broker.pull(name)), handle, deadLetters, log, meter, options });
+  const owner = { consumer: consumer.name, subscription: shortName(name) };
+  const retries = retryParts && startRetries({ ...retryParts, owner, handle: layers, places: pull.places, leaseMs, maxRunMs });
+  return {
+    name,
+    consumer: consumer.name,
+    ...sweeping,
+    offerRetry: (id) => retries?.offer(id),
+    close: async () => void (await Promise.all([retries?.stop(), pull.close()])),
+  };
 }
 
 const defaults = { leaseMs: dedupOptions.leaseMs.default, ttlSeconds: dedupOptions.ttlSeconds.default };

@@ -8,6 +8,7 @@ import { openToolkit } from '../../src/connect/open.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import type { Environment } from '../../src/shared/core/options.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
+import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
@@ -158,14 +159,18 @@ describe('a delayed message', () => {
     expect(waitingKeys('dead-letters')).toHaveLength(1);
   });
 
-  test('that can never be published keeps its task where there is no dead-letter topic', async () => {
+  test('that can never be published keeps its task where there is no place for dead letters', async () => {
     const creating = await connectedAnew();
     await creating.subscribe('calls', recorder().handle);
     await creating.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
     await creating.firestore.recursiveDelete(creating.firestore.collection('ptk-delays'));
     await creating.close();
     const warnings: object[] = [];
-    const strict = await connected({ create: false, log: { ...silentLog, warn: (fields) => void warnings.push(fields) } });
+    const strict = await connected({
+      create: false,
+      store: memoryRecordStore(time),
+      log: { ...silentLog, warn: (fields) => void warnings.push(fields) },
+    });
     await strict.subscribe('calls', recorder().handle);
     await time.advance(1_000);
     await expect

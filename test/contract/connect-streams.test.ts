@@ -77,15 +77,12 @@ describe('a message that is skipped', () => {
     expect(waitingKeys('dead-letters')).toEqual(['payment']);
   });
 
-  test('stays parked where there is no dead-letter topic: the skip is refused, and names the fix', async () => {
+  test('by another process is stored where there is no dead-letter topic', async () => {
     const ptk = await connectedAnew();
     await block(ptk);
     const strict = await connected({ create: false });
-    expect(await strict.streams.skip('billing', 's', 1)).toEqual({
-      kind: 'refused',
-      reason: expect.stringContaining('give connect deadLetterTopic'),
-    });
-    expect(await ptk.streams.status('billing', 's')).toMatchObject({ state: 'blocked', last: 0, parked: 1 });
+    expect(await strict.streams.skip('billing', 's', 1)).toMatchObject({ kind: 'done', status: { last: 1, parked: 0 } });
+    expect(await strict.deadLetters.count({ consumer: 'billing', key: 'payment', reason: 'skipped' })).toBe(1);
   });
 
   test('needs no dead-letter topic if it has not arrived', async () => {

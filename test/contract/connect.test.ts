@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
+import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const { emulator, backlog, connected, connectedAnew } = connections();
@@ -86,7 +87,7 @@ describe('connect', () => {
   test('a message that can never be handled stays where nobody keeps dead letters', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'billing');
-    const strict = await connected({ create: false });
+    const strict = await connected({ create: false, store: memoryRecordStore({ nowMs: () => emulator().time.nowMs() }) });
     const tries = vi.fn((message) => message.json());
     await strict.subscribe('billing', tries);
     await ptk.publish('billing', { key: 'k', text: 'no JSON' });

@@ -4,6 +4,7 @@ import { ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
 import { planNumbers, type RelayLease } from '../../src/shared/outbox/decide.ts';
 import type { Store } from '../../src/shared/store/store.ts';
 import { type ContractHooks, downTests, type OpenStore } from '../../src/testing/contracts/contract.ts';
+import { deadLetterStoreContract } from '../../src/testing/contracts/dead-letter-store.ts';
 import { delayLedgerContract } from '../../src/testing/contracts/delay-ledger.ts';
 import { delayTransactionsContract } from '../../src/testing/contracts/delay-transactions.ts';
 import { fifoStoreContract } from '../../src/testing/contracts/fifo-store.ts';
@@ -53,6 +54,7 @@ export function storeContract<Transaction>(hooks: ContractHooks, open: OpenStore
     delayTransactions: store.delayTransactions,
     transaction: (work) => store.transaction(work),
   }));
+  port('deadLetters', deadLetterStoreContract, (store) => store.deadLetters);
   port('payloads', payloadStoreContract, (store) => store.payloads);
   port('lateness', latenessStoreContract, (store) => store.lateness);
   storeMembersContract(hooks, open);

@@ -73,7 +73,6 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
     1,
     'refused: number 2 of stream orders/17 is not the next one, which is 1',
   ]);
-  expect(await told('skip', 'orders/17', '--number', '1')).toEqual([1, expect.stringContaining('DEAD_LETTER_TOPIC')]);
   const [skipped, after] = await told('skip', 'orders/17', '--number', '1', '--dead-letter-topic', 'dead', '--json');
   expect([skipped, JSON.parse(after)]).toMatchObject([0, { fifo: { streams: [{ state: 'idle', last: 1, skipped: 1, parked: 2 }] } }]);
   const [letter] = await letters.count(1);

@@ -1,5 +1,11 @@
-/** `key`: the dedup key, where one was made. */
-export type DeadLetter = { readonly kind: 'deadLetter'; readonly reason: DeadLetterReason; readonly detail: string; readonly key?: string };
+/** `key`: the dedup key, where one was made. `attempts`: how often it was tried, where no dedup record or cursor counts that. */
+export type DeadLetter = {
+  readonly kind: 'deadLetter';
+  readonly reason: DeadLetterReason;
+  readonly detail: string;
+  readonly key?: string;
+  readonly attempts?: number;
+};
 
 export type DeadLetterReason =
   | 'malformed'

@@ -78,6 +78,10 @@ export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
 export const deadLetter = (reason: DeadLetterReason, detail: string, key?: string): Verdict =>
   branded({ kind: 'deadLetter', reason, detail, ...(key !== undefined && { key }) });
 
+/** A dead letter whose last run ended with this failure. */
+export const failedDeadLetter = (reason: DeadLetterReason, detail: string, failure: Failure | undefined): DeadLetter =>
+  branded({ kind: 'deadLetter', reason, detail }, failure) as DeadLetter;
+
 /** A handler may return a verdict of its own; whatever else it returns means that it is done. */
 export function verdictOf(returned: unknown): Verdict {
   return typeof returned === 'object' && returned !== null && brand in returned ? (returned as unknown as Verdict) : ack('processed');
@@ -112,7 +116,7 @@ const nackReasons: Readonly<Partial<Record<ErrorCode, NackReason>>> = {
 export function verdictOfError(error: unknown): Verdict {
   const code = isHandlerFailure(error) ? undefined : errorCodeOf(error);
   const reason = code && deadLetterReasons[code];
-  if (reason) return deadLetter(reason, textOf(error));
+  if (reason) return failedDeadLetter(reason, textOf(error), keptFailureOf(error));
   const known = code && nackReasons[code];
   return known ? nack(known) : branded({ kind: 'nack', reason: 'failed' }, keptFailureOf(error));
 }

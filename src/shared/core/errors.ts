@@ -78,7 +78,13 @@ const quotedJson = /(?:\.{3})?".*(?= is not valid JSON$)/s;
 export const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error)).replace(quotedJson, '…');
 
 /** What is kept of the error of a run, never its text, which may quote a payload: class, code, and as `src/bill.ts:17` the user's line. Each may be empty. */
-export type Failure = { readonly name: string; readonly code: string; readonly place: string };
+export type Failure = {
+  readonly name: string;
+  readonly code: string;
+  readonly place: string;
+  /** The codes of its causes, outermost first; absent if none has one. */
+  readonly causes?: readonly string[];
+};
 
 /** A name or a code is one word; what is not may be data. */
 const wordOf = (value: unknown = ''): string => (typeof value !== 'object' && /^[\w.-]{1,64}$/.test(String(value)) ? String(value) : '');
@@ -90,7 +96,14 @@ export function keptFailureOf(error: unknown): Failure {
   const { name, code, message, stack } = Object(error);
   // The text stands in front of the calls, and may look like one.
   const calls = String(stack).split(`${message}\n`).slice(1).join('\n');
-  return { name: wordOf(name), code: wordOf(code), place: ownCall.exec(calls)?.[1] ?? '' };
+  const causes = causeCodesOf(error);
+  return { name: wordOf(name), code: wordOf(code), place: ownCall.exec(calls)?.[1] ?? '', ...(causes.length > 0 && { causes }) };
+}
+
+function causeCodesOf(error: unknown): string[] {
+  const codes: string[] = [];
+  for (let { cause } = Object(error); cause && codes.length < mostCauses; cause = cause.cause) codes.push(wordOf(cause.code));
+  return codes.filter((code) => code !== '');
 }
 
 /** Causes that are told of one error. */

@@ -37,6 +37,7 @@ export const metrics = {
   'ptk.fifo.gaps': { kind: 'counter', about: 'how often a sweep found a stream waiting for a missing number' },
   'ptk.fifo.stuck': { kind: 'counter', about: 'how often a sweep found a stream whose next number is tried for too long' },
   'ptk.fifo.skipped': { kind: 'counter', about: 'gaps that a sweep passed over, whose numbers no publisher had written down' },
+  'ptk.dead_letters': { kind: 'counter', about: 'messages that became dead letters, by `reason`; `consumer` is empty for the release' },
   'ptk.delay.lateness': {
     kind: 'histogram',
     unit: 'ms',

@@ -95,7 +95,7 @@ async function exhausted(parts: ReleaseParts, task: ReadTask, reason: string, is
   // No dispatch may come after this one: a payload that cannot be read now stays where it is, and the letter holds its reference.
   const letter = letterOf(task, await readAgain(parts, task).catch(() => undefined));
   const detail = `${task.attempt} dispatches failed, the last one: ${reason}`;
-  await parts.deadLetters.publish(letter, { kind: 'deadLetter', reason: 'attempts', detail });
+  await parts.deadLetters.publish(letter, { kind: 'deadLetter', reason: 'attempts', detail, attempts: task.attempt });
   // Another dispatch that is at it may still publish the message, under its number.
   if (!isBusy)
     await giveNumberBack(parts, task.body?.target ?? parts.finalTopic, letter, 'attempts').catch((failure: unknown) =>

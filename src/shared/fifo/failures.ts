@@ -1,4 +1,4 @@
-import { ack, type DeadLetter, failureBehind, nack, type Verdict } from '../core/delivery.ts';
+import { ack, type DeadLetter, failedDeadLetter, failureBehind, nack, type Verdict } from '../core/delivery.ts';
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { keyOrIdOf } from '../core/message.ts';
 import { forwarded } from '../core/onward.ts';
@@ -22,7 +22,7 @@ export type Stops = {
 };
 
 /** What becomes of a number that its handler did not do, or that is not to be run any more. Only failures use up its attempts, and no wait does. */
-export function createFailures({ clock, telemetry, deadLetters, maxAttempts, onPoison }: FifoLayer) {
+export function createFailures({ clock, telemetry, deadLetters, blocksOnDeadLetter, isExpiring, maxAttempts, onPoison }: FifoLayer) {
   const { log, count } = telemetry;
 
   const stops = (verdict: Verdict, change: (cursor: Cursor) => Cursor, parks = false): Stops => ({ kind: 'stops', verdict, change, parks });
@@ -55,7 +55,11 @@ export function createFailures({ clock, telemetry, deadLetters, maxAttempts, onP
   const usedUp = (item: Item, head: HeadState, failure?: Failure): Promise<Passes | Stops> | Stops => {
     const { stream, epoch, seq } = item.place;
     if (onPoison === 'deadLetter')
-      return bury(item, head, { kind: 'deadLetter', reason: 'attempts', detail: `${maxAttempts} runs of number ${seq} failed` });
+      return bury(
+        item,
+        head,
+        failedDeadLetter('attempts', `${failure ? head.attempts + 1 : maxAttempts} runs of number ${seq} failed`, failure),
+      );
     const why = { sinceMs: clock.nowMs(), ...(failure && { failure }) };
     count('ptk.fifo.blocked', { reason: 'attempts' });
     const fields = { stream, epoch, seq, messageId: item.message.messageId, attempts: maxAttempts };
@@ -79,8 +83,10 @@ export function createFailures({ clock, telemetry, deadLetters, maxAttempts, onP
     },
     /** @param verdict of the handler, which is no ack */
     afterRun(item: Item, head: HeadState, verdict: Exclude<Verdict, { kind: 'ack' }>): Promise<Passes | Stops> | Stops {
-      if (verdict.kind === 'deadLetter') return bury(item, head, verdict);
+      if (verdict.kind === 'deadLetter') return blocksOnDeadLetter ? usedUp(item, head) : bury(item, head, verdict);
       if (verdict.reason !== 'failed') return stops(verdict, released);
+      // A parked message no longer depends on its subscription.
+      if (item.delivery && isExpiring?.(item.message)) return usedUp(item, head, failureBehind(verdict));
       return isUsedUp(head.attempts + 1, maxAttempts) ? usedUp(item, head, failureBehind(verdict)) : stops(verdict, failed);
     },
   };

@@ -1,4 +1,5 @@
 import type { LayerParts, Telemetry } from '../core/delivery.ts';
+import type { Message } from '../core/message.ts';
 import { type Options, type OptionTable, storeTimeout } from '../core/options.ts';
 import type { Clock, DeadLetters, Publisher } from '../core/ports.ts';
 import type { Entry } from '../outbox/decide.ts';
@@ -73,6 +74,10 @@ export type FifoParts = LayerParts & {
   readonly store: FifoStore;
   /** Where a message of a stream goes that can never be handled; its number then counts as done. */
   readonly deadLetters: DeadLetters;
+  /** For a consumer that has no place for dead letters: such a message is treated as if it had used up its attempts. */
+  readonly blocksOnDeadLetter?: boolean;
+  /** Whether the subscription may delete a failed message before its next delivery; that failure then uses up its attempts. */
+  readonly isExpiring?: (message: Message) => boolean;
   /** An early message that no longer waits in this process, or came while its stream was held: stored and acked until its turn (default), or given back. */
   readonly early?: 'park' | 'nack';
   /**
@@ -108,7 +113,7 @@ export type Lane = { readonly publisher: Publisher; readonly topic: string };
 
 /** The parts of one layer, as its files share them: every option has its value, and every call of the store an end. */
 export type FifoLayer = Options<typeof fifoOptions> &
-  Pick<FifoParts, 'consumer' | 'store' | 'system' | 'log' | 'deadLetters' | 'onNewEpoch' | 'gaps'> &
+  Pick<FifoParts, 'consumer' | 'store' | 'system' | 'log' | 'deadLetters' | 'blocksOnDeadLetter' | 'isExpiring' | 'onNewEpoch' | 'gaps'> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;

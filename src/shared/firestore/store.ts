@@ -3,6 +3,7 @@ import { errorCodeOf } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
 import { codeOf } from '../google/grpc.ts';
 import type { Store } from '../store/store.ts';
+import { firestoreDeadLetterStore } from './dead-letters.ts';
 import { firestoreDelayLedger, firestoreLatenessStore } from './delays.ts';
 import { duplicatesInFirestore } from './duplicates.ts';
 import { firestoreFifoStore } from './fifo.ts';
@@ -31,6 +32,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
     delays: firestoreDelayLedger(db, clock, prefix),
     delayTransactions: firestoreDelayTransactions(db, clock, prefix),
+    deadLetters: firestoreDeadLetterStore(db, clock, prefix),
     payloads: firestorePayloadStore(db, clock, prefix),
     lateness: firestoreLatenessStore(db, prefix),
     inspect: firestoreInspection(db, clock, prefix),

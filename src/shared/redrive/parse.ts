@@ -56,7 +56,7 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
     key: knownId === noId ? `${source}/${originId}` : keyOfDeadLetter(deadLetter, source, originId),
     originId,
     firstPublishedMs: parseTime(attributes[attribute.originTime]) ?? parseTime(attributes[policy.publishTime]) ?? deadLetter.publishTimeMs,
-    sequenceRef: validSequenceRefOf(deadLetter),
+    sequenceRef: validSequenceRefOf(deadLetter.message),
     isSequenceConsumed: consumesSequence(reason),
     attempts: parseCount(attributes[deadAttempts] ?? attributes[policy.attempts]),
     evidence,
@@ -70,7 +70,7 @@ export const asDelivered = ({ message }: DeadLetterMessage, subscription: string
   return { data, attributes, orderingKey, messageId, subscription, publishTimeMs: undefined, deliveryAttempt: undefined };
 };
 
-function validSequenceRefOf({ message }: DeadLetterMessage): SequenceRef | undefined {
+export function validSequenceRefOf(message: Pick<Message, 'attributes'>): SequenceRef | undefined {
   try {
     return sequenceRefOf(message);
   } catch {
@@ -117,7 +117,7 @@ const keyReasons: readonly Reason[] = ['conflict', 'abandoned', 'attempts'];
 const digest = /^[\da-f]{64}$/;
 
 /** `undefined` if the dead letter is not about a dedup key. */
-function evidenceOf(reason: Reason, detail: string): Evidence | undefined {
+export function evidenceOf(reason: Reason, detail: string): Evidence | undefined {
   if (!keyReasons.includes(reason)) return undefined;
   try {
     // If the message was truncated, a note about that precedes the JSON.

@@ -25,6 +25,8 @@ export type RedriveParts = Selection & {
   readonly sendNext?: SendNext;
   /** Opens the store that holds large delayed messages. */
   readonly openPayloads?: () => Promise<PayloadStore>;
+  /** Looks up the stored copy of a dead letter. @returns closes that copy, unless it has changed since */
+  readonly findStored?: ((info: DeadLetterInfo) => Promise<() => Promise<void>>) | undefined;
   /** Called with each visited dead letter and its outcome. */
   readonly report: (info: DeadLetterInfo, outcome: string) => void;
 };
@@ -49,7 +51,10 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
   const decide = as === 'keep-old' ? keepOld(parts) : acceptNew(parts);
   let decided = 0;
   const nacked = await forEachDeadLetter(parts, async (pulled) => {
+    // Before it is sent: it may become a dead letter again at once.
+    const closeStored = dryRun ? undefined : await parts.findStored?.(pulled.info);
     const outcome = await decide(pulled);
+    if (outcome.kind === 'decided') await closeStored?.();
     report(pulled.info, formatOutcome(outcome, parts));
     const isDecided = outcome.kind === 'decided' && !dryRun;
     if (isDecided) decided += 1;

@@ -1,4 +1,5 @@
 import type { PayloadStore, RecordStore } from '../core/ports.ts';
+import type { DeadLetterStore } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { KeepDuplicates } from '../dedup/duplicates.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
@@ -33,6 +34,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly relayLeases: RecordStore<RelayLease>;
   readonly delays: DelayLedger;
   readonly delayTransactions: DelayTransactions<Transaction>;
+  readonly deadLetters: DeadLetterStore;
   readonly payloads: PayloadStore;
   readonly lateness: LatenessStore;
   readonly inspect: Inspection;

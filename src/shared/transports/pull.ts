@@ -88,6 +88,11 @@ const aboutMessage = (message: Message) => ({ messageId: message.messageId, trac
  * if it runs its signal aborts, and after `leaveMs` its place goes to others although its handler goes on.
  */
 export function startPull(parts: PullParts): Pull {
+  return { close: startSharedPull(parts).close };
+}
+
+/** `startPull`, with `places` for other work that counts against its concurrency and ends with it. */
+export function startSharedPull(parts: PullParts): Pull & { readonly places: SweepPlaces } {
   checkParts('startPull', parts, { subscription: 'subscription', deadLetters: 'deadLetters', system: 'system', log: 'log' });
   checkHandler('startPull', parts.handle);
   checkClient(parts.subscription);
@@ -256,6 +261,7 @@ export function startPull(parts: PullParts): Pull {
   const leaveClosed = keepOpen(subscription, system, log);
   subscription.on('message', receive);
   return {
+    places: { signal: stopSweep.signal, inPlace },
     close({ timeoutMs = closeTimeoutMs } = {}) {
       isClosing = true;
       closed ??= shutDown(timeoutMs);

@@ -18,7 +18,7 @@ const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
   dedup: ['ptk-dedup', 'ptk-duplicates'],
   fifo: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox'],
   delay: ['ptk-delays', 'ptk-payloads', 'ptk-lateness'],
-  appengine: ['ptk-delays', 'ptk-payloads', 'ptk-lateness'],
+  appengine: ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-dead-letters'],
 };
 
 /** What a `firestore.indexes.json` lacks, whatever of it a deployment takes. */

@@ -151,6 +151,7 @@ export const soundResources = {
   'google_firestore_field.outbox': ending('ptk-outbox'),
   'google_firestore_field.delays': ending('ptk-delays'),
   'google_firestore_field.payloads': ending('ptk-payloads'),
+  'google_firestore_field.dead_letters': ending('ptk-dead-letters'),
   'google_firestore_field.lateness': ending('ptk-lateness'),
   'google_firestore_index.a': index('ptk-outbox', 'state', 'stream', 'nextAttemptAt'),
   'google_firestore_index.b': index('ptk-outbox', 'state', 'stream', 'epoch', 'seq'),

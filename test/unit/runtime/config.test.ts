@@ -6,6 +6,8 @@ import { readOptions } from '../../../src/shared/core/options.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
+import { memoryRecordStore } from '../../../src/testing/memory.ts';
+import { patientSystem as system } from '../../support/patient-system.ts';
 import { recordingPublisher } from '../../support/recording-publisher.ts';
 
 const queue = 'projects/p/locations/l/queues/q';
@@ -62,13 +64,14 @@ describe('the configuration', () => {
 describe('a dead letter', () => {
   const policy = 'of-policy';
   test.each<[Program, string, Record<string, string>, string | undefined, string]>([
-    ['connect', 'a topic and a policy', { DEAD_LETTER_TOPIC: 'named' }, policy, 'named'],
-    ['connect', 'a policy, on an emulator', emulated, policy, policy],
-    ['connect', 'nothing, on an emulator', emulated, undefined, 'dead-letters, created'],
-    ['connect', 'nothing', {}, undefined, 'refused'],
-    ['console', 'nothing, on an emulator', emulated, undefined, 'dead-letters, created'],
-    ['console', 'nothing', {}, undefined, 'refused'],
-    ['fifoCommand', 'nothing, on an emulator', emulated, undefined, 'refused'],
+    ['connect', 'a topic and a policy', { DEAD_LETTER_TOPIC: 'named' }, policy, 'named, stored'],
+    ['connect', 'a policy, on an emulator', emulated, policy, `${policy}, stored`],
+    ['connect', 'nothing, on an emulator', emulated, undefined, 'dead-letters, stored, created'],
+    ['connect', 'nothing', {}, undefined, 'stored'],
+    ['console', 'nothing, on an emulator', emulated, undefined, 'dead-letters, stored, created'],
+    ['console', 'nothing', {}, undefined, 'stored'],
+    ['console', 'Redis alone', { STORE: 'redis', REDIS_URL: 'redis://127.0.0.1' }, undefined, 'refused'],
+    ['fifoCommand', 'nothing, on an emulator', emulated, undefined, 'stored'],
     ['fifo', 'a topic', { DEAD_LETTER_TOPIC: 'named' }, undefined, 'named'],
     ['fifo', 'nothing, on an emulator', emulated, undefined, 'logged'],
   ])('of %s with %s', async (program, _, variables, policyTopic, expected) => {
@@ -78,10 +81,15 @@ describe('a dead letter', () => {
       {
         config: configOf(program, { ...required, ...variables }),
         publisher,
-        resources: { subscription: async () => void events.push('created') } as never,
+        system,
+        meter: { record() {}, async close() {} },
+        records: (async () => memoryRecordStore(system.clock)) as never,
+        store: async () =>
+          ({ deadLetters: { get: async () => undefined, put: async () => ({ version: String(events.push('stored')) }) } }) as never,
+        resources: { topic: async () => {}, subscription: async () => void events.push('created') } as never,
         log: { ...silentLog, error: () => void events.push('logged') },
       },
-      policyTopic,
+      { policyTopic },
     );
     await deadLetters.publish(testMessage(), { kind: 'deadLetter', reason: 'skipped', detail: '' }).catch(() => events.push('refused'));
     expect([...publisher.published.map(({ topic }) => topic), ...events].join(', ')).toBe(expected);

@@ -52,6 +52,7 @@ describe('Terraform', () => {
       ['ptk-dedup', 'expireAt'],
       ['ptk-duplicates', 'expireAt'],
       ['ptk-delays', 'expireAt'],
+      ['ptk-dead-letters', 'expireAt'],
       ['ptk-payloads', 'expireAt'],
     ]);
     expect(only('google_firestore_field').map(({ body }) => body.for_each)).toEqual([`\${local.overrides}`]);

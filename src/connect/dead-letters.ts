@@ -1,0 +1,29 @@
+import { delivered } from '../runtime/message.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import { type DeadLetterFilter, explicitSelectionOf, selectionOf } from '../shared/dead-letters/filter.ts';
+import type { Toolkit } from './api.ts';
+
+/** Each argument is checked and copied before the store opens. */
+export function deadLetterCallsOf<Transaction>({ deadLetterCommands: open, whileOpen }: Runtime<Transaction>): Toolkit['deadLetters'] {
+  const changing = (name: 'retry' | 'discard') => async (idOrFilter: string | DeadLetterFilter) => {
+    const selection = explicitSelectionOf(`deadLetters.${name}`, idOrFilter);
+    return whileOpen(async () => (await open())[name](selection));
+  };
+  return {
+    async *list(filter) {
+      const selection = selectionOf('deadLetters.list', filter);
+      const letters = (await whileOpen(open)).list(selection);
+      for (;;) {
+        const next = await whileOpen(() => letters.next());
+        if (next.done) return;
+        yield { ...next.value, message: delivered(next.value.message) };
+      }
+    },
+    async count(filter) {
+      const selection = selectionOf('deadLetters.count', filter);
+      return whileOpen(async () => (await open()).count(selection));
+    },
+    retry: changing('retry'),
+    discard: changing('discard'),
+  };
+}

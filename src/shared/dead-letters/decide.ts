@@ -1,0 +1,126 @@
+import type { DeadLetter, Verdict } from '../core/delivery.ts';
+import type { Failure } from '../core/errors.ts';
+import { attribute, fingerprintOf, hash, keyOrIdOf, type Message } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
+import { firstRev } from '../core/records.ts';
+import type { DeadLetterQuery, DeadLetterRecord, RetryOwner } from './store.ts';
+
+type Current = Stored<DeadLetterRecord>;
+
+/** The same for every copy of a message that one consumer receives on one subscription (**wire**). */
+export function deadLetterIdOf({ consumer, subscription }: RetryOwner, message: Message): string {
+  const place = [attribute.stream, attribute.epoch, attribute.sequence, attribute.target].map((name) => message.attributes[name] ?? '');
+  return hash(JSON.stringify([consumer, subscription, keyOrIdOf(message), fingerprintOf(message), ...place])).slice(0, 32);
+}
+
+export const isDeadLetterId = (id: string): boolean => /^[\da-f]{32}$/.test(id);
+
+/** What is known of a message when it becomes a dead letter. */
+export type NewDeadLetter = Omit<
+  DeadLetterRecord,
+  'v' | 'rev' | 'runId' | 'leaseMs' | 'state' | 'firstDeadAtMs' | 'retries' | 'starts' | 'dueAtMs'
+>;
+
+/** For how long a run still holds the record, by the store's clock. */
+export const heldMs = ({ record, writtenAtMs, nowMs }: Current): number =>
+  record.runId === '' ? 0 : Math.max(writtenAtMs + record.leaseMs - nowMs, 0);
+
+/**
+ * What to write for a dead letter. A record that exists is written again, because it may be about to expire.
+ * @returns `undefined` during a retry, which either handles the message or makes it a dead letter again
+ */
+export function decideRecord(current: Current | undefined, letter: NewDeadLetter): DeadLetterRecord | undefined {
+  if (current && (current.record.state === 'retrying' || heldMs(current) > 0)) return undefined;
+  const before = current?.record;
+  const earlier = before?.state === 'dead' ? before : undefined;
+  return {
+    ...letter,
+    v: 1,
+    rev: before ? before.rev + 1 : firstRev(letter.deadAtMs),
+    runId: '',
+    leaseMs: 0,
+    state: 'dead',
+    attempts: Math.max(letter.attempts, earlier?.attempts ?? 0),
+    failure: letter.failure ?? earlier?.failure ?? null,
+    firstDeadAtMs: earlier?.firstDeadAtMs ?? letter.deadAtMs,
+    retries: before?.retries ?? 0,
+    starts: 0,
+    dueAtMs: 0,
+  };
+}
+
+export function matches(record: DeadLetterRecord, query: DeadLetterQuery): boolean {
+  const fields = { ...record, errorName: record.failure?.name, errorCode: record.failure?.code };
+  return Object.entries(query).every(([name, value]) => fields[name as keyof DeadLetterQuery] === value);
+}
+
+/** Whether a command may still act on a record that it selected as `seen`: no run holds it, and no other command came first. */
+export const isAvailable = (current: Current, seen: DeadLetterRecord): boolean =>
+  current.record.state === seen.state && current.record.retries === seen.retries && heldMs(current) === 0;
+
+export const retryRequested = ({ record, nowMs }: Current): DeadLetterRecord => ({
+  ...released(record),
+  state: 'retrying',
+  retries: record.retries + 1,
+  starts: 0,
+  dueAtMs: Math.floor(nowMs),
+});
+
+export const released = (record: DeadLetterRecord): DeadLetterRecord => ({ ...record, runId: '' });
+
+/** A closed record stays for a while, so that a writer whose response was lost can see that its write was applied. */
+const closedKeepMs = 3_600_000;
+
+export const closed = (record: DeadLetterRecord): DeadLetterRecord => ({
+  ...released(record),
+  state: 'closed',
+  message: null,
+  keepMs: closedKeepMs,
+});
+
+/** A retry that was started so often without a result is given up: its message may be what crashes the process. */
+export const mostStarts = 5;
+
+/** What a process writes when it finds a retry due: its claim, or that the retry is given up. `undefined` if it is not to be started. */
+export function decideStart(current: Current, runId: string, leaseMs: number, nowMs: number): DeadLetterRecord | undefined {
+  const { record } = current;
+  if (record.state !== 'retrying' || heldMs(current) > 0) return undefined;
+  const next = { ...record, rev: record.rev + 1 };
+  if (record.starts < mostStarts) return { ...next, runId, leaseMs, starts: record.starts + 1, dueAtMs: nowMs + leaseMs };
+  return deadAgain(next, { reason: 'attempts', detail: `its retry was started ${mostStarts} times, and never finished` }, nowMs);
+}
+
+const deadAgain = (record: DeadLetterRecord, { reason, detail }: Pick<DeadLetter, 'reason' | 'detail'>, nowMs: number) =>
+  ({ ...released(record), state: 'dead', reason, detail: storedDetail(detail), deadAtMs: nowMs, dueAtMs: 0 }) satisfies DeadLetterRecord;
+
+const firstBackOffMs = 1_000;
+
+/** The record after a retry has ended with this verdict. A failure is final; a retry that could not run is postponed. */
+export function afterRetry(record: DeadLetterRecord, verdict: Verdict, failure: Failure | undefined, nowMs: number): DeadLetterRecord {
+  if (verdict.kind === 'ack') return closed(record);
+  const failed = { ...record, attempts: record.attempts + 1, failure: failure ?? record.failure };
+  if (verdict.kind === 'deadLetter') return deadAgain(failed, verdict, nowMs);
+  if (verdict.reason === 'failed') return deadAgain(failed, { reason: 'attempts', detail: 'its retry failed' }, nowMs);
+  const backOffMs = Math.max(verdict.retryAfterMs ?? 0, firstBackOffMs * 4 ** (record.starts - 1));
+  return { ...released(record), dueAtMs: Math.ceil(nowMs + backOffMs) };
+}
+
+export const storedDetail = (detail: string): string => String(detail).slice(0, 1_024).toWellFormed();
+
+/** How long a subscription keeps a message, and the limits of its back-off. */
+export type Retention = { readonly retentionMs: number; readonly minBackOffMs: number; readonly maxBackOffMs: number };
+
+/** Covers a late redelivery, and clocks that differ. */
+const slackShare = 1 / 100;
+/** Also covers a consumer that is down for a while: one day of the default seven. */
+const marginShare = 1 / 7;
+
+/**
+ * Whether a nacked message is too close to the end of its retention to rely on another delivery.
+ * @param hasFailed false if it only has to wait, and so gets as much time as possible
+ */
+export function isNearExpiry({ retentionMs, minBackOffMs, maxBackOffMs }: Retention, ageMs: number, hasFailed: boolean): boolean {
+  // An exponential back-off is about as long as all earlier ones together.
+  const backOffMs = Math.min(maxBackOffMs, Math.max(minBackOffMs, ageMs));
+  return ageMs + backOffMs + retentionMs * (hasFailed ? marginShare : slackShare) >= retentionMs;
+}

@@ -1,0 +1,17 @@
+import type { Log, Meter, PayloadStore, RecordStore, System } from '../core/ports.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import type { Cursor } from '../fifo/cursor.ts';
+import type { DeadLetterStore } from './store.ts';
+
+/** What recording, retrying and the commands share. Each call of `store` and `payloads` must have a time limit. */
+export type DeadLetterParts = {
+  readonly store: DeadLetterStore;
+  readonly payloads: PayloadStore;
+  /** The dedup records and the cursors of the consumers. */
+  readonly records: RecordStore<DedupRecord>;
+  readonly cursors: RecordStore<Cursor>;
+  readonly system: System;
+  readonly storeTimeoutMs: number;
+  readonly log: Log;
+  readonly meter: Meter;
+};

@@ -1,0 +1,87 @@
+import { type DeadLetter, failureBehind } from '../core/delivery.ts';
+import type { Failure } from '../core/errors.ts';
+import { hash, keyOrIdOf, type Message } from '../core/message.ts';
+import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import { cursorKeyOf } from '../fifo/cursor.ts';
+import { validSequenceRefOf } from '../redrive/parse.ts';
+import { deadLetterIdOf, decideRecord, type NewDeadLetter, storedDetail } from './decide.ts';
+import { storeMessage } from './messages.ts';
+import type { DeadLetterParts } from './parts.ts';
+import type { DeadLetterRecord, RetryOwner } from './store.ts';
+
+/**
+ * Writes the record of a dead letter; a second call for the same message writes the same record.
+ * @returns whether the message was not a dead letter before
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
+export async function recordDeadLetter(
+  parts: DeadLetterParts,
+  owner: RetryOwner,
+  message: Message,
+  verdict: DeadLetter,
+  keepMs: number,
+): Promise<boolean> {
+  const { system, payloads } = parts;
+  const id = deadLetterIdOf(owner, message);
+  const key = verdict.key ?? keyOrIdOf(message);
+  const { stream = '', epoch = 0, sequence: seq = 0 } = validSequenceRefOf(message) ?? {};
+  const letter: NewDeadLetter = {
+    ...{ ...owner, key, stream, epoch, seq, keepMs },
+    ...(await historyOf(parts, { consumer: owner.consumer, key, stream, epoch, seq }, verdict)),
+    opId: system.randomId(),
+    reason: verdict.reason,
+    detail: storedDetail(verdict.detail),
+    deadAtMs: system.clock.nowMs(),
+    message: await storeMessage(payloads, id, message, keepMs),
+  };
+  for (let current = await settledGet(parts, id); ; ) {
+    if (current) refuseUnreadable(current.record, `the dead letter ${id}`);
+    const write = decideRecord(current, letter);
+    if (!write) return false;
+    const put = await settledPut(parts, id, write, current?.version ?? 'absent', keepMs);
+    if (put.kind === 'applied') return current?.record.state !== 'dead';
+    ({ current } = put);
+  }
+}
+
+type History = Pick<DeadLetterRecord, 'round' | 'attempts' | 'failure'>;
+type Identity = Pick<DeadLetterRecord, 'consumer' | 'key' | 'stream' | 'epoch' | 'seq'>;
+
+/** What the consumer's cursor and dedup record say about the earlier runs of a message. */
+async function historyOf(parts: DeadLetterParts, identity: Identity, verdict: DeadLetter): Promise<History> {
+  if (identity.consumer === '') return { round: 0, attempts: verdict.attempts ?? 1, failure: null };
+  const cursor = await cursorOf(parts, identity);
+  const round = cursor?.round ?? 0;
+  // In a stream with transactions, the last run is not committed yet.
+  const last = failureBehind(verdict);
+  const inStream = cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts + (last ? 1 : 0) : 0;
+  const runs = await runsOf(parts, { ...identity, round });
+  return { round, attempts: Math.max(runs?.attempts ?? 0, inStream), failure: last ?? runs?.failure ?? null };
+}
+
+async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity) {
+  let key: string;
+  try {
+    key = cursorKeyOf(consumer, stream);
+  } catch {
+    // No stream, or a name that no cursor can have.
+    return undefined;
+  }
+  return (await settledGet({ ...parts, store: parts.cursors }, key))?.record;
+}
+
+type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key' | 'round'>;
+
+export const dedupIdOf = ({ consumer, key, round }: Keyed): string => recordIdOf(consumerScope(consumer), hash(key), round);
+
+/** The runs under a key that is not done; the record of a finished key describes another message. @throws STORE_UNAVAILABLE */
+export async function runsOf(parts: DeadLetterParts, keyed: Keyed): Promise<{ attempts: number; failure?: Failure } | undefined> {
+  const { record } = (await settledGet({ ...parts, store: parts.records }, dedupIdOf(keyed))) ?? {};
+  if (!record || record.state === 'done') return undefined;
+  // A run whose handler returned a verdict is not counted there.
+  const attempts = Math.max(record.attempts, 1);
+  if (!record.failure) return { attempts };
+  const { failedAtMs: _, ...failure } = record.failure;
+  return { attempts, failure };
+}

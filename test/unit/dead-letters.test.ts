@@ -1,0 +1,94 @@
+import { describe, expect, test } from 'vitest';
+import { ack, deadLetter, nack } from '../../src/shared/core/delivery.ts';
+import { keptFailureOf } from '../../src/shared/core/errors.ts';
+import {
+  afterRetry,
+  deadLetterIdOf,
+  decideRecord,
+  decideStart,
+  isAvailable,
+  isNearExpiry,
+  mostStarts,
+} from '../../src/shared/dead-letters/decide.ts';
+import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
+import { deadLetterRecordOf as recordOf } from '../../src/testing/contracts/dead-letter-store.ts';
+import { testMessage } from '../../src/testing/doubles.ts';
+
+const stored = (more: Partial<DeadLetterRecord>, ageMs = 0) => ({ record: recordOf(more), version: '1', writtenAtMs: 0, nowMs: ageMs });
+const running = { state: 'retrying', runId: 'run', leaseMs: 1_000, starts: 1 } as const;
+
+describe('the id of a dead letter', () => {
+  const owner = { consumer: 'billing', subscription: 'orders' };
+  const message = { ...testMessage(), attributes: { 'ptk-key': 'k' } };
+  const id = deadLetterIdOf(owner, message);
+
+  test('is the same for a publisher’s retry', () => {
+    expect(deadLetterIdOf(owner, { ...message, messageId: 'another' })).toBe(id);
+  });
+
+  test('differs by consumer, subscription, content and sequence number', () => {
+    const others = [
+      deadLetterIdOf({ ...owner, consumer: 'other' }, message),
+      deadLetterIdOf({ ...owner, subscription: 'other' }, message),
+      deadLetterIdOf(owner, { ...message, data: Buffer.from('other') }),
+      deadLetterIdOf(owner, { ...message, attributes: { 'ptk-key': 'k', 'ptk-seq': '2' } }),
+    ];
+    expect(new Set([id, ...others]).size).toBe(5);
+  });
+});
+
+describe('a message that becomes a dead letter again', () => {
+  const again = recordOf({ deadAtMs: 9_000, attempts: 0 });
+
+  test('keeps its first time and its attempts', () => {
+    expect(decideRecord(stored({ attempts: 3 }), again)).toMatchObject({ rev: 2, firstDeadAtMs: 1_000, deadAtMs: 9_000, attempts: 3 });
+  });
+
+  test('does not cancel a retry, and reopens a closed record', () => {
+    expect(decideRecord(stored({ state: 'retrying' }), again)).toBeUndefined();
+    expect(decideRecord(stored({ state: 'closed' }), again)).toMatchObject({ state: 'dead', firstDeadAtMs: 9_000 });
+  });
+});
+
+describe('a retry', () => {
+  test('is taken over, or discarded, only after its lease', () => {
+    expect(decideStart(stored(running, 999), 'next', 1_000, 0)).toBeUndefined();
+    expect(decideStart(stored(running, 1_000), 'next', 1_000, 50)).toMatchObject({ runId: 'next', starts: 2, dueAtMs: 1_050 });
+    expect([999, 1_000].map((ageMs) => isAvailable(stored(running, ageMs), recordOf(running)))).toEqual([false, true]);
+  });
+
+  test('that never finishes is a dead letter again', () => {
+    expect(decideStart(stored({ ...running, starts: mostStarts }, 1_000), 'next', 1_000, 0)).toMatchObject({ state: 'dead', runId: '' });
+  });
+
+  test.each([
+    [ack('duplicate'), { state: 'closed', message: null }],
+    [nack('failed'), { state: 'dead', reason: 'attempts', attempts: 2 }],
+    [deadLetter('refused', 'no'), { state: 'dead', reason: 'refused', attempts: 2 }],
+    [nack('inProgress', 30_000), { state: 'retrying', attempts: 1, dueAtMs: 30_100 }],
+    [nack('storeUnavailable'), { state: 'retrying', attempts: 1, dueAtMs: 1_100 }],
+  ])('that ends with %o leaves %o', (verdict, expected) => {
+    expect(afterRetry(recordOf(running), verdict, undefined, 100)).toMatchObject({ ...expected, runId: '' });
+  });
+});
+
+const [minute, day] = [60_000, 86_400_000];
+
+test.each([
+  [7 * day, 1_000, 5.9 * day, true, false],
+  [7 * day, 1_000, 6 * day, true, true],
+  [7 * day, 1_000, 6 * day, false, false],
+  [7 * day, 1_000, 6.95 * day, false, true],
+  [10 * minute, 1_000, minute, true, false],
+  [10 * minute, 1_000, 5 * minute, true, true],
+  [10 * minute, 10 * minute, 0, true, true],
+])('retention %i ms, back-off from %i ms, age %i ms, failed %s: near expiry is %s', (retentionMs, minBackOffMs, ageMs, hasFailed, is) => {
+  expect(isNearExpiry({ retentionMs, minBackOffMs, maxBackOffMs: 10 * minute }, ageMs, hasFailed)).toBe(is);
+});
+
+test('the causes of an error are kept as codes, also if they form a circle', () => {
+  const cause: { code: string; cause?: object } = { code: 'ELOOP' };
+  cause.cause = cause;
+  expect(keptFailureOf(new Error('x', { cause })).causes).toEqual(['ELOOP', 'ELOOP', 'ELOOP']);
+  expect(keptFailureOf(new Error('x', { cause: { code: 'card 4111 1111' } }))).not.toHaveProperty('causes');
+});
