@@ -2,12 +2,13 @@ import { type Config, configOf } from '../runtime/config.ts';
 import type { Sink } from '../runtime/consumer.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/dead-letters.ts';
 import { delivered, draftOf, type Outgoing } from '../runtime/message.ts';
+import { defaultDelayId } from '../runtime/prepare.ts';
 import { shortName } from '../runtime/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { SubscriptionConfig } from '../runtime/subscribe.ts';
 import { failOwnCall, malformed } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
-import { fullTopicName } from '../shared/core/message.ts';
+import { attribute, fullTopicName } from '../shared/core/message.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Delayed, Delays } from '../shared/delay/client.ts';
 import type { ConnectOptions, SubscribeOptions, Toolkit, TransactionHandler } from './api.ts';
@@ -108,7 +109,9 @@ function delaysOf<Transaction>({ config, delays: parts, resources, system, while
       if (delayMs !== undefined || deliverAt !== undefined)
         throw malformed('the recurrence says when the message comes, and delayMs or deliverAt too');
       // Copied before the first await, as in publish.
-      const [draft, recurrence] = [draftOf(message), { ...checkedRecurrence(when), ...(id !== undefined && { id }) }];
+      const draft = draftOf(message);
+      const key = draft.key ?? draft.attributes?.[attribute.key];
+      const recurrence = { ...(key !== undefined && { id: defaultDelayId(topic, key) }), ...checkedRecurrence(when), ...(id !== undefined && { id }) };
       return on(async (delays) => {
         await resources.topic(topic);
         return dated(await delays.schedule({ ...draft, target: fullTopicName(topic, config.projectId) }, recurrence));

@@ -46,10 +46,12 @@ export function prepared(
 
 const isDelayed = ({ id, delayMs, deliverAt }: Outgoing): boolean => id !== undefined || delayMs !== undefined || deliverAt !== undefined;
 
+/** One ledger entry for a key, however often it is published or scheduled. */
+export const defaultDelayId = (topic: string, key: string): string => fittingKey(`${topic}/${key}`);
+
 function delayOf({ id, delayMs, deliverAt }: Outgoing, topic: string, key: string): Delay {
   if (delayMs !== undefined && deliverAt !== undefined) throw malformed('delayMs and deliverAt are both set');
-  // One ledger entry for a key, however often its publisher retries.
-  const own = id ?? fittingKey(`${topic}/${key}`);
+  const own = id ?? defaultDelayId(topic, key);
   if (deliverAt !== undefined)
     return { id: own, when: { at: deliverAt instanceof Date ? new Date(deliverAt) : deliverAt }, name: 'deliverAt' };
   if (delayMs !== undefined && !(typeof delayMs === 'number' && delayMs >= 0))

@@ -1,5 +1,6 @@
 import { instantOf } from '../shared/core/due.ts';
 import { errorCodeOf, failOwnCall } from '../shared/core/errors.ts';
+import { keptSequenceOf } from '../shared/delay/decide.ts';
 import type { DelaysWithin, LookedUp, WrittenEntry } from '../shared/delay/transactional.ts';
 import { callsIn } from '../shared/outbox/calls.ts';
 import { numbered } from '../shared/outbox/decide.ts';
@@ -31,31 +32,33 @@ export function createTransactionWriter<Transaction>(
     refuseSameId(delayed);
     const later = delayed.length > 0 ? await delays() : undefined;
     const collection = collectedIn(transaction, { streams, system }, sender);
-    const inOutbox = group.filter(({ unnumbered, delay }) => unnumbered.stream !== '' || !delay);
-    const [looked = []] = await Promise.all([
-      later?.look(
-        transaction,
-        delayed.map(({ id }) => id),
-      ),
-      collection.add(inOutbox.map(({ unnumbered }) => unnumbered)),
-    ]);
+    const ids = delayed.map(({ id }) => id);
+    const looked = (await later?.look(transaction, ids)) ?? [];
+    const lookedUp = new Map(delayed.map((delay, index) => [delay, looked[index]]));
+    const planned = group.map(({ unnumbered, delay }) => {
+      const found = delay && lookedUp.get(delay);
+      if (!delay || !found) return { unnumbered };
+      const { key, topic: target, stream, message } = unnumbered;
+      const request = { id: delay.id, dueAtMs: instantOf(delay.when, found.nowMs, delay.name), target, key };
+      return { unnumbered, found, request, kept: keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs) };
+    });
+    const inOutbox = planned.filter(({ unnumbered, request, kept }) => !request || (unnumbered.stream !== '' && !kept));
+    await collection.add(inOutbox.map(({ unnumbered }) => unnumbered));
     checkOwn?.(looked);
     const entries = await collection.write();
     const published: Published[] = [];
     const written: WrittenEntry[] = [];
-    for (const { unnumbered, delay } of group) {
-      const { key, stream, topic } = unnumbered;
-      const entry = stream === '' ? undefined : entries.get(collectedIdOf(unnumbered));
-      const one = { key, ...(entry && { sequence: entry.seq }) };
-      const found = delay && looked[written.length];
-      if (!later || !delay || !found) {
+    for (const { unnumbered, found, request, kept } of planned) {
+      const entry = unnumbered.stream === '' ? undefined : entries.get(collectedIdOf(unnumbered));
+      const place = kept ? { epoch: kept.epoch, seq: kept.sequence } : entry;
+      const one = { key: unnumbered.key, ...(place && { sequence: place.seq }) };
+      if (!later || !request) {
         published.push(one);
         continue;
       }
-      const dueAtMs = instantOf(delay.when, found.nowMs, delay.name);
-      const message = entry ? numbered(unnumbered, entry, found.nowMs) : unnumbered.message;
-      written.push(await later.write(transaction, found, { id: delay.id, dueAtMs, target: topic, key, message }, checkOwn !== undefined));
-      published.push({ ...one, dueAt: new Date(dueAtMs) });
+      const message = place ? numbered(unnumbered, place, kept?.originMs ?? found.nowMs) : unnumbered.message;
+      written.push(await later.write(transaction, found, { ...request, message }, checkOwn !== undefined));
+      published.push({ ...one, dueAt: new Date(request.dueAtMs) });
     }
     return { published, written };
   };

@@ -76,6 +76,14 @@ describe('a delayed message', () => {
     );
   });
 
+  test('that recurs under a key and without an id is one recurrence, however often it is scheduled', async () => {
+    const ptk = await connectedAnew();
+    const schedule = () => ptk.delays.schedule('reports', { key: 'daily', text: 'report' }, { everyMs: 86_400_000 });
+    expect([(await schedule()).id, (await schedule()).id]).toEqual(['reports/daily', 'reports/daily']);
+    await ptk.delays.cancel('reports/daily');
+    expect(tasks()).toEqual([]);
+  });
+
   test('is released by a subscriber once its publisher has closed', async () => {
     const { got, handle, until } = recorder();
     await (await connectedAnew()).subscribe('calls', handle);

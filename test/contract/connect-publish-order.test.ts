@@ -49,6 +49,37 @@ describe('sequence numbers follow', () => {
   });
 });
 
+describe('a delayed message of a stream that is published again', () => {
+  const inTransaction = (ptk: Toolkit, list: Outgoing[]) =>
+    ptk.firestore.runTransaction((transaction) => ptk.publish('orders', list, { transaction }));
+  const traced = (id: string, text = 'open') => step('open', { text, delayMs: 1_000, attributes: { requestId: id } });
+
+  test.each([
+    ['outside a transaction', (ptk: Toolkit, list: Outgoing[]) => ptk.publish('orders', list)],
+    ['in a transaction', inTransaction],
+  ])('keeps its sequence number, before and after its release: %s', async (_, publish) => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('orders', handle);
+    await publish(ptk, [traced('1'), step('close')]);
+    expect(sequencesOf(await publish(ptk, [traced('2'), step('close')]))).toEqual([1, 2]);
+    await expect.poll(async () => (await ptk.firestore.collection('ptk-untasked').get()).size).toBe(0);
+    await time.advance(1_000);
+    await until(2);
+    expect(got).toEqual(['open', 'close']);
+    expect(sequencesOf(await publish(ptk, [traced('2'), step('close'), step('next')]))).toEqual([1, 2, 3]);
+  });
+
+  test('gets a new sequence number if its data differ, or it was cancelled', async () => {
+    const ptk = await connectedAnew();
+    await ptk.publish('orders', traced('1'));
+    expect(await ptk.publish('orders', traced('1', 'corrected'))).toMatchObject({ sequence: 2 });
+    await ptk.delays.cancel('orders/open');
+    expect(await ptk.publish('orders', traced('1', 'corrected'))).toMatchObject({ sequence: 3 });
+    await ptk.delays.cancel('orders/open');
+  });
+});
+
 describe('a list of delayed messages', () => {
   test('that exceeds one transaction is split, in order', async () => {
     const ptk = await connectedAnew();

@@ -142,7 +142,7 @@ describe('a number that is committed and not published', () => {
         return publisher.publish(topic, messages);
       },
     };
-    await publishAll(world, [5], refusing);
+    await publishAll(world, [5], { publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down')) });
     await publishAll(world, [6]);
     await until(async () => expect(await parked()).toEqual([6]));
     await world.untilAcked();

@@ -71,17 +71,26 @@ describe('documents have the ids, fields and types of the protocol', () => {
     await publish(draft('k/1', { stream, topic: 'orders' }));
     expect(await stored('ptk-streams')).toEqual({ [encoded]: { v: 'int', next: 'int', epoch: 'int', rev: 'int', topic: 'text' } });
     const id = `${sha256(stream)}~${sha256('k/1')}`;
-    const pending = { ...entry, message: { data: 'bytes', attributes: wire }, nextAttemptAt: 'time', messageId: 'null' };
+    const pending = {
+      ...entry,
+      fingerprint: 'text',
+      message: { data: 'bytes', attributes: wire },
+      nextAttemptAt: 'time',
+      messageId: 'null',
+    };
     expect(await stored('ptk-outbox')).toEqual({ [id]: pending });
     expect((await db.doc(`ptk-outbox/${id}`).get()).data()).toMatchObject({
       ...{ state: 'pending', stream, seq: 1, key: 'k/1', topic: 'orders', attempts: 0, messageId: null },
-      ...{ shard: 14, keyHash: sha256('k/1').slice(0, 16) },
+      ...{ shard: 14, keyHash: sha256('k/1').slice(0, 16), fingerprint: sha256('[]=k/1') },
     });
     await db.runTransaction((transaction) => outbox().add(transaction, { topic: 'mails', key: 'k2', data: Buffer.from('') }));
     await relay()();
     const published = { ...entry, message: 'null', messageId: 'text', expireAt: 'time' };
     const unordered = { ...published, nextAttemptAt: 'null' };
-    expect(await stored('ptk-outbox')).toEqual({ [id]: published, [`~${sha256('mails ')}~${sha256('k2')}`]: unordered });
+    expect(await stored('ptk-outbox')).toEqual({
+      [id]: { ...published, fingerprint: 'text' },
+      [`~${sha256('mails ')}~${sha256('k2')}`]: unordered,
+    });
     const lease = { v: 'int', rev: 'int', runId: 'text', leaseMs: 'int', restMs: 'int', expireAt: 'time' };
     expect(await stored('ptk-relays')).toEqual({ [sha256(encoded)]: lease });
   });

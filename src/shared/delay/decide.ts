@@ -1,6 +1,17 @@
 import { dueOf } from '../core/due.ts';
-import { checkedKey, hash, type Message, shardOf } from '../core/message.ts';
+import {
+  attribute,
+  checkedKey,
+  dataFingerprintOf,
+  hash,
+  instantMsOf,
+  type Message,
+  type OutgoingMessage,
+  type SequenceRef,
+  shardOf,
+} from '../core/message.ts';
 import type { Recurrence, Stored } from '../core/ports.ts';
+import { contentOf } from './attributes.ts';
 import { type DelayRecord, type Instruction, type OwedNumber, readable, type Wanted } from './ledger.ts';
 import { type LedgerRef, nextHop, queueOf } from './tasks.ts';
 
@@ -116,10 +127,38 @@ const retriedMs = 600_000;
  * Whether a later message is the one that went out, published again. One that names the same instant, when that is over, can mean nothing else; a delay
  * counts anew from each publish, so there the time between the two decides. What still waits is simply replaced by its copy.
  */
-function isRetry(record: DelayRecord, { instr, dueAtMs }: Wanted, isSameMessage: boolean): boolean {
+function isRetry(
+  record: DelayRecord,
+  { instr, dueAtMs }: { readonly instr: Pick<Instruction, 'publishTimeMs'>; readonly dueAtMs: number },
+  isSameMessage: boolean,
+): boolean {
   const { state, instr: sent, recurrence } = record;
   if (!isSameMessage || recurrence || (state !== 'releasing' && state !== 'fired') || becameDeadLetter(record)) return false;
   return dueAtMs < instr.publishTimeMs || instr.publishTimeMs < sent.publishTimeMs + retriedMs;
+}
+
+/** A delayed message of a stream that has no sequence number yet. */
+export type Repeated = Pick<DelayRecord, 'key' | 'target' | 'dueAtMs'> & { readonly stream: string; readonly message: OutgoingMessage };
+
+/**
+ * The sequence number that a publisher's retry keeps, and when it was given. A new one would put the message behind those that were published after it.
+ * @returns `undefined` unless the entry holds the same key and data for the same stream, and still waits or has only just been released
+ */
+export function keptSequenceOf(
+  current: Stored<DelayRecord> | undefined,
+  { key, target, stream, message, dueAtMs }: Repeated,
+  nowMs: number,
+): (SequenceRef & { readonly originMs: number }) | undefined {
+  const record = current && readable(current);
+  if (record?.seqRef?.stream !== stream || record.key !== key || record.target !== target) return undefined;
+  const { seqRef, state, instr, message: stored } = record;
+  const place = { [attribute.stream]: stream, [attribute.epoch]: String(seqRef.epoch), [attribute.sequence]: String(seqRef.sequence) };
+  const isSameContent = instr.content === contentOf({ ...message, attributes: { ...message.attributes, ...place } });
+  const isKept =
+    state === 'pending'
+      ? isSameContent || (stored !== null && dataFingerprintOf(stored) === dataFingerprintOf(message))
+      : isRetry(record, { instr: { publishTimeMs: nowMs }, dueAtMs }, isSameContent) || (state === 'releasing' && isSameContent);
+  return isKept ? { ...seqRef, originMs: instantMsOf(stored?.attributes[attribute.originTime]) ?? instr.publishTimeMs } : undefined;
 }
 
 /** The service's clock decides, and of two messages of one instant their ids, which are decimal numbers. A message that is published after a call has a later instant. */

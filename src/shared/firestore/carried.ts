@@ -9,13 +9,14 @@ import { attributesOf, storedAttributes } from './records.ts';
 export const carriedDueAt = 'carried.dueAt';
 
 /** A message in a counter (**wire**): its attributes say its key and its number. */
-type CarriedMessage = OutgoingMessage & Pick<Entry, 'topic' | 'keepBody'>;
+type CarriedMessage = OutgoingMessage & Pick<Entry, 'topic' | 'keepBody' | 'fingerprint'>;
 
 export const carriedFields = ({ dueAtMs, entries }: Carried) => ({
   dueAt: new Date(dueAtMs),
-  messages: entries.flatMap(({ topic, keepBody, message }): CarriedMessage[] =>
-    message ? [{ ...message, attributes: storedAttributes(message.attributes), topic, ...(keepBody && { keepBody }) }] : [],
-  ),
+  messages: entries.flatMap(({ topic, keepBody, fingerprint, message }): CarriedMessage[] => {
+    const optional = { ...(keepBody && { keepBody }), ...(fingerprint && { fingerprint }) };
+    return message ? [{ ...message, attributes: storedAttributes(message.attributes), topic, ...optional }] : [];
+  }),
 });
 
 /**
@@ -30,7 +31,7 @@ export function carriedIn(counter: DocumentSnapshot): readonly Entry[] {
   const isNumbered = (one: Partial<CarriedMessage> | null) => one?.attributes?.[attribute.key] && one.attributes[attribute.sequence];
   if (typeof dueAt?.toMillis !== 'function' || !Array.isArray(messages) || !messages.every(isNumbered))
     throw new ToolkitError('RECORD_UNREADABLE', `the counter ${counter.ref.path} carries no numbered messages with a dueAt`);
-  return messages.map(({ topic, keepBody, attributes, ...message }: CarriedMessage) => ({
+  return messages.map(({ topic, keepBody, fingerprint, attributes, ...message }: CarriedMessage) => ({
     v: 1,
     state: 'pending',
     stream: decodeURIComponent(counter.id),
@@ -40,6 +41,7 @@ export function carriedIn(counter: DocumentSnapshot): readonly Entry[] {
     topic,
     message: { ...message, attributes: attributesOf(attributes) },
     ...(keepBody && { keepBody }),
+    ...(fingerprint && { fingerprint }),
     nextAttemptAtMs: dueAt.toMillis(),
     attempts: 0,
     messageId: null,

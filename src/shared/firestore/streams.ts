@@ -19,7 +19,7 @@ const delayedKeepMs = outboxOptions.stubTtlSeconds.default * 1_000;
 /** A clock that differs by less changes nothing that a relay does. */
 const clockErrorMs = 1_000;
 /** The fields that are read of a pending entry: those that the query does not say already, since each costs. */
-const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody', 'nextAttemptAt', 'attempts'];
+const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody', 'fingerprint', 'nextAttemptAt', 'attempts'];
 
 /**
  * Counters in `ptk-streams`, entries in `ptk-outbox`; every name with the prefix given. The composite indexes that the queries need, and

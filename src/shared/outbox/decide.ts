@@ -44,6 +44,8 @@ export type Entry = {
   readonly message: OutgoingMessage | null;
   /** The entry says so, and no setting of a relay: who publishes decides. */
   readonly keepBody?: boolean;
+  /** Digest of the message's data, which outlives the body. Absent without a stream, and where 0.2.0 or earlier wrote the entry last. */
+  readonly fingerprint?: string;
   readonly nextAttemptAtMs: number;
   readonly attempts: number;
   readonly messageId: string | null;
@@ -52,7 +54,7 @@ export type Entry = {
 };
 
 /** A message that is to be numbered. */
-export type Unnumbered = Pick<Entry, 'stream' | 'key' | 'topic' | 'keepBody' | 'dueAtMs'> & {
+export type Unnumbered = Pick<Entry, 'stream' | 'key' | 'topic' | 'keepBody' | 'dueAtMs' | 'fingerprint'> & {
   readonly message: OutgoingMessage;
   /** The number only orders the entry and does not go out, so messages of one stream may have several topics. */
   readonly plain?: boolean;
@@ -243,4 +245,12 @@ export function refusalOf(entry: Entry | undefined): ToolkitError | undefined {
   if (later || entry?.state !== 'dead') return later;
   const { seq, stream, topic } = entry;
   return new ToolkitError('REFUSED', `number ${seq} of stream ${stream} is dead: topic ${topic} refused its message for good`);
+}
+
+/** The error for a message whose key already belongs to other data in its stream. An entry without a fingerprint matches any data. */
+export function keyConflictOf(first: Pick<Entry, 'fingerprint'> | undefined, message: Unnumbered): ToolkitError | undefined {
+  const { key, stream, fingerprint } = message;
+  if (first?.fingerprint === undefined || fingerprint === undefined || first.fingerprint === fingerprint) return undefined;
+  const used = `key ${JSON.stringify(key.slice(0, 100))} is already used for other data in stream ${JSON.stringify(stream.slice(0, 100))}`;
+  return new ToolkitError('KEY_CONFLICT', `${used}; this message was not published. Give it a key of its own, or retry with the same data`);
 }

@@ -1,12 +1,21 @@
 import { malformed, ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import { attribute, documentId, encodeName } from '../core/message.ts';
+import { attribute, dataFingerprintOf, documentId, encodeName } from '../core/message.ts';
 import { checkedText, refuseUnpublishable, sizeOf } from '../core/message-limits.ts';
 import type { System } from '../core/ports.ts';
 import { type Draft, drafted, type WithBody } from '../core/publishing.ts';
 import { inTimeOf } from '../core/time.ts';
 import { callsIn } from './calls.ts';
-import { type CounterState, type Entry, planNumbers, refusalOf, streamConflict, type Unnumbered, unorderedEntry } from './decide.ts';
+import {
+  type CounterState,
+  type Entry,
+  keyConflictOf,
+  planNumbers,
+  refusalOf,
+  streamConflict,
+  type Unnumbered,
+  unorderedEntry,
+} from './decide.ts';
 import { entryIdOf, type StreamStore, unorderedIdOf } from './store.ts';
 
 export type SequencedDraft = Draft & { readonly stream: string; readonly topic: string };
@@ -36,7 +45,8 @@ export type Outbox<Transaction> = {
    * Each message needs a key of its own. With a `stream` the messages go out in the order in which they were added to it. It is a stream of its own,
    * which a sequencer does not number, and a key is taken once in it. Without a `stream` there is no order, and a key that is added again is published
    * again, or takes the place of the message that still waits under it. A transaction may make any number of calls, before or after its own writes.
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE, REFUSED for a key whose message was refused for good, and what the transaction throws
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE, KEY_CONFLICT for other data under a key of the stream,
+   *   REFUSED for a key whose message was refused for good, and what the transaction throws
    */
   add(transaction: Transaction, drafts: WithBody<OutboxDraft> | readonly WithBody<OutboxDraft>[]): Promise<void>;
   /**
@@ -126,13 +136,15 @@ export function sequenced({ stream, ...draft }: WithBody<SequencedDraft>, parts:
   const unnumbered = outgoing(draft, parts, { [attribute.stream]: stream });
   const once = parts.mode === 'compact' && { attributes: { ...unnumbered.message.attributes, [attribute.numberedOnce]: 'true' } };
   const message = { ...unnumbered.message, ...once };
-  return { ...unnumbered, stream, message: parts.orderingKey ? { ...message, orderingKey: stream } : message };
+  const fingerprint = dataFingerprintOf(message);
+  return { ...unnumbered, stream, fingerprint, message: parts.orderingKey ? { ...message, orderingKey: stream } : message };
 }
 
 /** The draft of a message that goes out without a number. In a stream its number only orders the entries. */
 export function plain({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftRules): Unnumbered {
   if (stream !== undefined) documentId(encodeName(checkedText(stream, 'stream'), 'the stream'));
-  return { ...outgoing(draft, parts), stream: stream ?? '', plain: true };
+  const unnumbered = { ...outgoing(draft, parts), stream: stream ?? '', plain: true };
+  return stream === undefined ? unnumbered : { ...unnumbered, fingerprint: dataFingerprintOf(unnumbered.message) };
 }
 
 function outgoing(
@@ -190,7 +202,8 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
     byStream.set(stream, collected);
     for (const unnumbered of group) {
       const entry = stored[known.indexOf(unnumbered)];
-      const refusal = refusalOf(entry);
+      const first = entry ?? (unnumbered.dueAtMs === undefined ? collected.fresh.get(collectedIdOf(unnumbered)) : undefined);
+      const refusal = refusalOf(entry) ?? keyConflictOf(first, unnumbered);
       if (refusal) throw refusal;
       if (entry) entries.set(collectedIdOf(unnumbered), entry);
       else collected.fresh.set(collectedIdOf(unnumbered), unnumbered);

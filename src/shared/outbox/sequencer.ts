@@ -1,16 +1,17 @@
-import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
+import { ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
-import { inTimeOf, timed, within } from '../core/time.ts';
+import { inTimeOf, timed } from '../core/time.ts';
 import { createCarrier } from './carrying.ts';
-import { carriedBytes, type Entry, type RelayLease, refusalOf, type Unnumbered } from './decide.ts';
+import { carriedBytes, type Entry, keyConflictOf, type RelayLease, refusalOf, type Unnumbered } from './decide.ts';
 import { createLimiter } from './limiter.ts';
 import { createNumbering, type NumberedGroup } from './numbering.ts';
 import { outboxOptions } from './options.ts';
 import { type DraftParts, keyed, listed, type SequencedDraft, sequenced, writeWithin } from './outbox.ts';
-import { createMarker, fitting, giveNumberBack, halvesOf, isHopeless, patientPublisher, publishRequest, requestsOf } from './publishing.ts';
+import { markDead, publishInOrder } from './publish-group.ts';
+import { createMarker, fitting, patientPublisher } from './publishing.ts';
 import { createStreamRelay, type RelayParts } from './relay-turns.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
@@ -32,15 +33,16 @@ export type Sequencer<Transaction = unknown> = {
    * Resolves once the number is durable, and from then on the message will be published, if need be by the relay. With a key
    * of your own a second call gets the number of the first. In direct mode it resolves once the message is published, and a second
    * call gets another number.
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is numbered; STORE_UNAVAILABLE, STREAM_CONTENDED, RECORD_UNREADABLE; REFUSED for
-   *   a key whose message was refused for good; in direct mode SERVICE_UNAVAILABLE, REFUSED with the number that is missing now
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is numbered; STORE_UNAVAILABLE, STREAM_CONTENDED, RECORD_UNREADABLE; KEY_CONFLICT for
+   *   other data under a key of the stream; REFUSED where the topic refuses the message, or has refused that of its key; in direct mode
+   *   SERVICE_UNAVAILABLE with the number that is missing now
    */
   publish(draft: WithBody<SequencedDraft>): Promise<Sequenced>;
   /**
    * Numbers in a transaction of yours: any number of calls, before or after your own writes, numbered in the order of the calls.
    * Each message needs its own key, and gets the number that it has already. The relay publishes them after the commit; or
    * `flush(stream)` does.
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE, REFUSED as above, and what the transaction throws
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, RECORD_UNREADABLE, KEY_CONFLICT, REFUSED as above, and what the transaction throws
    */
   publishWithin<Given extends WithBody<SequencedDraft> | readonly WithBody<SequencedDraft>[]>(
     transaction: Transaction,
@@ -117,15 +119,19 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     const untilMs = sinceMs + handoffMs / 2;
     const mayPublish = isDirect || (!isStrict && clock.monotonicMs() < untilMs);
     const outcomes = await publishInOrder({ publisher, system, log, timeoutMs: handoffMs / 2, isDirect }, mayPublish ? fresh : []);
+    const dead = isDirect ? [] : fresh.filter(({ key }) => typeof outcomes.get(key) === 'object');
+    // Before the callers go on: a consumer that gets the next message finds out from the entry that it need not wait.
+    if (dead.length > 0) await markDead({ streams, publisher, log }, dead, isCarried);
+    const isStillCarried = isCarried && dead.length === 0;
     const byKey = new Map([...old, ...fresh].map((entry) => [entry.key, entry]));
     for (const { unnumbered, resolve, reject } of drafts) {
       const entry = byKey.get(unnumbered.key);
-      const outcome = outcomes.get(unnumbered.key) ?? refused.get(unnumbered.key) ?? refusalOf(entry);
+      const outcome = refusalOf(entry) ?? keyConflictOf(entry, unnumbered) ?? outcomes.get(unnumbered.key) ?? refused.get(unnumbered.key);
       if (entry && typeof outcome !== 'object') resolve(sequencedOf(entry, outcome));
       else reject(outcome);
     }
-    if (isCarried && fresh[0] && outcomes.size === fresh.length) carrier?.published(fresh[0].stream, fresh, sinceMs);
-    if (isDirect || isCarried) return;
+    if (isStillCarried && fresh[0] && outcomes.size === fresh.length) carrier?.published(fresh[0].stream, fresh, sinceMs);
+    if (isDirect || isStillCarried) return;
     const marks = fresh.flatMap((entry) => {
       const messageId = outcomes.get(entry.key);
       return typeof messageId === 'string' ? [{ entry, id: entryIdOf(entry), messageId }] : [];
@@ -147,7 +153,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
       // Half of what a counter carries: numbers and topics take room too.
       const count = fitting(waiting, ({ unnumbered }) => unnumbered.message, carrier && carriedBytes / 2);
       const drafts = waiting.splice(0, count);
-      const group = [...new Map(drafts.map(({ unnumbered }) => [unnumbered.key, unnumbered])).values()];
+      const group = [...Map.groupBy(drafts, ({ unnumbered }) => unnumbered.key).values()].flatMap(([first]) => first?.unnumbered ?? []);
       try {
         const { numbered, sinceMs } = await limited(async () => ({
           sinceMs: clock.monotonicMs(),
@@ -219,44 +225,4 @@ function sequencedOf(entry: Entry | undefined, published?: string): Sequenced {
   if (!entry) throw new Error('a numbered message has no entry');
   const messageId = published ?? entry.messageId;
   return { key: entry.key, epoch: entry.epoch, sequence: entry.seq, ...(messageId && { messageId }) };
-}
-
-type PublishingParts = Pick<SequencerParts, 'publisher' | 'system' | 'log'> & { readonly timeoutMs: number; readonly isDirect: boolean };
-
-/**
- * Publishes entries in their order, one request at a time. The first request that fails is left to the relay, with all that follows it. In direct mode
- * there is no relay: each request is tried, and of one that is refused each half, down to the message that is meant, which leaves a tombstone.
- *
- * @returns by key the message's id, or, in direct mode, why the message is not in its topic
- */
-async function publishInOrder(parts: PublishingParts, entries: readonly Entry[]): Promise<ReadonlyMap<string, string | ToolkitError>> {
-  const { publisher, system, log, timeoutMs, isDirect } = parts;
-  const outcomes = new Map<string, string | ToolkitError>();
-  const requests = requestsOf(entries.map((entry) => ({ entry })));
-  for (let request = requests.shift(); request?.[0]; request = requests.shift()) {
-    try {
-      const messageIds = await within(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'publish', publishRequest(publisher, request));
-      request.forEach(({ entry }, index) => void outcomes.set(entry.key, messageIds[index] ?? ''));
-    } catch (error) {
-      const [{ entry: first }] = request;
-      if (!isDirect) {
-        log.warn({ stream: first.stream, from: first.seq, reason: textOf(error) }, 'left to the relay');
-        return outcomes;
-      }
-      if (isHopeless(error) && request.length > 1) {
-        requests.unshift(...halvesOf(request));
-        continue;
-      }
-      const code = errorCodeOf(error) ?? 'SERVICE_UNAVAILABLE';
-      for (const { entry } of request) {
-        const why = `number ${entry.seq} of stream ${entry.stream} (epoch ${entry.epoch}) is not published: ${textOf(error)}`;
-        outcomes.set(entry.key, new ToolkitError(code, why, error));
-      }
-      if (isHopeless(error))
-        await giveNumberBack(parts, first).catch((reason: unknown) => {
-          log.error({ stream: first.stream, seq: first.seq, reason: textOf(reason) }, 'a number was not given back to its stream');
-        });
-    }
-  }
-  return outcomes;
 }

@@ -1,0 +1,73 @@
+import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
+import type { Log, Publisher, System } from '../core/ports.ts';
+import { within } from '../core/time.ts';
+import type { Entry } from './decide.ts';
+import { giveNumberBack, halvesOf, isHopeless, publishRequest, requestsOf } from './publishing.ts';
+import type { StreamStore } from './store.ts';
+
+type Parts = { readonly publisher: Publisher; readonly log: Log };
+type PublishingParts = Parts & { readonly system: System; readonly timeoutMs: number; readonly isDirect: boolean };
+
+/**
+ * Publishes entries in their order, one request at a time. A refused request is bisected down to the message at fault. After any other failure the rest is
+ * left to the relay. In direct mode there is no relay: each request is tried, and a refused message leaves a tombstone.
+ *
+ * @returns by key the message's id, or why the message will never be in its topic
+ */
+export async function publishInOrder(
+  parts: PublishingParts,
+  entries: readonly Entry[],
+): Promise<ReadonlyMap<string, string | ToolkitError>> {
+  const { publisher, system, log, timeoutMs, isDirect } = parts;
+  const outcomes = new Map<string, string | ToolkitError>();
+  const requests = requestsOf(entries.map((entry) => ({ entry })));
+  for (let request = requests.shift(); request?.[0]; request = requests.shift()) {
+    try {
+      const messageIds = await within(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'publish', publishRequest(publisher, request));
+      request.forEach(({ entry }, index) => void outcomes.set(entry.key, messageIds[index] ?? ''));
+    } catch (error) {
+      const [{ entry: first }] = request;
+      if (!isDirect && !isHopeless(error)) {
+        log.warn({ stream: first.stream, from: first.seq, reason: textOf(error) }, 'left to the relay');
+        return outcomes;
+      }
+      if (isHopeless(error) && request.length > 1) {
+        requests.unshift(...halvesOf(request));
+        continue;
+      }
+      const code = errorCodeOf(error) ?? 'SERVICE_UNAVAILABLE';
+      for (const { entry } of request) {
+        const why = `number ${entry.seq} of stream ${entry.stream} (epoch ${entry.epoch}) is not published: ${textOf(error)}`;
+        outcomes.set(entry.key, new ToolkitError(code, why, error));
+      }
+      if (isDirect && isHopeless(error))
+        await giveNumberBack(parts, first).catch((reason: unknown) => {
+          log.error({ stream: first.stream, seq: first.seq, reason: textOf(reason) }, 'a number was not given back to its stream');
+        });
+    }
+  }
+  return outcomes;
+}
+
+/** How many pending entries are read to find the refused ones: a whole group, and some that were left before it. */
+const pendingAtOnce = 500;
+
+/**
+ * Ends the entries of one stream that the topic has refused, as a relay would: a tombstone, then the state `dead`. Never throws: the relay ends an entry that
+ * is still pending.
+ * @param isCarried the counter carries their group, which is turned into pending entries first
+ */
+export async function markDead(parts: Parts & { readonly streams: StreamStore }, refused: readonly Entry[], isCarried: boolean) {
+  const { streams, log } = parts;
+  const stream = refused[0]?.stream ?? '';
+  try {
+    if (isCarried) await streams.unload?.(stream, Number.POSITIVE_INFINITY);
+    for (const pending of await streams.pending(stream, pendingAtOnce)) {
+      if (!refused.some(({ epoch, seq }) => epoch === pending.entry.epoch && seq === pending.entry.seq)) continue;
+      await giveNumberBack(parts, pending.entry);
+      await streams.note(pending, { state: 'dead' });
+    }
+  } catch (error) {
+    log.warn({ stream, from: refused[0]?.seq, reason: textOf(error) }, 'left to the relay');
+  }
+}
