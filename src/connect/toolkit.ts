@@ -58,7 +58,7 @@ export function toolkitOf<Transaction>(
       for (const [variable, option] of Object.entries(ignoredVariables(clients.environment ?? {}, options)))
         runtime.log.warn({ subscription: name, variable }, `connect ignores ${variable}; give subscribe the option ${option}`);
       // A handler in plain JavaScript may throw synchronously.
-      const sink: Sink = async (message, context) => handle(delivered(message), context as never);
+      const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => handle(delivered(message), context as never));
       return runtime.subscribe(subscriptionOf(name, options), sink);
     },
     delays: withOwnCallErrors(delaysOf(runtime)),
@@ -89,7 +89,14 @@ function subscriptionOf(name: string, options: SubscribeOptions): SubscriptionCo
   };
 }
 
-function delaysOf<Transaction>({ config, delays: parts, resources, system, whileOpen }: Runtime<Transaction>): Toolkit['delays'] {
+function delaysOf<Transaction>({
+  config,
+  delays: parts,
+  forwarding,
+  resources,
+  system,
+  whileOpen,
+}: Runtime<Transaction>): Toolkit['delays'] {
   const on = <T>(call: (delays: Delays) => Promise<T>): Promise<T> => whileOpen(async () => call(await parts.client()));
   const dated = (delayed: Delayed) => ({ ...delayed, dueAt: new Date(delayed.dueAtMs) });
   return {
@@ -109,9 +116,13 @@ function delaysOf<Transaction>({ config, delays: parts, resources, system, while
       if (delayMs !== undefined || deliverAt !== undefined)
         throw malformed('the recurrence says when the message comes, and delayMs or deliverAt too');
       // Copied before the first await, as in publish.
-      const draft = draftOf(message);
+      const draft = forwarding.cleaned(draftOf(message), topic, message);
       const key = draft.key ?? draft.attributes?.[attribute.key];
-      const recurrence = { ...(key !== undefined && { id: defaultDelayId(topic, key) }), ...checkedRecurrence(when), ...(id !== undefined && { id }) };
+      const recurrence = {
+        ...(key !== undefined && { id: defaultDelayId(topic, key) }),
+        ...checkedRecurrence(when),
+        ...(id !== undefined && { id }),
+      };
       return on(async (delays) => {
         await resources.topic(topic);
         return dated(await delays.schedule({ ...draft, target: fullTopicName(topic, config.projectId) }, recurrence));

@@ -8,6 +8,7 @@ import { checkStore } from '../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../shared/dedup/two-tier.ts';
 import type { KeyStore } from '../shared/store/store.ts';
 import type { Config } from './config.ts';
+import { createForwarding } from './forwarding.ts';
 import { createOwnWrites } from './own-writes.ts';
 import type { Ports } from './ports.ts';
 import { createResources } from './resources.ts';
@@ -49,6 +50,7 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     system,
     log,
     emulator: ports.emulator,
+    forwarding: createForwarding(),
     store,
     ownWrites,
     redis,

@@ -21,14 +21,14 @@ const addedToDelayedBytes = 200;
 
 /** Validates and copies a message. @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
 export function prepared(
-  context: Pick<Context<unknown>, 'config' | 'system'>,
+  context: Pick<Context<unknown>, 'config' | 'system' | 'forwarding'>,
   topic: string,
   given: Outgoing,
   isInTransaction: boolean,
 ): Prepared {
   const { system } = context;
   const { projectId, numbering: mode } = context.config;
-  const draft = { ...draftOf(given), topic: fullTopicName(topic, projectId) };
+  const draft = { ...context.forwarding.cleaned(draftOf(given), topic, given), topic: fullTopicName(topic, projectId) };
   if (isInTransaction) keyed(draft);
   const { stream } = given;
   const isInOutbox = isInTransaction || stream !== undefined;

@@ -15,7 +15,7 @@ export type SentMessage = Omit<Outgoing, 'key'> & {
 };
 
 /** @returns a function that validates and copies a handler's message, as `prepared` does for `publish`. It also accepts the drafts of the low-level inbox. */
-export function createSentMessages(context: Pick<Context, 'config' | 'system' | 'log'>) {
+export function createSentMessages(context: Pick<Context, 'config' | 'system' | 'log' | 'forwarding'>) {
   const warned = new Set<string>();
   const warnOnce = (consumer: string, text: string) => {
     if (!warned.has(text)) context.log.warn({ consumer }, text);

@@ -1,0 +1,77 @@
+import { attribute, fingerprintOf, fittingKey, hash, type Message } from '../shared/core/message.ts';
+import { bytesOf } from '../shared/core/message-limits.ts';
+import { onwardAttributes } from '../shared/core/onward.ts';
+import type { Draft } from '../shared/core/publishing.ts';
+import type { Outgoing } from './message.ts';
+
+type Attributes = Message['attributes'];
+type Received = Pick<Message, 'data' | 'attributes'>;
+
+/** The attributes that a publisher may set on purpose. Any other `ptk-*` attribute is a stamp, which only the toolkit sets. */
+const settable: readonly string[] = [attribute.key, attribute.deliverAt, attribute.delayMs, attribute.delayId, attribute.target];
+const isOurs = (name: string): boolean => name.startsWith('ptk-');
+const isStamp = (name: string): boolean => isOurs(name) && !settable.includes(name);
+
+/** The `attributes` objects that handlers were given, by any connection. */
+const deliveredAttributes = new WeakSet<object>();
+
+/** Tells the attributes of a received message from those that a publisher has set on purpose, and keeps the toolkit's own out of a new message. */
+export function createForwarding() {
+  const running = new Set<Received>();
+
+  /** The received attributes that a draft's are a copy of, perhaps with changes; `undefined` if its publisher has set them on purpose. */
+  const sourceOf = ({ data }: Draft, attributes: Attributes, given: Outgoing): Attributes | undefined => {
+    const withKey = [...running].filter((message) => message.attributes[attribute.key] === attributes[attribute.key]);
+    const stamps = Object.keys(attributes).filter(isStamp);
+    if (stamps.length === 0) {
+      if (deliveredAttributes.has(Object(given.attributes))) return attributes;
+      const copied = withKey.find((message) => Object.keys(message.attributes).every((name) => name in attributes));
+      return copied && !mayBeRetry({ data: bytesOf(data), attributes }, given, copied) ? copied.attributes : undefined;
+    }
+    // An origin time identifies a message even if the handler has replaced its key.
+    const candidates = attribute.originTime in attributes ? [...withKey, ...running] : withKey;
+    const copied = candidates.find((message) => stamps.every((name) => message.attributes[name] === attributes[name]));
+    return copied?.attributes ?? { [attribute.key]: attributes[attribute.key] ?? '' };
+  };
+
+  return {
+    /** Runs a handler, and remembers its message meanwhile. */
+    async handling<T>(message: Received, handle: () => T): Promise<Awaited<T>> {
+      running.add(message);
+      deliveredAttributes.add(message.attributes);
+      try {
+        return await handle();
+      } finally {
+        running.delete(message);
+      }
+    },
+
+    /**
+     * The draft without the toolkit's attributes of a received message. Without a key of its own it gets one that is derived from the received key and its
+     * content: the same when the handler runs again, and different for each message that the handler publishes.
+     */
+    cleaned(draft: Draft, topic: string, given: Outgoing): Draft {
+      const { attributes } = draft;
+      const source = attributes && Object.keys(attributes).some(isOurs) && sourceOf(draft, attributes, given);
+      if (!source) return draft;
+      const { stream, orderingKey, id, delayMs, deliverAt } = given;
+      const isOwn = (name: string, value: string) => !isOurs(name) || (!isStamp(name) && value !== source[name]);
+      const own = Object.fromEntries(Object.entries(onwardAttributes(attributes)).filter(([name, value]) => isOwn(name, value)));
+      const when = [id, delayMs, deliverAt, own[attribute.delayMs], own[attribute.deliverAt], own[attribute.delayId]];
+      // A message that is delayed once more goes on counting.
+      const count = when.some((one) => one !== undefined) && attributes[attribute.delayCount];
+      const kept = { ...draft, attributes: { ...own, ...(count && { [attribute.delayCount]: count }) } };
+      const received = attributes[attribute.key];
+      if (!received || draft.key !== undefined || attribute.key in own) return kept;
+      const content = fingerprintOf({ data: bytesOf(draft.data), attributes: own });
+      const digest = hash(JSON.stringify([topic, own[attribute.target], stream, orderingKey, when, content]));
+      return { ...kept, key: fittingKey(`${received}/${digest.slice(0, 16)}`) };
+    },
+  };
+}
+
+/** A message that equals one that is being handled may be its publisher's retry, which must keep its key. */
+const mayBeRetry = (draft: Received, { stream, id, delayMs, deliverAt }: Outgoing, message: Received): boolean =>
+  [stream, id, delayMs, deliverAt].every((one) => one === undefined) &&
+  Object.keys(draft.attributes).length === Object.keys(message.attributes).length &&
+  fingerprintOf(draft) === fingerprintOf(message);
