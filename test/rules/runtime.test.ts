@@ -13,7 +13,8 @@ const callsIn = (text: string, pattern: RegExp): string[] =>
     .filter((name) => pattern.test(name));
 const callers = (pattern: RegExp): string[] => programs.filter((path) => callsIn(textOf(path), pattern).length > 0);
 
-const storeFactory = /^((firestore|redis|rest|twoTier|memory)\w*(Store|Inbox|Ledger|Transactions|Cache|Inspection|Database)|duplicatesIn\w+)$/;
+const storeFactory =
+  /^((firestore|redis|rest|twoTier|memory)\w*(Store|Inbox|Ledger|Transactions|Cache|Inspection|Database)|duplicatesIn\w+)$/;
 const layerFactory =
   /^(create(Dedup|DedupFifo|Fifo|FifoCommands|Inbox|InboxFifo|Outbox|Sequencer|Relay|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|Pull)|redrive)$/;
 const deadLetterFactory = /^(deadLetterTopic|rejectedDeadLetters)$/;
