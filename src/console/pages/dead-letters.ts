@@ -142,7 +142,7 @@ function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly 
 }
 
 /** Redis must pass its checks before records are changed in it. The console's own runtime only reads there, and skips them. */
-async function redrive({ runtime, environment, settings, log }: View, request: RedriveRequest) {
+async function checkedRedrive({ runtime, environment, settings, log }: View, request: RedriveRequest) {
   if (settings.STORE === 'firestore') return runtime.redrive(request);
   const checked = openRuntime(configOf('redrive', { ...environment, ...settings }), { log });
   return checked.redrive(request).finally(checked.close);
@@ -167,7 +167,7 @@ const decided =
     const { settings, system } = view;
     const owner = consumer || settings.CONSUMER;
     const fates: (readonly [DeadLetterInfo, string])[] = [];
-    const counts = await redrive(view, {
+    const counts = await checkedRedrive(view, {
       deadLetters: searched(deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
       messageIds: new Set(ids),
       limit: ids.length,
