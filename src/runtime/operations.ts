@@ -13,7 +13,7 @@ import type { Context } from './context.ts';
 import { deadLetterPartsOf, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
 
 export type RedriveRequest = Selection &
-  Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'report'> & {
+  Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
     /** Whose records are reset, where a dead letter does not name its record; empty for nobody's. */
     readonly consumer: string;
     /** How that consumer finds a message's key. */

@@ -59,7 +59,7 @@ describe('dead letters, from their page', () => {
     const { got, letters, pages } = await conflict();
     const { markup } = await pages.press(page, 'Fetch up to 50');
     const trial = await pages.pressOn(markup, page, 'Keep what is done …');
-    expect(trial.text).toContain('would be kept');
+    expect(trial.text).toContain('would be dropped');
     expect(await pages.pressOn(trial.markup, page, 'Drop them')).toMatchObject({
       kind: 'done',
       text: expect.stringContaining('1 letter dropped.'),

@@ -90,7 +90,7 @@ const redriveFlags = {
     type: 'string',
     value: 'HOW',
     about:
-      'accept-new sends their messages again, each to run once: in its stream where it had a number, and in place of what is done under its key. keep-old drops letters about keys: what is done stands',
+      'accept-new sends their messages again, each to run once: in its stream where it had a number, and in place of what is done under its key. keep-old drops conflicts and abandoned runs, so that the result under their key stands; a message that failed every attempt only with --reason attempts, --key or --message-id',
     choices: ['accept-new', 'keep-old'],
   },
   reason: { ...repeatable, value: 'R', about: 'only letters with this reason; may be repeated' },

@@ -29,6 +29,7 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
     const counts = as
       ? await runtime.redrive({
           ...{ ...selection, as, topic, dryRun, consumer, keyOf: consumer ? keyOfSetting(DEDUP_KEY) : undefined },
+          namesUnhandled: choice.keys.length > 0 || choice.reasons.includes('attempts'),
           report: (info, outcome) => show(json ? jsonOf(info, system.clock.nowMs(), outcome) : rowOf(info, outcome)),
         })
       : await list(command, selection, print);

@@ -106,22 +106,22 @@ function groupOf(view: View, subscription: string, { reason, source, consumer, l
   return html`
 <section class="group">
 <h2>${reason} <small>${plural(letters.length, 'letter')} of ${source === '' ? 'unknown source' : named(source.slice(source.lastIndexOf('/') + 1))}${consumer !== '' && html`, known to consumer ${named(consumer)}`}</small></h2>
-${decisionForm(view, { subscription, consumer, ids: letters.map(({ deadLetter }) => deadLetter.messageId) })}
+${decisionForm(view, { subscription, consumer, reason, ids: letters.map(({ deadLetter }) => deadLetter.messageId) })}
 <details><summary>Letters</summary>${table(['Message id', 'Key', 'First published', 'Attempts', 'Why'], rows)}</details>
 </section>`;
 }
 
-type Decision = { readonly subscription: string; readonly consumer: string; readonly ids: readonly string[] };
+type Decision = Pick<Group, 'reason'> & { readonly subscription: string; readonly consumer: string; readonly ids: readonly string[] };
 
 /** First it is tried, which changes nothing. */
-const decisionForm = (view: View, { subscription, consumer, ids }: Decision): Html | undefined =>
+const decisionForm = (view: View, { subscription, consumer, reason, ids }: Decision): Html | undefined =>
   view.may('letters.redrive')
     ? html`
 <form method="post" class="line">
 <input type="hidden" name="action" value="letters.try"><input type="hidden" name="subscription" value="${subscription}"><input type="hidden" name="ids" value="${ids.join(' ')}">
 <label>Topic, if not their own <input name="topic"></label>
 ${consumer === '' && html`<label>Consumer, whose attempts begin anew <input name="consumer" value="${view.settings.CONSUMER}"></label>`}
-<button class="main" name="as" value="accept-new">Send again …</button><button class="quiet" name="as" value="keep-old">Keep what is done …</button>
+<button class="main" name="as" value="accept-new">Send again …</button><button class="quiet" name="as" value="keep-old">${reason === 'attempts' ? 'Drop without handling' : 'Keep what is done'} …</button>
 </form>`
     : undefined;
 
@@ -183,7 +183,7 @@ const decided =
       label: as === 'accept-new' ? 'Send them again' : 'Drop them',
       fields: { form: system.randomId(), as, subscription, topic, consumer, ids: ids.join(' ') },
     };
-    const done = counts.accepted + counts.kept;
+    const done = counts.accepted + counts.kept + (counts.dropped ?? 0);
     return {
       kind: dryRun || done > 0 ? 'done' : 'nothing',
       text: html`

@@ -30,6 +30,7 @@ export const attribute = {
   sequence: 'ptk-seq',
   epoch: 'ptk-epoch',
   numberedOnce: 'ptk-numbered-once',
+  formerSequence: 'ptk-former-seq',
   tombstone: 'ptk-tombstone',
   deliverAt: 'ptk-deliver-at',
   delayMs: 'ptk-delay-ms',

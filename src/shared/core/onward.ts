@@ -23,7 +23,7 @@ export function onwardAttributes(attributes: Message['attributes']): Record<stri
   const onward: Record<string, string> = {};
   if (attributes.googclient_traceparent !== undefined) onward.traceparent = attributes.googclient_traceparent;
   for (const [name, value] of Object.entries(attributes))
-    if (!name.startsWith(ofOnePublish) && name !== attribute.numberedOnce) onward[name] = value;
+    if (!name.startsWith(ofOnePublish) && name !== attribute.numberedOnce && name !== attribute.formerSequence) onward[name] = value;
   return onward;
 }
 

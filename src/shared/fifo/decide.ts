@@ -51,6 +51,20 @@ export function arrivalOf({ attributes }: Pick<Message, 'attributes'>, { epoch, 
 export const recentOf = ({ sequence, key, originMs }: Arrival): Recent | undefined =>
   key === '' || originMs === undefined ? undefined : { seq: sequence, key, originMs };
 
+/**
+ * Whether a message is another subscription's redriven dead letter, and this consumer has passed its former sequence number, possibly without a dedup
+ * record (protocol 6.5). A consumer that has a record of every message leaves the decision to dedup.
+ */
+export function isRedrivenForOther(cursor: Cursor, { attributes, subscription }: Pick<Message, 'attributes' | 'subscription'>): boolean {
+  const former = attributes[attribute.formerSequence];
+  if (former === undefined || cursor.unrecorded === undefined) return false;
+  const [, epoch, seq, source] = /^(\d+) (\d+) (.+)$/.exec(former) ?? [];
+  if (source === undefined || source === subscription) return false;
+  const sequence = Number(seq);
+  if (Number(epoch) !== cursor.epoch) return Number(epoch) === cursor.prevEpoch && sequence <= cursor.prevLast;
+  return sequence >= cursor.start && sequence <= cursor.last && !cursor.skipped.includes(sequence);
+}
+
 /** Whether a number has failed, or taken its process down, as often as it may; 0: no limit. */
 export const isUsedUp = (attempts: number, maxAttempts: number): boolean => maxAttempts > 0 && attempts >= maxAttempts;
 

@@ -6,7 +6,7 @@ import { attribute, type Message } from '../core/message.ts';
 import { writtenLater } from '../core/records.ts';
 import type { StreamDedup, StreamTurn } from '../dedup/dedup.ts';
 import { type Cursor, failed, keptFor, moved, released } from './cursor.ts';
-import { arrivalOf, isUsedUp, recentOf } from './decide.ts';
+import { arrivalOf, isRedrivenForOther, isUsedUp, recentOf } from './decide.ts';
 import { createFailures, type HeadState, type Passes, type Stops } from './failures.ts';
 import type { FifoLayer } from './options.ts';
 import { type Parked, type Place, parkedFor } from './store.ts';
@@ -90,6 +90,13 @@ export function createPerform(layer: FifoLayer) {
   };
 }
 
+/** A message that this consumer has handled under another sequence number only takes up its new one, as a tombstone does. */
+function toPerform(item: Item, cursor: Cursor): Item {
+  const { message } = item;
+  if (!isRedrivenForOther(cursor, message)) return item;
+  return { ...item, message: { ...message, attributes: { ...message.attributes, [attribute.tombstone]: 'duplicate' } } };
+}
+
 /** Performs the numbers of a group in their order, until one stops the stream or, by `undefined`, belongs into the next commit. */
 export async function performGroup(
   group: Group,
@@ -100,7 +107,7 @@ export async function performGroup(
   while (passed.length < group.size) {
     const item = await group.item(passed.length);
     if (item) await holdOn(group.lease);
-    const end = item && (await perform(item, { attempts, blocked }));
+    const end = item && (await perform(toPerform(item, group.lease.record()), { attempts, blocked }));
     if (!end) break;
     if (end.kind === 'stops') return { passed, stops: end };
     passed.push({ ...end, item });

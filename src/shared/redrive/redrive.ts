@@ -6,7 +6,7 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import { createIdempotent } from '../dedup/idempotent.ts';
 import { decideRedrive, decideResend, type Redrive } from '../dedup/redrive.ts';
 import { type DeadLetterInfo, isSubscription, ownTopicOf } from './parse.ts';
-import { restoreMessage, whyUnsendable, withoutSequence } from './restore.ts';
+import { restoreMessage, whyUnsendable, withFormerSequence, withoutSequence } from './restore.ts';
 import { forEachDeadLetter, type Pulled, type Selection } from './scan.ts';
 import type { SendNext } from './send-next.ts';
 import { withTaskMessage } from './task-message.ts';
@@ -19,6 +19,8 @@ export type RedriveParts = Selection & {
   /** Overrides the message's source topic. */
   readonly topic?: string | undefined;
   readonly dryRun: boolean;
+  /** Whether the operator selected dead letters by key or by the reason `attempts`. Like a message id, that lets `keep-old` drop messages that never ran. */
+  readonly namesUnhandled?: boolean;
   /** The id of the consumer's dedup record for a message, used if the dead letter does not name the record. */
   readonly recordOf?: ((info: DeadLetterInfo) => string | undefined) | undefined;
   /** If absent, a message whose sequence number is consumed is republished without a sequence number. */
@@ -31,7 +33,14 @@ export type RedriveParts = Selection & {
   readonly report: (info: DeadLetterInfo, outcome: string) => void;
 };
 
-export type RedriveCounts = { readonly accepted: number; readonly kept: number; readonly left: number };
+export type RedriveCounts = {
+  readonly accepted: number;
+  /** Dead letters that were dropped in favour of the result under their key. */
+  readonly kept: number;
+  readonly left: number;
+  /** Messages that were dropped although nothing ran under their key; absent if there are none. */
+  readonly dropped?: number;
+};
 
 type Left = { readonly kind: 'left'; readonly why: string };
 /** `note`: extra information for the operator. */
@@ -49,7 +58,7 @@ const left = (why: string): Left => ({ kind: 'left', why });
 export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
   const { as, dryRun, report } = parts;
   const decide = as === 'keep-old' ? keepOld(parts) : acceptNew(parts);
-  let decided = 0;
+  const counts = { accepted: 0, kept: 0, dropped: 0 };
   const nacked = await forEachDeadLetter(parts, async (pulled) => {
     // Before it is sent: it may become a dead letter again at once.
     const closeStored = dryRun ? undefined : await parts.findStored?.(pulled.info);
@@ -57,15 +66,19 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
     if (outcome.kind === 'decided') await closeStored?.();
     report(pulled.info, formatOutcome(outcome, parts));
     const isDecided = outcome.kind === 'decided' && !dryRun;
-    if (isDecided) decided += 1;
+    if (isDecided) counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] += 1;
     return isDecided;
   });
-  return { accepted: as === 'accept-new' ? decided : 0, kept: as === 'keep-old' ? decided : 0, left: nacked };
+  const { accepted, kept, dropped } = counts;
+  return { accepted, kept, left: nacked, ...(dropped > 0 && { dropped }) };
 }
+
+/** Every attempt failed, so its key has no result that could stand in its place. */
+const isUnhandled = ({ reason }: DeadLetterInfo): boolean => reason === 'attempts';
 
 function formatOutcome(outcome: Outcome, { as, dryRun }: RedriveParts): string {
   if (outcome.kind === 'left') return `left: ${outcome.why}`;
-  const word = as === 'accept-new' ? 'accepted' : 'kept';
+  const word = as === 'accept-new' ? 'accepted' : 'dropped';
   const note = outcome.note === undefined ? '' : `, ${outcome.note}`;
   return dryRun ? `would be ${word}` : word + note;
 }
@@ -76,6 +89,8 @@ const keepOld =
   (parts: RedriveParts): Decide =>
   async ({ info }) => {
     if (!info.evidence) return left('nothing is stored in its place; --as accept-new sends it again');
+    if (isUnhandled(info) && !parts.namesUnhandled && parts.messageIds.size === 0)
+      return left('it was never handled; --as accept-new sends it again, and with --reason attempts, --key or --message-id it is dropped');
     const verdict = await recordDecision(parts, info);
     return verdict.kind === 'left' ? verdict : { kind: 'decided' };
   };
@@ -94,22 +109,24 @@ function acceptNew(parts: RedriveParts): Decide {
     // Only one content can win under a key, and the arrival order of the dead letters must not choose which.
     if (before && before.fingerprint !== fingerprint) return left('another letter with this key was accepted just now');
     if (before && before.pull < pull) return left('it was sent again just now, and is a dead letter once more');
-    const topic = await topicOf(info);
+    const topic = parts.topic ?? (await topicOf(info));
     if (typeof topic !== 'string') return topic;
     const verdict = await recordDecision(parts, info);
     if (verdict.kind === 'left') return verdict;
     accepted.set(identity, { fingerprint, pull });
-    return verdict.kind === 'run' && !parts.dryRun ? await republish(parts, info, topic) : { kind: 'decided' };
+    return verdict.kind === 'run' && !parts.dryRun ? await republish(parts, info, topic, topicOf) : { kind: 'decided' };
   };
 }
 
-/** Looks up the topic of each subscription once. */
-function createTopicOf({ deadLetters, topic }: RedriveParts): (info: DeadLetterInfo) => Promise<string | Left> {
+type TopicOf = (info: DeadLetterInfo) => Promise<string | Left>;
+
+/** The topic that a message came from. Looks up each subscription once. */
+function createTopicOf({ deadLetters }: RedriveParts): TopicOf {
   const known = new Map<string, Promise<string | Left>>();
   const unknown = (why: string) => left(`its topic is not known, so name one with --topic: ${why}`);
   return async (info) => {
     const { source } = info;
-    const named = topic ?? ownTopicOf(info);
+    const named = ownTopicOf(info);
     if (named !== undefined) return named;
     if (!isSubscription(source)) return unknown('nothing says where it came from');
     const lookup = known.get(source) ?? deadLetters.topicOf(source).catch((error: unknown) => unknown(textOf(error)));
@@ -119,7 +136,7 @@ function createTopicOf({ deadLetters, topic }: RedriveParts): (info: DeadLetterI
 }
 
 /** Republishes a message, with the next sequence number of its stream if its old sequence number is consumed. */
-async function republish(parts: RedriveParts, info: DeadLetterInfo, topic: string): Promise<Outcome> {
+async function republish(parts: RedriveParts, info: DeadLetterInfo, topic: string, topicOf: TopicOf): Promise<Outcome> {
   const { publisher, sendNext } = parts;
   const message = info.reason === 'tooOld' ? await withAcceptedAt(parts, info) : restoreMessage(info);
   if (!message) return left('another redrive is at it');
@@ -127,7 +144,10 @@ async function republish(parts: RedriveParts, info: DeadLetterInfo, topic: strin
   const { isSequenceConsumed } = info;
   let note: string | undefined;
   if (isSequenceConsumed && stream !== '' && sendNext) {
-    const next = await sendNext({ message: withoutSequence(message), stream, deadLetterId: info.deadLetter.messageId, topic });
+    // If its subscription is gone, another one must be free to run the message.
+    const hasSource = isSubscription(info.source) && typeof (await topicOf(info)) === 'string';
+    const again = hasSource ? withFormerSequence(message, info) : message;
+    const next = await sendNext({ message: withoutSequence(again), stream, deadLetterId: info.deadLetter.messageId, topic });
     if (next.kind === 'refused') return left(next.why);
     if (next.kind === 'sent') return { kind: 'decided', note: `as number ${next.sequence} of stream ${next.stream}` };
     note = `without its number: ${next.why}`;

@@ -12,8 +12,30 @@ describe('redrive --as keep-old', () => {
     const { ask, ran, letters, publisher, store, told } = await withConflict();
     const before = await store.get(recordId);
     expect(await ask('keep-old')).toEqual({ accepted: 0, kept: 1, left: 0 });
-    expect([letters.kept(), publisher.published, ran, told]).toEqual([[], [], ['old'], ['kept']]);
+    expect([letters.kept(), publisher.published, ran, told]).toEqual([[], [], ['old'], ['dropped']]);
     expect((await store.get(recordId))?.record).toEqual(before?.record);
+  });
+
+  const withFailed = async () => {
+    const onRun = () => {
+      throw new Error('down');
+    };
+    const all = redriving({ maxAttempts: 1, onRun });
+    await all.deliver(keyed('m1', 'never handled'));
+    if (all.letters.kept().length === 0) await all.deliver(keyed('m1', 'never handled'));
+    return all;
+  };
+
+  test('leaves a message that failed every attempt', async () => {
+    const { ask, letters, told } = await withFailed();
+    expect(await ask('keep-old')).toEqual({ accepted: 0, kept: 0, left: 1 });
+    expect([letters.kept().length, told]).toEqual([1, [expect.stringMatching(/^left: it was never handled/)]]);
+  });
+
+  test.each([{ namesUnhandled: true }, { messageIds: new Set(['m1']) }])('drops such a message if it is named: %o', async (named) => {
+    const { ask, letters, told } = await withFailed();
+    expect(await ask('keep-old', named)).toEqual({ accepted: 0, kept: 0, left: 0, dropped: 1 });
+    expect([letters.kept(), told]).toEqual([[], ['dropped']]);
   });
 });
 
@@ -113,7 +135,7 @@ describe('redrive', () => {
     };
     expect(await ask('keep-old', { deadLetters: again })).toEqual({ accepted: 0, kept: 1, left: 1 });
     const strayFate = 'left: nothing is stored in its place; --as accept-new sends it again';
-    expect([told, acked, released, pulls]).toEqual([['kept', strayFate], ['letter-1', 'letter-1 again'], ['letter-2 again'], 2]);
+    expect([told, acked, released, pulls]).toEqual([['dropped', strayFate], ['letter-1', 'letter-1 again'], ['letter-2 again'], 2]);
   });
 
   test.each([
@@ -131,7 +153,7 @@ describe('redrive', () => {
 
   test.each([
     ['accept-new', 'would be accepted'],
-    ['keep-old', 'would be kept'],
+    ['keep-old', 'would be dropped'],
   ] as const)('--as %s --dry-run changes nothing', async (as, fate) => {
     const { ask, store, letters, publisher, told } = await withConflict();
     const before = await store.get(recordId);
@@ -150,7 +172,7 @@ test('a line of the table shows no payload, and drives no terminal', async () =>
   );
   expect(lines).toEqual([
     expect.stringMatching(
-      /^letter-1 {14}c {25}k\uFFFD\[2J\uFFFD€ {27}[\da-f]{11}… {2}[\da-f]{11}… {2}2026-01-01T00:00:00.000Z {2}would be kept$/,
+      /^letter-1 {14}c {25}k\uFFFD\[2J\uFFFD€ {27}[\da-f]{11}… {2}[\da-f]{11}… {2}2026-01-01T00:00:00.000Z {2}would be dropped$/,
     ),
   ]);
 });
