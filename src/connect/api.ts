@@ -59,7 +59,7 @@ export type SubscribeOptions = {
   readonly transaction?: boolean | undefined;
   /** Under whose name keys and positions are kept; by default the name of the subscription. */
   readonly consumer?: string | undefined;
-  /** How many messages are handled at once. */
+  /** How many messages are handled at once. The process takes about twice as many, and leaves the rest to other workers. */
   readonly concurrency?: number | undefined;
   readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
   readonly fifo?: (Partial<Options<typeof fifoOptions>> & Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>) | undefined;

@@ -84,7 +84,7 @@ export function openRuntime(config: Config, given: Given) {
   const url = emulators.pubsub ? `http://${emulators.pubsub}` : 'https://pubsub.googleapis.com';
   const tasks = cloudTaskQueues({ projectId, emulatorHost: emulators.tasks, system, ...(account && { publishing: { url, account } }) });
   const broker = pubsubBroker({ projectId, client: pubsub, rest: restIn && restOf('pubsub', restIn), system: machine });
-  const close = async () => void (await Promise.all([tasks.close(), ...closers.map((closeClient) => closeClient())]));
+  const close = async () => void (await Promise.all([tasks.close(), broker.close(), ...closers.map((closeClient) => closeClient())]));
   return Object.assign(createRuntime(config, { store, lightStore, redis, broker, tasks, system, log, meter, emulator, close }), { pubsub });
 }
 

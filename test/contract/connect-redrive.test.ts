@@ -16,7 +16,7 @@ test.each([false, true])('a redrive in a compact stream runs only where it was g
     await billing.handle(message);
   };
   await ptk.subscribe('billing', bill, { topic: 'orders', fifo: { maxAttempts: 1, onPoison: 'deadLetter' } });
-  await ptk.subscribe('shipping', shipping.handle, { topic: 'orders', ...(transaction && { transaction }) });
+  await ptk.subscribe('shipping', shipping.handle, { topic: 'orders', transaction: transaction as true });
   const publish = (text: string) => ptk.publish('orders', { key: text, text, stream: 'order-17' });
   for (const text of ['a', 'b', 'c']) await publish(text);
 

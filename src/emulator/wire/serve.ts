@@ -15,6 +15,9 @@ export type GrpcServer = {
 /** A stream that fails also closes, which cancels its call. */
 const ignore = () => {};
 
+/** Google's limit of open calls on one connection; a client's further calls wait. Pub/Sub's client takes five for each subscription. */
+const pubsubSettings = { maxConcurrentStreams: 100 };
+
 /** gRPC straight on Node's HTTP/2, which does flow control and answers pings. */
 export function serveGrpc(register: (server: Registry) => void): GrpcServer {
   const methods = new Map<string, ServedMethod>();
@@ -27,8 +30,9 @@ export function serveGrpc(register: (server: Registry) => void): GrpcServer {
   // Deadlines are on the machine's clock, whatever time the emulator keeps.
   const machine = realTime();
   const batches = createBatches();
+  const settings = methods.has('/google.pubsub.v1.Subscriber/StreamingPull') ? pubsubSettings : {};
   // By default Node refuses new calls while 10 MB of answers wait on their connection, and an 11th ping, which a burst of publishes may need.
-  const server = createServer({ maxSessionMemory: Number.MAX_SAFE_INTEGER, maxOutstandingPings: 100 });
+  const server = createServer({ maxSessionMemory: Number.MAX_SAFE_INTEGER, maxOutstandingPings: 100, settings });
   server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
     stream.on('error', ignore);
     if (stream.closed || stream.destroyed) return;

@@ -5,9 +5,17 @@ import { keepalive, untilConnected, withoutChannelz } from './grpc.ts';
 import { publisherOver } from './pubsub.ts';
 import { publisherClientOf } from './pubsub-internals.ts';
 import { restPublisher, restSubscription } from './pubsub-rest.ts';
+import { createPullConnections } from './pull-connections.ts';
 import type { Rest } from './rest.ts';
 
 export type RetryPolicy = { readonly [Limit in 'minimumBackoff' | 'maximumBackoff']: { readonly seconds: number } };
+
+/** A new streaming pull, the clock by which it stamps its deliveries, and a way to open another. */
+export type StreamingPull = {
+  readonly subscription: PulledSubscription;
+  readonly system: System;
+  readonly extraStream?: () => PulledSubscription;
+};
 
 /** Topics and subscriptions. Apart from `publisher`, calls fail with the gRPC status of the service. */
 export interface Broker {
@@ -16,8 +24,7 @@ export interface Broker {
   createTopic(name: string): Promise<unknown>;
   subscription(name: string): ReadSubscription;
   createSubscription(topic: string, name: string, retryPolicy: RetryPolicy | undefined): Promise<unknown>;
-  /** A new streaming pull, and the clock by which it stamps the deliveries that it receives. */
-  pull(name: string): Promise<{ readonly subscription: PulledSubscription; readonly system: System }>;
+  pull(name: string): Promise<StreamingPull>;
   /** Loads the code that the first publish would wait for. */
   load(): Promise<unknown>;
   /** Opens the connection that the first publish would wait for. */
@@ -42,7 +49,8 @@ export type PubsubBrokerParts = {
   readonly system: System;
 };
 
-export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerParts): Broker {
+export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerParts): Broker & { close(): Promise<void> } {
+  const pulls = createPullConnections();
   // A short topic name is in the project of the client, which a user may have brought.
   let pubsub: PubSub | undefined;
   const publishing = async () => {
@@ -62,7 +70,12 @@ export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerPa
         : { name, getMetadata: async () => (await client()).subscription(name).getMetadata() },
     createSubscription: async (topic, name, retryPolicy) =>
       (await client()).createSubscription(topic, name, retryPolicy && { retryPolicy }),
-    pull: async (name) => ({ subscription: (await client()).subscription(name), system }),
+    async pull(name) {
+      const given = await client();
+      const extraStream = () => pulls.subscription(given, name);
+      return { subscription: extraStream(), extraStream, system };
+    },
+    close: pulls.close,
     load: async () => rest ?? client(),
     warmUp: async () => untilConnected(await publishing(), system.clock),
   };

@@ -11,6 +11,7 @@ import { outstandingOf } from '../google/pubsub-internals.ts';
 import { createAsides } from './pull-aside.ts';
 import type { DeliveryParts, PulledDelivery } from './pull-client.ts';
 import { checkClient, closeClient, keepOpen, pulledDelivery } from './pull-client.ts';
+import { createWindow } from './pull-window.ts';
 
 export const pullOptions = {
   concurrency: {
@@ -46,6 +47,11 @@ export const pullOptions = {
 export type PullParts = {
   /** `pubsub.subscription('orders')`, made for this pull; `close` closes it. */
   readonly subscription: PulledSubscription;
+  /**
+   * `() => pubsub.subscription('orders')`. With it the pull replaces the subscription's options: it uses one stream and holds about twice `concurrency`
+   * messages, so that other workers get their share. It opens a second stream only while many messages wait for their turn.
+   */
+  readonly extraStream?: () => PulledSubscription;
   /** One that has a sweep of its own (`fifo`) is swept every `sweepEveryMs`, until closing. */
   readonly handle: VerdictHandler & { sweep?(stream: undefined, places: SweepPlaces): Promise<unknown> };
   readonly deadLetters: DeadLetters;
@@ -103,7 +109,14 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
   const waiting: PulledDelivery[] = [];
   /** Each with what cancels the timer by which its handler is left; there is a timer only once the delivery was lost. */
   const running = new Map<PulledDelivery, (() => void) | undefined>();
-  const outstanding = outstandingOf(subscription);
+  const receive = (received: PubsubMessage) => {
+    if (isClosing) return received.nack();
+    waiting.push(pulledDelivery(received, deliveryParts));
+    fillPlaces();
+  };
+  const { extraStream } = parts;
+  const window = extraStream && createWindow({ subscription, extraStream, receive, concurrency, maxExtensionMs, clock, log });
+  const outstanding = window?.outstanding ?? outstandingOf(subscription);
   const asides = createAsides(outstanding, () => fillPlaces());
   /** Nacks to come; they take no place of the concurrency. */
   const held = new Set<() => void>();
@@ -117,11 +130,6 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
 
-  const receive = (received: PubsubMessage) => {
-    if (isClosing) return received.nack();
-    waiting.push(pulledDelivery(received, deliveryParts));
-    fillPlaces();
-  };
   const toResume = () => asides.nextReturning() ?? toSweep.shift();
   /** New deliveries take turns with those that want their place back and the work of a sweep: neither waits for the whole backlog of the other. */
   const fillPlaces = () => {
@@ -132,6 +140,7 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
       if (typeof next === 'function') next();
       else if (!next.isSettled) void run(next);
     }
+    window?.waiting(asides.count() + held.size);
     if (isClosing && running.size + sweepPlaces === 0 && !isSweeping) idle.resolve();
   };
   const run = async (delivery: PulledDelivery) => {
@@ -174,6 +183,7 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
       held.delete(release);
       cancel();
       delivery.nack();
+      window?.waiting(asides.count() + held.size);
     };
     const cancel = clock.after(jittered(system, Math.min(retryAfterMs, longestHoldMs)), release);
     held.add(release);
@@ -239,6 +249,7 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
     cancelSweep();
     leaveClosed();
     const acksSent = closeClient(subscription, clock, log, timeoutMs + stopMs);
+    const extraAcksSent = window?.close(timeoutMs + stopMs);
     for (const delivery of waiting.splice(0)) delivery.nack();
     for (const release of held) release();
     asides.close(new Error('the pull is closing'));
@@ -254,7 +265,7 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
       delivery.nack();
     }
     if (isSweeping || sweepPlaces > 0) log.error({}, 'sweep left: it did not stop');
-    await acksSent();
+    await Promise.all([acksSent(), extraAcksSent?.()]);
     subscription.off('message', receive);
   };
 
