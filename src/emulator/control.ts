@@ -27,13 +27,15 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   'PUT /app-engine': async ({ emulator: { tasks }, body }) => {
     const given = await body();
     const url = processUrl(given);
-    const { queues, service, standby = false } = given as Readonly<Record<string, unknown>>;
+    const { queues, service, standby = false, renew } = given as Readonly<Record<string, unknown>>;
     if (!(queues === undefined || (Array.isArray(queues) && queues.every((queue) => typeof queue === 'string'))))
       return refused('queues must be a list of full queue names');
     if (!(service === undefined || typeof service === 'string')) return refused('service must be a string');
     if (typeof standby !== 'boolean') return refused('standby must be true or false');
+    // A renewal must not make its process the one that registered last.
+    if (renew === true && tasks.servesAppEngine(url)) return ok({ url });
     tasks.serveAppEngine(url, { standby, ...(queues && { queues }), ...(service !== undefined && { service }) });
-    return ok({ url });
+    return ok({ url, ...(renew === true && { isNew: true }) });
   },
   'DELETE /app-engine': async ({ emulator: { tasks }, body }) => {
     const url = processUrl(await body());

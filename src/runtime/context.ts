@@ -11,14 +11,14 @@ import type { Config } from './config.ts';
 import { createForwarding } from './forwarding.ts';
 import { createOwnWrites } from './own-writes.ts';
 import type { Ports } from './ports.ts';
-import { createResources } from './resources.ts';
+import { restoringResources } from './restoring.ts';
 
 export type Context<Transaction = unknown> = ReturnType<typeof createContext<Transaction>>;
 
 /** What the parts of a runtime share: its configuration, and its ports with each store opened at most once. */
 export function createContext<Transaction>(config: Config, ports: Ports<Transaction>) {
   const { keyStore, preset } = config;
-  const { broker, system, log } = ports;
+  const { system, log } = ports;
   const ownWrites = createOwnWrites();
   const store = lazy(async () => {
     const opened = await ports.store();
@@ -44,9 +44,7 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
 
   return {
     config,
-    broker,
-    publisher: broker.publisher,
-    tasks: ports.tasks,
+    ...restoringResources(config, ports),
     system,
     log,
     emulator: ports.emulator,
@@ -67,6 +65,5 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
       log,
       meter: ports.meter,
     }),
-    resources: createResources(config, ports),
   };
 }

@@ -34,12 +34,14 @@ async function bodyOf(request: IncomingMessage): Promise<string | undefined> {
 }
 
 const registerTimeoutMs = 10_000;
+/** An emulator in another process forgets its release servers when it restarts. */
+const renewEveryMs = 2_000;
 
 export type ReleaseServer = { close(): Promise<void> };
 
 /** Releases delayed messages for an emulator, which has no App Engine. A server on standby takes only the tasks that no other server takes. */
 export async function serveReleases(
-  { config, emulator, log }: Pick<Context, 'config' | 'emulator' | 'log'>,
+  { config, emulator, log, restore }: Pick<Context, 'config' | 'emulator' | 'log' | 'restore'>,
   listener: ReleaseListener,
   scope: ReleaseScope,
 ): Promise<ReleaseServer> {
@@ -53,11 +55,13 @@ export async function serveReleases(
   if (scope.standby) server.unref();
   const address = server.address();
   const url = `http://127.0.0.1:${typeof address === 'object' && address ? address.port : 0}`;
-  const register = async (method: 'PUT' | 'DELETE'): Promise<void> => {
+  const register = async (method: 'PUT' | 'DELETE', renew = false): Promise<void> => {
     if (emulator) return method === 'PUT' ? emulator.tasks.serveAppEngine(url, scope) : emulator.tasks.leaveAppEngine(url);
-    const request = { method, body: JSON.stringify({ url, ...scope }), signal: AbortSignal.timeout(registerTimeoutMs) };
+    const request = { method, body: JSON.stringify({ url, ...scope, renew }), signal: AbortSignal.timeout(registerTimeoutMs) };
     const response = await fetch(`http://${config.emulators.tasks}/app-engine`, request);
-    if (!response.ok) throw new Error(`it answered ${response.status}`);
+    const answer = await response.text();
+    if (!response.ok) throw new Error(`it answered ${response.status}: ${answer.slice(0, 300).trim()}`);
+    if (renew && JSON.parse(answer).isNew === true) await restore();
   };
   await register('PUT').catch((error: unknown) =>
     // A process on standby may never meet a delayed message.
@@ -66,8 +70,17 @@ export async function serveReleases(
       'the emulator of Cloud Tasks was not told who releases delayed messages; start it with the URL of an app that does',
     ),
   );
+  let renewing: Promise<unknown> | undefined;
+  const renew = () => {
+    renewing ??= register('PUT', true)
+      .catch((error: unknown) => log.debug({ reason: textOf(error) }, 'not registered with the emulator again'))
+      .finally(() => (renewing = undefined));
+  };
+  const renewal = emulator ? undefined : setInterval(renew, renewEveryMs).unref();
   return {
     async close() {
+      clearInterval(renewal);
+      await renewing;
       await register('DELETE').catch(() => {});
       server.closeAllConnections();
       await new Promise((resolve) => server.close(resolve));

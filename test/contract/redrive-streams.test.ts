@@ -30,7 +30,12 @@ describe('redrive of a message whose number its stream has passed', () => {
     expect(told).toEqual(['accepted, as number 3 of stream s']);
     const { attributes } = first.message;
     expect(publisher.published.map(({ message }) => message.attributes)).toEqual([
-      { ...attributes, 'ptk-former-seq': `${attributes['ptk-epoch']} 1 projects/test/subscriptions/test`, 'ptk-seq': '3', 'ptk-origin-id': first.messageId },
+      {
+        ...attributes,
+        'ptk-former-seq': `${attributes['ptk-epoch']} 1 projects/test/subscriptions/test`,
+        'ptk-seq': '3',
+        'ptk-origin-id': first.messageId,
+      },
     ]);
     expect([await deliver(), ran]).toEqual([['processed'], ['k2', 'k1']]);
     publisher.published.push(first);

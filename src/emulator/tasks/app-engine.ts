@@ -27,6 +27,7 @@ export function createAppEngine(given: string | undefined) {
       served.delete(url);
       served.set(url, scope);
     },
+    has: (url: string): boolean => served.has(url),
     leave: (url: string): void => void served.delete(url),
   };
 }

@@ -19,6 +19,8 @@ export type TasksEmulator = Inspection & {
   /** A process takes App Engine tasks at this URL from now on; where the emulator was started with `appEngineUrl`, that one goes on to take them. */
   serveAppEngine(url: string, scope?: AppEngineScope): void;
   leaveAppEngine(url: string): void;
+  /** Whether a process has registered this URL. */
+  servesAppEngine(url: string): boolean;
   /** What production bills as operations, since the start: calls of the API, refused ones too, and attempts of tasks. */
   usage(): { readonly calls: number; readonly dispatches: number };
   /** As on a fresh start: no queue, no task, no name that is taken; what is being dispatched is broken off. */
@@ -67,6 +69,7 @@ export function createTasksEmulator({ tombstoneMs = 3_600_000, identity, appEngi
       for (const queue of queues.all()) queue.appEngineCame();
     },
     leaveAppEngine: appEngine.leave,
+    servesAppEngine: appEngine.has,
     usage: () => ({ calls, dispatches: sender.attempts() }),
     reset() {
       queues.reset();

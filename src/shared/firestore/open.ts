@@ -1,5 +1,5 @@
 import type { Firestore } from '@google-cloud/firestore';
-import { withoutChannelz } from '../google/grpc.ts';
+import { forEmulator, withoutChannelz } from '../google/grpc.ts';
 import { loadClient } from '../packages.ts';
 import { withWorkarounds } from './internals.ts';
 import { firestoreSettings } from './settings.ts';
@@ -18,7 +18,9 @@ export async function loadFirestore(isForHandlers: boolean): Promise<(address: F
   const { Firestore } = await (isForHandlers ? installed() : loadClient('firestore', installed));
   return ({ emulatorHost: host, ...database }) => {
     const create = () =>
-      withWorkarounds(new Firestore(firestoreSettings({ ...database, ...withoutChannelz, ...(host && { host, ssl: false }) })));
+      withWorkarounds(
+        new Firestore(firestoreSettings({ ...database, ...withoutChannelz, ...(host && { ...forEmulator, host, ssl: false }) })),
+      );
     const other = process.env.FIRESTORE_EMULATOR_HOST;
     if (!host || other === undefined || other === host) return create();
     // The client prefers the emulator in its variable to the emulator in its settings.

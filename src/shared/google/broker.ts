@@ -1,7 +1,7 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Publisher, System } from '../core/ports.ts';
 import type { PulledSubscription, ReadSubscription } from '../core/pubsub-client.ts';
-import { keepalive, untilConnected, withoutChannelz } from './grpc.ts';
+import { forEmulator, keepalive, untilConnected, withoutChannelz } from './grpc.ts';
 import { publisherOver } from './pubsub.ts';
 import { publisherClientOf } from './pubsub-internals.ts';
 import { restPublisher, restSubscription } from './pubsub-rest.ts';
@@ -36,7 +36,7 @@ export const pubsubSettings = (projectId: string, emulatorHost: string | undefin
   projectId,
   ...keepalive,
   ...withoutChannelz,
-  ...(emulatorHost && { apiEndpoint: emulatorHost, emulatorMode: true }),
+  ...(emulatorHost && { ...forEmulator, apiEndpoint: emulatorHost, emulatorMode: true }),
 });
 
 export type PubsubBrokerParts = {

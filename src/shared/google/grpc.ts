@@ -24,6 +24,12 @@ export const codeOf = (error: unknown): unknown => (error as { code?: unknown } 
 /** Otherwise gRPC keeps statistics of every call, for a diagnostic service that nothing here serves. */
 export const withoutChannelz: typeof keepalive = { 'grpc.enable_channelz': 0 };
 
+/**
+ * Settings for a client of an emulator. Older clients look for credentials, at the metadata server too, only to learn their universe domain. And gRPC would
+ * wait up to two minutes before it connects to an emulator that has restarted.
+ */
+export const forEmulator = { clientOptions: { universeDomain: 'googleapis.com' }, 'grpc.max_reconnect_backoff_ms': 1_000 };
+
 const connectMs = 5_000;
 
 /** Opens the connection of one of Google's generated clients, which would otherwise wait for its first call. */

@@ -3,7 +3,7 @@ import { ToolkitError, textOf } from '../core/errors.ts';
 import type { QueueState, Scheduler, System, Task, TaskName } from '../core/ports.ts';
 import { jittered, pause } from '../core/time.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
-import { codeOf, grpcCode, keepalive } from './grpc.ts';
+import { codeOf, forEmulator, grpcCode, keepalive } from './grpc.ts';
 
 /** Codes after which a task is created again, under the same name: the client never does that by itself. */
 const mayPass = new Set<unknown>([1, 2, 4, 8, 10, 13, 14]);
@@ -16,7 +16,7 @@ const callTimeoutMs = 10_000;
 export function tasksSettings(projectId: string, emulatorHost: string | undefined, own: Omit<typeof grpc, 'default'>) {
   if (!emulatorHost) return { projectId, ...keepalive };
   const [apiEndpoint = '', port] = emulatorHost.split(':');
-  return { projectId, apiEndpoint, port: Number(port), grpc: own, sslCreds: own.credentials.createInsecure() };
+  return { projectId, ...forEmulator, apiEndpoint, port: Number(port), grpc: own, sslCreds: own.credentials.createInsecure() };
 }
 
 /** What is called of a `CloudTasksClient` of `@google-cloud/tasks`: by shape, so that one of another version fits, or of a second copy of the package. */

@@ -5,6 +5,7 @@ import type { Message } from '../core/message.ts';
 import type { Clock, Log, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { jittered, within } from '../core/time.ts';
+import { codeOf, grpcCode } from '../google/grpc.ts';
 import { onExtensionRefused } from '../google/pubsub-internals.ts';
 
 /** The first version whose subscription can be closed without dropping the acks of what is being handled. */
@@ -127,6 +128,8 @@ function messageOf(received: PubsubMessage, subscription: string): Message {
 }
 
 const longestReopenMs = 10_000;
+/** A subscription that has just gone may be created again at once, as after an emulator's restart. */
+const recreatedMs = 1_000;
 
 /**
  * Opens the client's streams again where an error has closed them. The client takes some errors for final that are not (`docs/facts.md` A.4), such
@@ -136,16 +139,21 @@ const longestReopenMs = 10_000;
  */
 export function keepOpen(subscription: PulledSubscription, system: System, log: Log): () => void {
   let hasFailed = false;
+  let failedAtMs = Number.NEGATIVE_INFINITY;
+  let reopenMs = longestReopenMs;
   let cancel = () => {};
   const onError = (error: unknown) => {
     hasFailed = true;
+    const nowMs = system.clock.monotonicMs();
+    reopenMs = codeOf(error) === grpcCode.notFound && nowMs - failedAtMs > 2 * longestReopenMs ? recreatedMs : longestReopenMs;
+    failedAtMs = nowMs;
     log.error({ subscription: subscription.name, reason: textOf(error) }, 'subscription closed by an error');
   };
   const onClose = () => {
     // Without an error the caller has closed it.
     if (!hasFailed) return;
     hasFailed = false;
-    cancel = system.clock.after(jittered(system, longestReopenMs), () => subscription.open());
+    cancel = system.clock.after(jittered(system, reopenMs), () => subscription.open());
   };
   subscription.on('error', onError);
   subscription.on('close', onClose);
