@@ -9,6 +9,7 @@ import { pause } from '../core/time.ts';
 import { type Cursor, cursorKeyOf, freshCursor, released, touchedIn } from './cursor.ts';
 import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision, guardedMs } from './decide.ts';
 import type { FifoLayer } from './options.ts';
+import { schemaAttribute, skipRefused } from './refused.ts';
 import type { Run, Turn } from './run.ts';
 import { type Place, parkedFor } from './store.ts';
 import type { Guard } from './waiting.ts';
@@ -75,6 +76,10 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       // A run that never began holds nothing, and is no attempt.
       if (current?.record.runId && late.has(key, current.record.runId)) current = { ...current, record: { ...current.record, runId: '' } };
       const decision = decideSequence(current, arrivalOf(message, place), taking, startAt);
+      if (decision.kind === 'early' && schemaAttribute in message.attributes && (await skipRefused(layer, place, current))) {
+        current = await settledGet(layer, key);
+        continue;
+      }
       switch (decision.kind) {
         case 'process': {
           const cursor = decision.write;

@@ -1,0 +1,37 @@
+import { textOf } from '../core/errors.ts';
+import type { Stored } from '../core/ports.ts';
+import { settledPut } from '../core/records.ts';
+import { within } from '../core/time.ts';
+import { type Cursor, cursorKeyOf, cursorOf, freshCursor, skippedNext } from './cursor.ts';
+import { heldMs } from './decide.ts';
+import type { FifoLayer } from './options.ts';
+import type { Place } from './store.ts';
+
+/** Pub/Sub adds this attribute to every message of a topic with a schema. */
+export const schemaAttribute = 'googclient_schemaname';
+
+/**
+ * Skips the next sequence number if its topic has refused its message. A topic with a schema refuses the tombstone too, so only the outbox entry tells.
+ * @param early a later message of the stream, which has arrived
+ * @returns whether the cursor must be read again
+ */
+export async function skipRefused(layer: FifoLayer, early: Place, current: Stored<Cursor> | undefined): Promise<boolean> {
+  const { consumer, gaps, clock, storeTimeoutMs, telemetry } = layer;
+  const { stream, epoch } = early;
+  const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(epoch, Number(layer.startAt));
+  const seq = cursor.last + 1;
+  const hasArrived = cursor.attempts > 0 || cursor.started >= seq;
+  if (!gaps || hasArrived || heldMs(current) > 0) return false;
+  const lookUp = within(clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the outbox', gaps.ledger.find(stream, epoch, seq));
+  const entry = await lookUp.catch((error: unknown) => {
+    telemetry.log.warn({ stream, seq, reason: textOf(error) }, 'missing number not looked up');
+  });
+  if (entry?.state !== 'dead') return false;
+  const write = skippedNext(cursor, layer.system.randomId());
+  const put = await settledPut(layer, cursorKeyOf(consumer, stream), write, current?.version ?? 'absent', 'forever');
+  if (put.kind === 'applied') {
+    telemetry.count('ptk.fifo.skipped');
+    telemetry.log.info({ stream, epoch, seq }, 'skipped a sequence number whose message the topic has refused');
+  }
+  return true;
+}
