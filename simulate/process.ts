@@ -18,8 +18,8 @@ export type Program = {
   readonly release: Releaser['answer'];
   /** Posts to a path of the fifo function, where one runs here. */
   readonly post?: (path: string) => Promise<unknown>;
-  /** How many sweep timers it keeps while it is idle. */
-  readonly sweepTimers: number;
+  /** How many timers its subscriptions keep while it is idle: each has one for sweeps, and one for retries of stored dead letters. */
+  readonly subscriberTimers: number;
 };
 
 export type ProgramParts = {
@@ -45,10 +45,10 @@ export function startProgram({ host, services: { broker }, setup, isRelay, handl
   };
   if (billedBy === 'connect') {
     subscribeBilling(host, toolkit, setup, handle);
-    return { ...app, sweepTimers: billingSubscriptions(setup).length };
+    return { ...app, subscriberTimers: billingSubscriptions(setup).length * (setup.store === 'redis' ? 1 : 2) };
   }
   const fifo = fifoFunction(host, setup, handle);
   broker.attach(subscriptions.billing, pushEndpoint(host, fifo));
   if (setup.splitsPlain) broker.attach(subscriptions.plain, pushEndpoint(host, dedupFunction(host, setup, handle)));
-  return { ...app, sweepTimers: 0, post: async (path) => (await fifo()).commands?.[path]?.() };
+  return { ...app, subscriberTimers: 0, post: async (path) => (await fifo()).commands?.[path]?.() };
 }

@@ -371,7 +371,7 @@ export const protections: readonly Protection[] = [
   {
     name: 'a function publishes its dead letters to the configured topic',
     file: 'runtime/services.ts',
-    line: 'const deadLetters = deadLettersOf(runtime);',
+    line: 'const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });',
     without: 'const deadLetters = deadLettersOf({ ...runtime, config: { ...runtime.config, deadLetterTopic: undefined } });',
   },
   {
@@ -389,8 +389,8 @@ export const protections: readonly Protection[] = [
   {
     name: 'a subscription sweeps its parked messages',
     file: 'runtime/subscribe.ts',
-    line: 'sweeping) : layers;',
-    without: 'sweeping) : (message, delivery) => layers(message, delivery);',
+    line: 'guarded) : guarded, sweeping);',
+    without: 'guarded) : guarded, {});',
   },
 ];
 

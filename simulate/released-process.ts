@@ -79,7 +79,7 @@ export function startReleasedProgram({ host, services, setup, isRelay, handle }:
       return toolkit.publish('orders', { stream, key, text, deliverAt });
     },
     release: createTaskCalls({ release: old.createRelease({ ...delaying, store }), queues: [queue], log }),
-    sweepTimers: 1,
+    subscriberTimers: 1,
   };
 }
 

@@ -199,7 +199,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     const parts = { host, services, setup: plan.setup, isRelay, handle: billingOn(world, host, place) };
     const program = old ? startReleasedProgram(parts, old) : startProgram(parts);
     programs[place] = program;
-    seen.timersAtRest.set(machine, program.sweepTimers + (isRelay ? relayTimers : 0));
+    seen.timersAtRest.set(machine, program.subscriberTimers + (isRelay ? relayTimers : 0));
     tell(() => `${name} begins${old ? ' with version 0.1.0' : ''}${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
   }
 

@@ -77,7 +77,7 @@ describe('terraform/firestore.indexes.json', () => {
   const { fieldOverrides } = JSON.parse(readFileSync(`${terraformFolder}firestore.indexes.json`, 'utf8'));
 
   test('exempts every field of each collection that the code has', () => {
-    const named = [...source.matchAll(/refix\}(ptk-[a-z]+)`/g)].map(([, collection]) => collection);
+    const named = [...source.matchAll(/refix\}(ptk-[a-z-]+)`/g)].map(([, collection]) => collection);
     const exempt = fieldOverrides.filter(({ fieldPath }: Record<string, string>) => fieldPath === '*');
     expect(exempt.map(({ collectionGroup }: Record<string, string>) => collectionGroup).sort()).toEqual(
       [...new Set(nonEmpty(named))].sort(),
