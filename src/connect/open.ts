@@ -3,10 +3,12 @@ import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config.ts';
 import { type LogLevel, lineLog, terminalLog } from '../runtime/log.ts';
 import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
+import { invalid } from '../shared/core/errors.ts';
 import { checkParts } from '../shared/core/guards.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
 import { pubsubSettings } from '../shared/google/broker.ts';
+import { checkCredentials } from '../shared/google/credentials.ts';
 import { publishingClient } from '../shared/google/pubsub-internals.ts';
 import type { ConnectOptions, Toolkit } from './api.ts';
 import { checkedConnect } from './options.ts';
@@ -20,13 +22,30 @@ export async function openToolkit(unchecked: ConnectOptions, given: Environment 
   const environment = { ...given, ...emulator?.env };
   try {
     const projectId = options.projectId ?? (await findProject(environment, options.pubsub));
-    const { toolkit, started } = (await loadConnect())(options, { ...environment, GOOGLE_CLOUD_PROJECT: projectId }, emulator, own?.close);
+    const inProject = { ...environment, GOOGLE_CLOUD_PROJECT: projectId };
+    await checkServices(options, configOfOptions(options, inProject));
+    const { toolkit, started, checkStore } = (await loadConnect())(options, inProject, emulator, own?.close);
     await started;
+    await checkStore();
     return toolkit;
   } catch (error) {
     await own?.close();
     throw error;
   }
+}
+
+/** Refuses a mix of emulators and Google Cloud that loses messages, and missing credentials. @throws INVALID_SETTINGS */
+async function checkServices({ pubsub, firestore }: ConnectOptions, { projectId, emulators, isLocal, hasDatabase, delays }: Config) {
+  if (isLocal) return;
+  if (emulators.firestore && !pubsub?.isEmulator)
+    throw invalid(
+      'Firestore is an emulator and Pub/Sub is not, so real messages would be acked into the emulator: unset FIRESTORE_EMULATOR_HOST, or set PUBSUB_EMULATOR_HOST',
+    );
+  if (pubsub?.auth && !pubsub.isEmulator) await checkCredentials(pubsub);
+  // The clients that connect creates use the default credentials.
+  const createsFirestore = hasDatabase && !firestore && !emulators.firestore;
+  const createsTasks = delays.queues.length > 0 && !emulators.tasks;
+  if (!pubsub || createsFirestore || createsTasks) await checkCredentials(new PubSub({ projectId }));
 }
 
 /** Loads the clients. @returns connects synchronously; `started` resolves once the background work runs */
@@ -44,7 +63,8 @@ export async function loadConnect() {
     };
     const { meter, redis } = options;
     const log = options.log ?? ownLog(config);
-    return toolkitOf(openRuntime(config, { log, meter, emulator, pubsub, database, redis }), {
+    const runtime = openRuntime(config, { log, meter, emulator, pubsub, database, redis });
+    const connection = toolkitOf(runtime, {
       pubsub,
       firestore: database,
       environment,
@@ -53,6 +73,8 @@ export async function loadConnect() {
         await afterClose?.();
       },
     });
+    // An emulator needs no indexes.
+    return { ...connection, checkStore: async () => (config.hasDatabase && !config.isLocal ? runtime.storeSetup.check() : undefined) };
   };
 }
 

@@ -1,10 +1,9 @@
-import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import { configOf } from '../runtime/config.ts';
 import { findProject, openRuntime } from '../runtime/open.ts';
-import { invalid, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
+import { checkCredentials } from '../shared/google/credentials.ts';
 import type { Connection } from './view/view.ts';
 
 export type ConnectionParts = {
@@ -38,16 +37,4 @@ export async function openConnection({ environment: given, log, emulator }: Conn
     delays: TASK_QUEUES !== '' || (isLocal && emulators.tasks) ? await runtime.delays.commands() : undefined,
     ...{ runtime, pubsub, publisher, system, log, settings, environment, emulator },
   };
-}
-
-/**
- * Without credentials Google's clients throw at their first call, where nobody can catch the error, and end the app that has mounted the console.
- * @throws INVALID_SETTINGS
- */
-async function checkCredentials({ auth }: PubSub): Promise<void> {
-  await auth.getClient().catch((error: unknown) => {
-    throw invalid(
-      `no credentials for Google Cloud: run gcloud auth application-default login, or set GOOGLE_APPLICATION_CREDENTIALS (${textOf(error)})`,
-    );
-  });
 }

@@ -148,6 +148,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
     tuning: { ...preset.defaults, ...(preset.ownsEnvironment && environment) } as Environment,
     /** Where dedup records are kept. */
     keyStore,
+    hasRedis: Boolean(overrides.redis),
     /** A program that brings another place for its keys may have no database. */
     hasDatabase: !overrides.redis && typeof overrides.store !== 'object',
     deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),

@@ -12,6 +12,7 @@ import { createForwarding } from './forwarding.ts';
 import { createOwnWrites } from './own-writes.ts';
 import type { Ports } from './ports.ts';
 import { restoringResources } from './restoring.ts';
+import { createStoreSetup } from './store-setup.ts';
 
 export type Context<Transaction = unknown> = ReturnType<typeof createContext<Transaction>>;
 
@@ -65,5 +66,6 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
       log,
       meter: ports.meter,
     }),
+    storeSetup: createStoreSetup(config, store, system, log),
   };
 }

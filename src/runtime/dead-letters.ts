@@ -10,10 +10,7 @@ import { timedPayloads } from '../shared/delay/payloads.ts';
 import { grpcCode } from '../shared/google/grpc.ts';
 import { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 import type { Context } from './context.ts';
-import { shortName } from './resources.ts';
-
-/** The topic, and its subscription, that a runtime creates if it may and no other topic is known. */
-export const defaultDeadLetterTopic = 'dead-letters';
+import { defaultDeadLetterTopic, shortName } from './resources.ts';
 
 export const noTopic = 'there is no topic for dead letters; give connect deadLetterTopic';
 

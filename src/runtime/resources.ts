@@ -1,6 +1,8 @@
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
+import { grantCommand, textWithGrant } from '../shared/core/grants.ts';
 import { fullTopicName } from '../shared/core/message.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
+import { attemptLimitOf, safeQueue, safeSubscription } from '../shared/google/safe-resources.ts';
 import { factsOf, type SubscriptionFacts } from '../shared/transports/subscription.ts';
 import type { Config } from './config.ts';
 import type { Ports } from './ports.ts';
@@ -24,16 +26,26 @@ export function checkTopicName(given: string): void {
     );
 }
 
-/** The back-off of a subscription that is created here. */
-const backOff = { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 600 } };
+/** The topic, and its subscription, that a runtime creates if it may and no other topic is known. */
+export const defaultDeadLetterTopic = 'dead-letters';
 
 /**
  * Checks topics, subscriptions and queues when they are first named, and creates them if it may. Otherwise a missing one is an error: a message that is
  * numbered or scheduled for it would wait for ever. An account that may not read them goes on without the check.
  */
-export function createResources({ projectId, mayCreate }: Config, { broker, tasks, log, emulator }: Omit<Ports<unknown>, 'store'>) {
-  // In manual time a back-off would not end by itself.
-  const retryPolicy = emulator && 'advance' in emulator.time ? undefined : backOff;
+export function createResources(
+  { projectId, mayCreate, isLocal, deadLetterTopic }: Config,
+  { broker, tasks, log, emulator }: Omit<Ports<unknown>, 'store'>,
+) {
+  const deadLetters = fullTopicName(deadLetterTopic ?? defaultDeadLetterTopic, projectId);
+  const settingsFor = (topic: string) => {
+    const { fields, flags } = safeSubscription(fullTopicName(topic, projectId) === deadLetters);
+    const { retryPolicy: _, ...withoutRetries } = fields;
+    // In manual time a back-off would not end by itself.
+    return { fields: emulator && 'advance' in emulator.time ? withoutRetries : fields, flags };
+  };
+  const createdSubscriptions = new Set<string>();
+  let hasWarnedOfViewer = false;
   const topics = new Map<string, Promise<void>>();
 
   /** What the service answers; `missing`; or `denied` if this account may not ask. @throws SERVICE_UNAVAILABLE */
@@ -49,10 +61,10 @@ export function createResources({ projectId, mayCreate }: Config, { broker, task
     }
   };
   const readSubscription = (name: string) => read(`subscription ${name}`, async () => (await broker.subscription(name).getMetadata())[0]);
-  const created = (name: string, creating: Promise<unknown>): Promise<unknown> =>
+  const created = (name: string, creating: Promise<unknown>, role = 'pubsub.editor'): Promise<unknown> =>
     creating.catch((error: unknown) => {
       if (codeOf(error) !== grpcCode.alreadyExists)
-        throw new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be made: ${textOf(error)}`, error);
+        throw new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be made: ${textWithGrant(error, role)}`, error);
     });
   const missing = (name: string, command: string, orElse = ', and so does connect with create: true') =>
     new ToolkitError('NOT_FOUND', `${name} is not there. \`gcloud ${command} --project=${projectId}\` makes it${orElse}`);
@@ -75,6 +87,9 @@ export function createResources({ projectId, mayCreate }: Config, { broker, task
   return {
     topic,
 
+    /** Whether this runtime found the subscription missing, and created it. */
+    hasCreated: (subscription: string): boolean => createdSubscriptions.has(subscription),
+
     /** The topic of a subscription's dead-letter policy, if it has one and may be read. Creates nothing. @throws SERVICE_UNAVAILABLE */
     async deadLetterPolicyTopic(name: string): Promise<string | undefined> {
       const found = await readSubscription(name);
@@ -86,11 +101,21 @@ export function createResources({ projectId, mayCreate }: Config, { broker, task
       let found = await readSubscription(name);
       if (found === 'missing') {
         const wanted = of ?? shortName(name);
-        const command = `pubsub subscriptions create ${shortName(name)} --topic=${of === undefined ? 'TOPIC' : shortName(of)}`;
+        const { fields, flags } = settingsFor(wanted);
+        const command = `pubsub subscriptions create ${shortName(name)} --topic=${of === undefined ? 'TOPIC' : shortName(of)} ${flags}`;
         if (!mayCreate) throw missing(`subscription ${name}`, command);
         await topic(wanted);
-        await created(`subscription ${name}`, broker.createSubscription(fullTopicName(wanted, projectId), name, retryPolicy));
+        await created(`subscription ${name}`, broker.createSubscription(fullTopicName(wanted, projectId), name, fields));
+        createdSubscriptions.add(name);
         found = await readSubscription(name);
+      }
+      if (found === 'denied' && !hasWarnedOfViewer) {
+        hasWarnedOfViewer = true;
+        const fix = `\`${grantCommand('pubsub.viewer', projectId)}\` grants the permission`;
+        log.warn(
+          { subscription: name },
+          `this account may not read the subscription, so it is not checked, and keys are kept for 31 days; ${fix}`,
+        );
       }
       if (typeof found === 'string') return undefined;
       if (of !== undefined && found.topic !== fullTopicName(of, projectId))
@@ -105,9 +130,16 @@ export function createResources({ projectId, mayCreate }: Config, { broker, task
       const [, parent = '', location = '', id = ''] = /^(projects\/[^/]+\/locations\/([^/]+))\/queues\/([^/]+)$/.exec(name) ?? [];
       if (id === '') throw invalid(`the queue is ${JSON.stringify(name)}; it must be a full name, projects/P/locations/L/queues/Q`);
       // An account that may only create tasks cannot read the queue.
-      if ((await tasks.getQueue(name).then(() => undefined, codeOf)) !== grpcCode.notFound) return;
-      if (!mayCreate) throw missing(`queue ${name}`, `tasks queues create ${id} --location=${location}`, '');
-      await created(`queue ${name}`, tasks.createQueue(parent, name));
+      const found = await tasks.getQueue(name).catch(codeOf);
+      const options = `${id} --location=${location} ${safeQueue.flags}`;
+      const maxAttempts = attemptLimitOf(found);
+      if (maxAttempts !== undefined && !isLocal) {
+        const fix = `\`gcloud tasks queues update ${options} --project=${projectId}\` removes the limit`;
+        log.warn({ queue: name, maxAttempts }, `the queue drops a delayed message once its attempts are used up; ${fix}`);
+      }
+      if (found !== grpcCode.notFound) return;
+      if (!mayCreate) throw missing(`queue ${name}`, `tasks queues create ${options}`, '');
+      await created(`queue ${name}`, tasks.createQueue(parent, name), 'cloudtasks.queueAdmin');
     },
   };
 }

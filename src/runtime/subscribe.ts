@@ -4,11 +4,14 @@ import type { Message } from '../shared/core/message.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import { asPublished, startRetries } from '../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
+import { longestRetentionSeconds } from '../shared/google/safe-resources.ts';
 import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
 import { type Consumer, type ConsumerConfig, createConsumer, type Sink } from './consumer.ts';
 import type { Context } from './context.ts';
 import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
+import { refusingEarly, waitingUntilDue } from './early-messages.ts';
+import { checkKeyPlace } from './key-place.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import { expiryOf, guardingRetention } from './retention.ts';
 
@@ -47,12 +50,10 @@ export async function subscribe<Transaction>(
   if (known) checkFits(context, name, known.facts, dedup);
   const isExpiring = expiryOf(known?.facts, context.system.clock);
   const fifo = consumer.fifo && { ...consumer.fifo, isExpiring: (message: Message) => isExpiring(message, true) };
-  const layers = await createConsumer(
-    context,
-    { ...consumer, dedup, fifo },
-    (message, given) => sink(asPublished(message), given),
-    deadLetters,
-  );
+  const { clock } = context.system;
+  const dueSink = refusingEarly(clock, (message, given) => sink(asPublished(message), given));
+  const layers = waitingUntilDue(clock, await createConsumer(context, { ...consumer, dedup, fifo }, dueSink, deadLetters));
+  await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
   await startBackground();
@@ -73,14 +74,12 @@ export async function subscribe<Transaction>(
 }
 
 const defaults = { leaseMs: dedupOptions.leaseMs.default, ttlSeconds: dedupOptions.ttlSeconds.default };
-/** For so long a dead letter is retained, and may be sent again. */
-const deadLetterSeconds = 2_678_400;
 
 /** The lease covers the ack deadline, and a record outlives every delivery of its message. */
 function lifetimesFor(known: KnownSubscription | undefined): typeof defaults {
-  if (!known) return defaults;
+  if (!known) return { ...defaults, ttlSeconds: longestRetentionSeconds };
   const { ackDeadlineSeconds, retentionSeconds, topicRetentionSeconds = 0 } = known.facts;
-  const withDeadLetters = known.deadLetterTopic === undefined ? 0 : retentionSeconds + deadLetterSeconds;
+  const withDeadLetters = known.deadLetterTopic === undefined ? 0 : retentionSeconds + longestRetentionSeconds;
   const ttlSeconds = Math.max(defaults.ttlSeconds, retentionSeconds, topicRetentionSeconds, withDeadLetters);
   return {
     leaseMs: Math.max(defaults.leaseMs, ackDeadlineSeconds * 1_000),

@@ -72,6 +72,7 @@ export function createTransactionWriter<Transaction>(
   const write = async (transaction: Transaction, topic: string, group: readonly Prepared[], sender?: string): Promise<Published[]> => {
     await resources.topic(topic);
     await startRelay();
+    await context.storeSetup.requireRelay();
     return (await publishWithin(transaction, group, undefined, sender)).published;
   };
 

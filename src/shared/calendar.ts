@@ -1,4 +1,5 @@
 import { Cron } from 'croner';
+import { standardCron } from './core/cron.ts';
 import { malformed, ToolkitError } from './core/errors.ts';
 import type { Calendar } from './core/ports.ts';
 
@@ -13,7 +14,8 @@ const fields =
  * `calendar.next({ cron: '0 8 * * MON-FRI', timeZone: 'Europe/Berlin' }, Date.now(), 0)`.
  *
  * Beside `*`, lists, ranges and steps a pattern may have `L` (the last day, or the last such weekday), `W` (the nearest working day) and `#` (the nth
- * weekday). A day and a weekday together mean either, with `+` before the weekday both.
+ * weekday). A day and a weekday together mean either, with `+` before the weekday both. Also accepted: `@hourly`, `@daily`, `@weekly`, `@monthly`
+ * and `@yearly`, a step from a start such as `7/30`, `?` for `*`, and a seventh field of `*`. Sunday is 0 or 7, not 1 as in Quartz.
  *
  * Where clocks change, a pattern with a `*` or step in its seconds, minutes or hours goes by the time that passes: it leaves out what the
  * clock leaves out, and comes twice where it repeats. Any other keeps to the days: what the clock leaves out comes when it has jumped, and
@@ -48,7 +50,8 @@ function checkedZone(timeZone: unknown): string {
 
 function parsed(pattern: unknown, timezone: string): Cron {
   const given = shown(pattern);
-  const count = typeof pattern === 'string' ? (pattern.match(/\S+/g)?.length ?? 0) : undefined;
+  const standard = standardCron(pattern as string);
+  const count = typeof pattern === 'string' ? (standard.match(/\S+/g)?.length ?? 0) : undefined;
   if (count !== 5 && count !== 6) {
     const has = count === undefined ? 'is no text' : `has ${count} fields`;
     throw malformed(`the cron pattern ${given} ${has}; it must have 5 or 6`);
@@ -58,7 +61,7 @@ function parsed(pattern: unknown, timezone: string): Cron {
     if (String(pattern).includes(':')) throw new TypeError('a pattern has no colon');
     // With this rule `30 2,14 * * *` loses no run to the hour that is left out, and gains none from the one that repeats; `croner` by default does so
     // only for one time a day.
-    return new Cron(String(pattern), { timezone, fixedTimeRule: 'no-wildcard' });
+    return new Cron(standard, { timezone, fixedTimeRule: 'no-wildcard' });
   } catch (error) {
     // Its own texts count days and months from 0.
     throw new ToolkitError('MALFORMED_MESSAGE', `the cron pattern ${given} cannot be read; its fields are ${fields}`, error);

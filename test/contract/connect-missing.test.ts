@@ -31,7 +31,7 @@ describe('what is not there, and may not be made', () => {
   test('a subscription is named, with what makes it', async () => {
     const ptk = await strictly();
     await expect(ptk.subscribe('billing', recorder().handle, { topic: 'orders' })).rejects.toThrow(
-      `subscription billing is not there. \`gcloud pubsub subscriptions create billing --topic=orders --project=${ptk.projectId}\` makes it`,
+      `subscription billing is not there. \`gcloud pubsub subscriptions create billing --topic=orders --min-retry-delay=1s --max-retry-delay=600s --expiration-period=never --project=${ptk.projectId}\` makes it`,
     );
   });
 
@@ -39,7 +39,7 @@ describe('what is not there, and may not be made', () => {
     const ptk = await strictly();
     await (await connected()).publish('orders', { text: 'makes the topic' });
     await expect(ptk.publish('orders', { text: 'a', delayMs: 1_000 })).rejects.toThrow(
-      `queue projects/${ptk.projectId}/locations/local/queues/ptk is not there. \`gcloud tasks queues create ptk --location=local`,
+      `queue projects/${ptk.projectId}/locations/local/queues/ptk is not there. \`gcloud tasks queues create ptk --location=local --max-attempts=-1 `,
     );
   });
 

@@ -112,7 +112,12 @@ describe('a read by REST', () => {
   });
 
   test.each([
-    ['a refusal', 403, told('PERMISSION_DENIED'), 'Firestore: 7 PERMISSION_DENIED: no'],
+    [
+      'a refusal',
+      403,
+      told('PERMISSION_DENIED'),
+      expect.stringMatching(/^Firestore: 7 PERMISSION_DENIED: no; `gcloud .* --role=roles\/datastore.user`/),
+    ],
     ['an answer without the document', 200, '[]', 'Firestore: the answer says nothing of records/k'],
   ])('fails after %s', async (_, status, text, reason) => {
     expect(await readAfter(status, text)).toEqual([reason, 1]);

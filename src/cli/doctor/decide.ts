@@ -32,6 +32,7 @@ export function diagnose(facts: Facts): Diagnosis {
     outboxOf(facts),
     streamsOf(facts),
     delayOf(facts),
+    limitsOf(facts),
     redisOf(facts),
   ];
   return { findings: once(parts.flatMap(({ findings = [] }) => findings)), notChecked: parts.flatMap(({ notChecked = [] }) => notChecked) };
@@ -120,7 +121,7 @@ function topicsOf({ topics, place }: Facts): Part {
   const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
   for (const { name, need, isForLetters, subscriptions } of topics) {
     const what = `topic ${name}`;
-    const subscribe = fixes.createSubscription(shortOf(name), name);
+    const subscribe = fixes.createSubscription(shortOf(name), name, isForLetters);
     if ('unchecked' in subscriptions) notChecked.push({ what, why: subscriptions.unchecked });
     else if (subscriptions.value === undefined) {
       const create = fixes.createTopic(name);
@@ -353,6 +354,27 @@ function delayOf({ delay, place, hasRelease }: Facts): Part {
   const why = `${faults.join('; ')}: this gives those a task again whose task is gone, and tells whose release fails`;
   const command = `${hasRelease ? '' : 'RELEASE_SERVICE=default '}npx pubsub-toolkit delay repair`;
   return { findings: [...findings, { level: 'error', what: 'delayed messages', why, command }] };
+}
+
+/** Defaults of Google Cloud that drop messages after days, which no emulator runs long enough to reach. */
+function limitsOf({ subscriptions, attemptLimits = [], place }: Facts): Part {
+  if (Object.keys(place.emulators).length > 0) return {};
+  const fixes = fixesFor(place);
+  const expiring = subscriptions.filter(({ found }) => 'value' in found && found.value?.expires);
+  return {
+    findings: [
+      ...expiring.map(({ name }) => ({
+        what: `subscription ${name}`,
+        why: 'it expires, so Pub/Sub deletes it with its messages once it has been idle for long enough',
+        command: fixes.removeExpiry(name),
+      })),
+      ...attemptLimits.map(({ queue, maxAttempts }) => ({
+        what: `queue ${queue}`,
+        why: `it drops a delayed message after ${maxAttempts} attempts, without a dead letter`,
+        command: fixes.removeAttemptLimit(queue),
+      })),
+    ].map((finding) => ({ level: 'warning', ...finding })),
+  };
 }
 
 /** Whether it keeps what is claimed can only be seen by writing. */

@@ -46,6 +46,8 @@ export type FoundSubscription = {
   /** Empty without a dead-letter policy. */
   readonly deadLetterTopic: string;
   readonly facts: SubscriptionFacts;
+  /** Whether Pub/Sub deletes it when it is idle. */
+  readonly expires?: boolean;
 };
 
 export type Subscription = {
@@ -88,6 +90,8 @@ export type Facts = {
   readonly blocked: Told<readonly StreamStatus[]>;
   readonly parked: Told<readonly ParkedStream[]>;
   readonly delay: Told<DelayStatus>;
+  /** The queues that drop a task after so many attempts. */
+  readonly attemptLimits?: readonly { readonly queue: string; readonly maxAttempts: number }[];
   readonly usesRedis: boolean;
   /** Whether a setting says whom tasks call. */
   readonly hasRelease: boolean;

@@ -1,3 +1,4 @@
+import { createIndexArguments, noExpiry, safeQueue, safeRetries, safeSubscription } from '../../shared/google/safe-resources.ts';
 import { emulatorFlags } from '../command-line/definitions.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Place, ServiceName } from './facts.ts';
@@ -9,13 +10,12 @@ const names = {
   tasks: { flag: 'tasks-port', variable: 'CLOUD_TASKS_EMULATOR_HOST', api: 'cloudtasks.googleapis.com' },
 } as const satisfies Readonly<Record<ServiceName, object>>;
 
-type Retries = { readonly minimumSeconds: number; readonly maximumSeconds: number };
 /** A back-off long enough for a lease to expire: five attempts take two and a half minutes. */
-const retries: Retries = { minimumSeconds: 10, maximumSeconds: 600 };
-const retryFields = ({ minimumSeconds, maximumSeconds }: Retries): string =>
-  `retryPolicy: { minimumBackoff: { seconds: ${minimumSeconds} }, maximumBackoff: { seconds: ${maximumSeconds} } }`;
-const retryFlags = ({ minimumSeconds, maximumSeconds }: Retries): string =>
-  `--min-retry-delay=${minimumSeconds}s --max-retry-delay=${maximumSeconds}s`;
+const minimumBackOffSeconds = 10;
+const retries = safeRetries(minimumBackOffSeconds);
+
+/** The members of an object, as JavaScript source. */
+const members = (fields: object): string => JSON.stringify(fields).slice(1, -1);
 
 /** A JavaScript string literal. */
 const js = (text: string): string => JSON.stringify(text);
@@ -40,18 +40,27 @@ export function fixesFor(place: Place) {
   return {
     createTopic: (name: string) => pubsub(`createTopic(${js(name)})`, 'topics create', quoted(name)),
 
-    /** With the retry policy that every consumer needs. */
-    createSubscription: (name: string, topic: string) =>
+    createSubscription(name: string, topic: string, isForDeadLetters = false) {
+      const { fields, flags } = safeSubscription(isForDeadLetters, minimumBackOffSeconds);
+      return pubsub(
+        `topic(${js(topic)}).createSubscription(${js(name)}, { ${members(fields)} })`,
+        ...['subscriptions create', quoted(name), `--topic=${quoted(topic)}`, flags],
+      );
+    },
+
+    removeExpiry: (name: string) =>
       pubsub(
-        `topic(${js(topic)}).createSubscription(${js(name)}, { ${retryFields(retries)} })`,
-        ...['subscriptions create', quoted(name), `--topic=${quoted(topic)}`, retryFlags(retries)],
+        `subscription(${js(name)}).setMetadata({ ${members(noExpiry.fields)} })`,
+        'subscriptions update',
+        quoted(name),
+        noExpiry.flags,
       ),
 
     deleteSubscription: (name: string) => pubsub(`subscription(${js(name)}).delete()`, 'subscriptions delete', quoted(name)),
 
     /** Sets the retry policy, and the dead-letter policy if `deadLetters` is given. */
     changeSubscription(name: string, deadLetters?: { readonly topic: string; readonly attempts: number }) {
-      const [fields, flags] = [[retryFields(retries)], [retryFlags(retries)]];
+      const [fields, flags] = [[members(retries.fields)], [retries.flags]];
       if (deadLetters) {
         const { topic, attempts } = deadLetters;
         fields.push(`deadLetterPolicy: { deadLetterTopic: ${js(topic)}, maxDeliveryAttempts: ${attempts} }`);
@@ -68,17 +77,16 @@ export function fixesFor(place: Place) {
 
     createQueue: (name: string) =>
       tasks(
-        `createQueue({ parent: ${js(name.slice(0, name.indexOf('/queues/')))}, queue: { name: ${js(name)} } })`,
-        ...['queues create', quoted(name)],
+        `createQueue({ parent: ${js(name.slice(0, name.indexOf('/queues/')))}, queue: { name: ${js(name)}, ${members(safeQueue.fields)} } })`,
+        ...['queues create', quoted(name), safeQueue.flags],
       ),
+
+    removeAttemptLimit: (name: string) => gcloud('tasks queues update', quoted(name), safeQueue.flags),
 
     resumeQueue: (name: string) => tasks(`resumeQueue({ name: ${js(name)} })`, 'queues resume', quoted(name)),
 
     createIndex: (collection: string, fields: readonly string[]) =>
-      gcloud(
-        `firestore indexes composite create --database=${quoted(place.database)} --collection-group=${quoted(collection)} --query-scope=collection`,
-        ...fields.map((field) => `--field-config=field-path=${field},order=ascending`),
-      ),
+      gcloud(createIndexArguments(quoted(place.database), { table: quoted(collection), fields })),
 
     restartWithIndexes() {
       // The index file has no collection prefix; without the file the emulator requires no index.

@@ -8,6 +8,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system, within } from '../../shared/core/time.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
+import { attemptLimitOf } from '../../shared/google/safe-resources.ts';
 import { carriedBy } from '../../shared/outbox/decide.ts';
 import type { Store } from '../../shared/store/store.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
@@ -89,6 +90,7 @@ export async function gatherFacts({ sound, subscriptions: named, own, folder, sa
       outbox,
       ...streams,
       delay: delay.status,
+      attemptLimits: delay.reach && answers(delay.reach) ? await attemptLimitsOf(runtime, place) : [],
       usesRedis: settings.STORE !== 'firestore',
       hasRelease: settings.RELEASE_SERVICE !== '' || settings.RELEASE_URL !== '',
     };
@@ -159,8 +161,12 @@ async function subscriptionsOf(pubsub: PubSub, named: readonly string[], place: 
   if ('unchecked' in listed) return [{ name: 'of the consumer', found: listed }];
   const read = async (name: string): Promise<FoundSubscription> => {
     const subscription = pubsub.subscription(name);
-    const [[{ topic, deadLetterPolicy }], facts] = await Promise.all([subscription.getMetadata(), subscriptionOf(subscription)]);
-    return { topic: nameIn(topic ?? '', place), deadLetterTopic: nameIn(deadLetterPolicy?.deadLetterTopic ?? '', place), facts };
+    const [[{ topic, deadLetterPolicy, expirationPolicy }], facts] = await Promise.all([
+      subscription.getMetadata(),
+      subscriptionOf(subscription),
+    ]);
+    const expires = !expirationPolicy || Boolean(expirationPolicy.ttl);
+    return { topic: nameIn(topic ?? '', place), deadLetterTopic: nameIn(deadLetterPolicy?.deadLetterTopic ?? '', place), facts, expires };
   };
   const found = (name: string) => told<FoundSubscription | undefined>(place, () => read(name), [[grpcCode.notFound, undefined]]);
   return await Promise.all(listed.value.map(async (name) => ({ name, found: await found(name) })));
@@ -258,6 +264,15 @@ async function delayOf(
   const [{ scheduler }, commands] = await Promise.all([delays.services(), delays.commands(), tasks.load()]);
   const reach = await reachOf('tasks', place, () => scheduler.stateOf(queue));
   return { reach, status: answers(reach) ? await told(place, () => commands.status(1)) : { unchecked: 'Cloud Tasks was not reached' } };
+}
+
+async function attemptLimitsOf({ config, tasks }: OpenRuntime, place: Asking): Promise<NonNullable<Facts['attemptLimits']>> {
+  const limits = config.delays.queues.map(async (queue) => {
+    const found = await told(place, () => tasks.getQueue(queue));
+    const maxAttempts = 'value' in found ? attemptLimitOf(found.value) : undefined;
+    return maxAttempts === undefined ? [] : [{ queue, maxAttempts }];
+  });
+  return (await Promise.all(limits)).flat();
 }
 
 const clients = ['@google-cloud/firestore', '@google-cloud/pubsub', '@google-cloud/tasks'];

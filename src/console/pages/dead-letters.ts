@@ -1,7 +1,7 @@
 import { configOf } from '../../runtime/config.ts';
-import { defaultDeadLetterTopic } from '../../runtime/dead-letters.ts';
 import { openRuntime } from '../../runtime/open.ts';
 import type { RedriveRequest } from '../../runtime/operations.ts';
+import { defaultDeadLetterTopic } from '../../runtime/resources.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';

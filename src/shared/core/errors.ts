@@ -75,7 +75,26 @@ export const malformed = (message: string): ToolkitError => new ToolkitError('MA
 const quotedJson = /(?:\.{3})?".*(?= is not valid JSON$)/s;
 
 /** Text for logs; error messages of the toolkit hold no payload. */
-export const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error)).replace(quotedJson, '…');
+export const textOf = (error: unknown): string =>
+  (error instanceof Error ? String(error.message) : typeof error === 'object' && error !== null ? describe(error) : String(error)).replace(
+    quotedJson,
+    '…',
+  );
+
+/** A thrown object that is no `Error`, by its `message`, its codes and the names of its members. Other values may be payload. */
+function describe(thrown: object): string {
+  if (Array.isArray(thrown) || ArrayBuffer.isView(thrown)) return 'an array was thrown';
+  const members: Record<string, unknown> = Object(thrown);
+  const codes = ['name', 'code', 'status', 'statusCode'].flatMap((name) => {
+    const word = wordOf(members[name]);
+    // In a payload, `name` is usually that of a person.
+    return word === '' || (name === 'name' && !/(Error|Exception)$/.test(word)) ? [] : [`${name} ${word}`];
+  });
+  const names = Object.keys(thrown).filter((name) => /^[a-z_]{1,32}$/i.test(name));
+  const head =
+    typeof members.message === 'string' ? members.message.slice(0, 500) : `an object was thrown: { ${names.slice(0, 10).join(', ')} }`;
+  return codes.length > 0 ? `${head} (${codes.join(', ')})` : head;
+}
 
 /** What is kept of the error of a run, never its text, which may quote a payload: class, code, and as `src/bill.ts:17` the user's line. Each may be empty. */
 export type Failure = {

@@ -1,3 +1,4 @@
+import { standardCron } from '../core/cron.ts';
 import { instantOf, type When } from '../core/due.ts';
 import { errorCodeOf, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
@@ -199,7 +200,7 @@ export function createDelays(parts: DelaysParts): Delays {
 function timesOf(schedule: Schedule, nowMs: number, calendar: Calendar): Pick<DelayRequest, 'dueAtMs' | 'beginsAtMs' | 'recurrence'> {
   if (!('everyMs' in schedule) && !('cron' in schedule)) return { dueAtMs: instantOf(schedule, nowMs), recurrence: null };
   const recurrence: Recurrence =
-    'everyMs' in schedule ? { everyMs: schedule.everyMs } : { cron: schedule.cron, timeZone: schedule.timeZone ?? 'UTC' };
+    'everyMs' in schedule ? { everyMs: schedule.everyMs } : { cron: standardCron(schedule.cron), timeZone: schedule.timeZone ?? 'UTC' };
   const first = calendar.next(recurrence, nowMs, nowMs);
   if (first === undefined) throw malformed(`the recurrence ${JSON.stringify(recurrence)} never comes`);
   const beginsAtMs = 'everyMs' in schedule && schedule.at !== undefined ? instantOf({ at: schedule.at }, nowMs) : undefined;

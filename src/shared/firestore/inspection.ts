@@ -42,7 +42,7 @@ async function readMessage(reader: Reader, body: string): ReturnType<Queries['me
 }
 
 /** Runs a query that no other index serves: it compares all fields but the last, and orders by the last. */
-async function hasIndex(db: Firestore, { table, fields }: IndexDefinition): Promise<boolean> {
+export async function hasIndex(db: Firestore, { table, fields }: IndexDefinition): Promise<boolean> {
   const compared = fields.slice(0, -1).reduce((query, field) => query.where(field, '==', ''), db.collection(table).limit(1));
   try {
     await compared.orderBy(fields.at(-1) ?? '').get();

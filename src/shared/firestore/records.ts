@@ -1,5 +1,6 @@
 import type { DocumentSnapshot, Firestore, Timestamp, WriteBatch } from '@google-cloud/firestore';
 import { ToolkitError, textOf } from '../core/errors.ts';
+import { textWithGrant } from '../core/grants.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
@@ -179,7 +180,8 @@ const conflicts: readonly unknown[] = [grpcCode.notFound, grpcCode.alreadyExists
 
 export const isConflict = (error: unknown): boolean => conflicts.includes(codeOf(error));
 
-export const storeError = (error: unknown): ToolkitError => new ToolkitError('STORE_UNAVAILABLE', `Firestore: ${textOf(error)}`, error);
+export const storeError = (error: unknown): ToolkitError =>
+  new ToolkitError('STORE_UNAVAILABLE', `Firestore: ${textWithGrant(error, 'datastore.user')}`, error);
 
 /** @throws STORE_UNAVAILABLE for whatever the call throws */
 export const guarded = <T>(call: () => Promise<T>): Promise<T> =>

@@ -10,6 +10,7 @@ import { firestoreFifoStore } from './fifo.ts';
 import { firestoreInspection } from './inspection.ts';
 import { firestorePayloadStore } from './payloads.ts';
 import { firestoreRecordStore, storeError } from './records.ts';
+import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
 import { firestoreFifoTransactions, firestoreInbox } from './transactions.ts';
@@ -40,6 +41,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
       db.runTransaction(work).catch((error: unknown) => {
         throw errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
       }),
+    checkSetup: (projectId) => checkFirestoreSetup(db, prefix, projectId),
     // Every deployable may read this collection; the document need not exist.
     ready: () => db.collection(keys).doc('ready').get(),
   };

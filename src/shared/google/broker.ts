@@ -7,8 +7,7 @@ import { publisherClientOf } from './pubsub-internals.ts';
 import { restPublisher, restSubscription } from './pubsub-rest.ts';
 import { createPullConnections } from './pull-connections.ts';
 import type { Rest } from './rest.ts';
-
-export type RetryPolicy = { readonly [Limit in 'minimumBackoff' | 'maximumBackoff']: { readonly seconds: number } };
+import type { SubscriptionSettings } from './safe-resources.ts';
 
 /** A new streaming pull, the clock by which it stamps its deliveries, and a way to open another. */
 export type StreamingPull = {
@@ -23,7 +22,7 @@ export interface Broker {
   getTopic(name: string): Promise<unknown>;
   createTopic(name: string): Promise<unknown>;
   subscription(name: string): ReadSubscription;
-  createSubscription(topic: string, name: string, retryPolicy: RetryPolicy | undefined): Promise<unknown>;
+  createSubscription(topic: string, name: string, settings: SubscriptionSettings): Promise<unknown>;
   pull(name: string): Promise<StreamingPull>;
   /** Loads the code that the first publish would wait for. */
   load(): Promise<unknown>;
@@ -68,8 +67,7 @@ export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerPa
       rest && !/[%+]/.test(name)
         ? restSubscription(rest, name)
         : { name, getMetadata: async () => (await client()).subscription(name).getMetadata() },
-    createSubscription: async (topic, name, retryPolicy) =>
-      (await client()).createSubscription(topic, name, retryPolicy && { retryPolicy }),
+    createSubscription: async (topic, name, settings) => (await client()).createSubscription(topic, name, settings),
     async pull(name) {
       const given = await client();
       const extraStream = () => pulls.subscription(given, name);

@@ -1,4 +1,5 @@
 import { malformed, ToolkitError, textOf } from '../core/errors.ts';
+import { textWithGrant } from '../core/grants.ts';
 import { checkParts } from '../core/guards.ts';
 import { fullTopicName, type OutgoingMessage } from '../core/message.ts';
 import { checkedMessage, checkedText, typeNameOf } from '../core/message-limits.ts';
@@ -69,5 +70,5 @@ function publishError(error: unknown, topic: string): ToolkitError {
   // An error without a code is never about the message, which was checked: the client is closed or has no credentials.
   return isRefused
     ? new ToolkitError('REFUSED', `topic ${topic} refused the message: ${textOf(error)}`, error)
-    : new ToolkitError('SERVICE_UNAVAILABLE', `publishing to ${topic}: ${textOf(error)}`, error);
+    : new ToolkitError('SERVICE_UNAVAILABLE', `publishing to ${topic}: ${textWithGrant(error, 'pubsub.publisher')}`, error);
 }

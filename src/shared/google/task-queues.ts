@@ -3,6 +3,7 @@ import type { Scheduler, System } from '../core/ports.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
 import { loadClient } from '../packages.ts';
 import { untilConnected, withoutChannelz } from './grpc.ts';
+import { safeQueue } from './safe-resources.ts';
 import { type CloudTasksParts, cloudTasksScheduler, type TasksClient, tasksSettings } from './tasks.ts';
 
 /** The queues that hold delayed messages. `getQueue` and `createQueue` fail with the gRPC status of the service. */
@@ -39,7 +40,7 @@ export function cloudTaskQueues({ projectId, emulatorHost, ...parts }: CloudTask
   return {
     schedulerFor: (release) => cloudTasksScheduler({ ...parts, client, release }),
     getQueue: (name) => client.getQueue({ name }, {}),
-    createQueue: async (parent, name) => (await loaded()).createQueue({ parent, queue: { name } }),
+    createQueue: async (parent, name) => (await loaded()).createQueue({ parent, queue: { name, ...safeQueue.fields } }),
     load: loaded,
     warmUp: async () => untilConnected(await loaded(), parts.system.clock),
     close: async () => (await loaded.opened())?.close(),

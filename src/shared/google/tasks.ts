@@ -1,5 +1,6 @@
 import type * as grpc from '@grpc/grpc-js';
 import { ToolkitError, textOf } from '../core/errors.ts';
+import { textWithGrant } from '../core/grants.ts';
 import type { QueueState, Scheduler, System, Task, TaskName } from '../core/ports.ts';
 import { jittered, pause } from '../core/time.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
@@ -74,12 +75,18 @@ export function cloudTasksScheduler({ client, release, publishing, system }: Clo
             const isTooLarge = /too large/i.test(textOf(error));
             throw new ToolkitError(isTooLarge ? 'MESSAGE_TOO_LARGE' : 'REFUSED', `Cloud Tasks refused the task: ${textOf(error)}`, error);
           }
-          if (!mayPass.has(code) || attempt === tries) throw unavailable(error);
+          if (!mayPass.has(code) || attempt === tries)
+            throw unavailable(error, /actAs/.test(textOf(error)) ? 'iam.serviceAccountUser' : 'cloudtasks.enqueuer');
           await pause(system.clock, jittered(system, retryPauseMs * 2 ** attempt));
         }
       }
     },
-    remove: (name) => unlessGone(undefined, () => client.deleteTask({ name: fullName(name) }, { timeout: callTimeoutMs }).then(() => {})),
+    remove: (name) =>
+      unlessGone(
+        undefined,
+        () => client.deleteTask({ name: fullName(name) }, { timeout: callTimeoutMs }).then(() => {}),
+        'cloudtasks.taskDeleter',
+      ),
     exists: (name) => unlessGone(false, () => client.getTask({ name: fullName(name) }, { timeout: callTimeoutMs }).then(() => true)),
     stateOf: (queue) =>
       unlessGone<QueueState>('missing', async () => {
@@ -90,13 +97,13 @@ export function cloudTasksScheduler({ client, release, publishing, system }: Clo
 }
 
 /** What the call answers, or `gone` where the service has no such task or queue. @throws SERVICE_UNAVAILABLE */
-async function unlessGone<T>(gone: T, call: () => Promise<T>): Promise<T> {
+async function unlessGone<T>(gone: T, call: () => Promise<T>, role = 'cloudtasks.viewer'): Promise<T> {
   try {
     return await call();
   } catch (error) {
     // A task that has run is a failed precondition for a while, and then not found (`docs/facts.md` C.3).
     if (codeOf(error) === grpcCode.notFound || codeOf(error) === grpcCode.failedPrecondition) return gone;
-    throw unavailable(error);
+    throw unavailable(error, role);
   }
 }
 
@@ -107,5 +114,5 @@ const releaseUrlOf = (url: string): string => `${url.replace(/(\/tasks\/release)
 
 const fullName = ({ queue, id }: TaskName): string => `${queue}/tasks/${id}`;
 
-const unavailable = (error: unknown): ToolkitError =>
-  error instanceof ToolkitError ? error : new ToolkitError('SERVICE_UNAVAILABLE', `Cloud Tasks: ${textOf(error)}`, error);
+const unavailable = (error: unknown, role: string): ToolkitError =>
+  error instanceof ToolkitError ? error : new ToolkitError('SERVICE_UNAVAILABLE', `Cloud Tasks: ${textWithGrant(error, role)}`, error);

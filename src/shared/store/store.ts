@@ -17,6 +17,9 @@ export interface KeyStore {
   readonly duplicates: KeepDuplicates;
 }
 
+/** Something that an operator must create in the database. `stopsRelay`: outbox entries cannot be published without it. */
+export type SetupFault = { readonly what: string; readonly command: string; readonly stopsRelay: boolean };
+
 /**
  * Everything that the toolkit keeps in one database. Creating a store sends no request. In a transaction, `streams` and `delayTransactions` may read
  * after any write, and read their own writes.
@@ -45,6 +48,8 @@ export interface Store<Transaction> extends KeyStore {
   transaction<T>(work: (transaction: Transaction) => Promise<T>): Promise<T>;
   /** One read that proves that the database answers. @throws the error of the database client */
   ready(): Promise<unknown>;
+  /** What is missing of the indexes or tables that messages need. It writes nothing. @throws STORE_UNAVAILABLE */
+  checkSetup?(projectId: string): Promise<readonly SetupFault[]>;
   /** Creates or upgrades the schema; any number of processes may call it at once. Absent where the database has no schema. */
   migrate?(): Promise<void>;
   /**

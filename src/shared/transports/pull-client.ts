@@ -1,6 +1,7 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { type Aside, type Context, lazyContext } from '../core/delivery.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
+import { textWithGrant } from '../core/grants.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, Log, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
@@ -147,7 +148,7 @@ export function keepOpen(subscription: PulledSubscription, system: System, log: 
     const nowMs = system.clock.monotonicMs();
     reopenMs = codeOf(error) === grpcCode.notFound && nowMs - failedAtMs > 2 * longestReopenMs ? recreatedMs : longestReopenMs;
     failedAtMs = nowMs;
-    log.error({ subscription: subscription.name, reason: textOf(error) }, 'subscription closed by an error');
+    log.error({ subscription: subscription.name, reason: textWithGrant(error, 'pubsub.subscriber') }, 'subscription closed by an error');
   };
   const onClose = () => {
     // Without an error the caller has closed it.

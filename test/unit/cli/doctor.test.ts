@@ -7,6 +7,7 @@ import type { StreamStatus } from '../../../src/shared/fifo/commands.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../../../src/shared/transports/subscription.ts';
 
 const nowMs = Date.UTC(2026, 0, 1, 12);
+const queueFlags = '--max-attempts=-1 --max-retry-duration=0s --min-backoff=1s --max-backoff=300s --max-doublings=8';
 const minute = 60_000;
 const cloud: Place = { projectId: 'shop', database: '(default)', prefix: '', consumer: 'billing', emulators: {}, folder: '/package' };
 
@@ -134,10 +135,10 @@ describe('doctor', () => {
   test('a topic that is missing is made, and one of dead letters gets a subscription', () => {
     const topic = { name: 'letters', need: 'dead letters go there', isForLetters: true };
     expect(commands({ topics: [{ ...topic, subscriptions: { value: undefined } }] })).toEqual([
-      'gcloud pubsub topics create letters --project=shop && gcloud pubsub subscriptions create letters --topic=letters --min-retry-delay=10s --max-retry-delay=600s --project=shop',
+      'gcloud pubsub topics create letters --project=shop && gcloud pubsub subscriptions create letters --topic=letters --min-retry-delay=10s --max-retry-delay=600s --expiration-period=never --message-retention-duration=31d --project=shop',
     ]);
     expect(commands({ topics: [{ ...topic, subscriptions: { value: [] } }] })).toEqual([
-      'gcloud pubsub subscriptions create letters --topic=letters --min-retry-delay=10s --max-retry-delay=600s --project=shop',
+      'gcloud pubsub subscriptions create letters --topic=letters --min-retry-delay=10s --max-retry-delay=600s --expiration-period=never --message-retention-duration=31d --project=shop',
     ]);
     expect(seen({ topics: [{ ...topic, subscriptions: { value: ['box'] } }] })).toMatchObject({
       findings: [],
@@ -186,7 +187,9 @@ describe('doctor', () => {
     expect(commands(delay('running'))).toEqual(['npx pubsub-toolkit delay repair']);
     expect(commands({ ...delay('running'), hasRelease: false })).toEqual(['RELEASE_SERVICE=default npx pubsub-toolkit delay repair']);
     expect(commands(delay('paused'))).toEqual(['gcloud tasks queues resume projects/shop/locations/l/queues/q --project=shop']);
-    expect(commands(delay('missing'))).toEqual(['gcloud tasks queues create projects/shop/locations/l/queues/q --project=shop']);
+    expect(commands(delay('missing'))).toEqual([
+      `gcloud tasks queues create projects/shop/locations/l/queues/q ${queueFlags} --project=shop`,
+    ]);
   });
 
   test('delays whose task is gone are repaired before they are overdue, also where their queue is paused', () => {
@@ -199,7 +202,7 @@ describe('doctor', () => {
       { what: 'delayed messages', why: expect.stringMatching(/^7 of 40 that were looked at have no task/), command: repair },
     ]);
     expect(commands(lost(7, 'paused'))).toEqual(['gcloud tasks queues resume q --project=shop', repair]);
-    expect(commands(lost(7, 'missing'))).toEqual(['gcloud tasks queues create q --project=shop']);
+    expect(commands(lost(7, 'missing'))).toEqual([`gcloud tasks queues create q ${queueFlags} --project=shop`]);
   });
 
   test('an index that is missing is made, under the prefix of its collection', () => {
@@ -228,7 +231,7 @@ describe('whatever consumers refuse or warn of in a subscription', () => {
     [{ maxDeliveryAttempts: 5 }, 'gcloud pubsub subscriptions update s --clear-dead-letter-policy --project=shop'],
     [
       { ordering: true },
-      'gcloud pubsub subscriptions delete s --project=shop && gcloud pubsub subscriptions create s --topic=orders --min-retry-delay=10s --max-retry-delay=600s --project=shop',
+      'gcloud pubsub subscriptions delete s --project=shop && gcloud pubsub subscriptions create s --topic=orders --min-retry-delay=10s --max-retry-delay=600s --expiration-period=never --project=shop',
     ],
   ];
 
@@ -259,4 +262,16 @@ describe('settings that are wrong', () => {
   test('without a project nothing can be looked at', () => {
     expect(() => soundSettings({})).toThrow('GOOGLE_CLOUD_PROJECT is not set; doctor needs it');
   });
+});
+
+test('a subscription that expires and a queue with an attempt limit are reported on Google Cloud only', () => {
+  const limits = {
+    subscriptions: [{ name: 'billing', found: { value: { ...found({}), expires: true } } }],
+    attemptLimits: [{ queue: 'q', maxAttempts: 100 }],
+  };
+  expect(commands(limits)).toEqual([
+    'gcloud pubsub subscriptions update billing --expiration-period=never --project=shop',
+    `gcloud tasks queues update q ${queueFlags} --project=shop`,
+  ]);
+  expect(commands({ ...limits, place: { ...cloud, emulators: { pubsub: '127.0.0.1:8085' } } })).toEqual([]);
 });

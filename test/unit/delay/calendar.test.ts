@@ -160,8 +160,8 @@ describe('what cannot be read', () => {
   test.each([
     ['', '"" has 0 fields'],
     ['* * * *', '"* * * *" has 4 fields'],
-    ['* * * * * * *', '"* * * * * * *" has 7 fields'],
-    ['@daily', '"@daily" has 1 fields'],
+    ['* * * * * * 2030', '"* * * * * * 2030" has 7 fields'],
+    ['@reboot', '"@reboot" has 1 fields'],
     [undefined, 'undefined is no text'],
     [5, '5 is no text'],
   ])('a pattern of other than five or six fields: %s', (cron, told) => {
@@ -179,7 +179,7 @@ describe('what cannot be read', () => {
     '* * * 13 *',
     '* * * * 8',
     '*/0 * * * *',
-    '5/15 * * * *',
+    '60/15 * * * *',
     '9-5 * * * *',
     '1.5 * * * *',
     'a * * * *',
@@ -206,4 +206,16 @@ describe('what cannot be read', () => {
     expect(occurrences('59 59 23 31 12 *', 'UTC', '2026-01-01T00:00:00Z', 1)).toEqual(['2026-12-31T23:59:59Z']);
     expect(occurrences('0 0 1 1 *', 'UTC', '2026-01-01T00:00:00Z', 1)).toEqual(['2027-01-01T00:00:00Z']);
   });
+});
+
+test.each([
+  ['0/20 * * * *', '2026-01-01T00:20:00Z'],
+  ['45,7/30 * * * *', '2026-01-01T00:07:00Z'],
+  ['0 0 1 FEB/3 *', '2026-02-01T00:00:00Z'],
+  ['0 0 * * MON/2', '2026-01-02T00:00:00Z'],
+  ['0 0 5/6 * * ? *', '2026-01-01T05:00:00Z'],
+  ['@Daily', '2026-01-02T00:00:00Z'],
+  ['@weekly', '2026-01-04T00:00:00Z'],
+])('the spelling %s of other schedulers is accepted', (cron, next) => {
+  expect(occurrences(cron, 'UTC', '2026-01-01T00:00:30Z', 1)).toEqual([next]);
 });

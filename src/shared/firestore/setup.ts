@@ -1,0 +1,34 @@
+import type { Firestore } from '@google-cloud/firestore';
+import { codeOf, grpcCode } from '../google/grpc.ts';
+import { createIndexArguments } from '../google/safe-resources.ts';
+import type { IndexDefinition } from '../store/inspection.ts';
+import type { SetupFault } from '../store/store.ts';
+import { hasIndex } from './inspection.ts';
+import { storeError } from './records.ts';
+
+/** The composite indexes of `terraform/firestore.indexes.json` without which messages get stuck. */
+export const neededIndexes: readonly IndexDefinition[] = [
+  { table: 'ptk-outbox', fields: ['state', 'stream', 'nextAttemptAt'] },
+  { table: 'ptk-outbox', fields: ['state', 'stream', 'epoch', 'seq'] },
+  { table: 'ptk-parked', fields: ['consumer', 'dueAt'] },
+  { table: 'ptk-parked', fields: ['consumer', 'stream', 'epoch', 'seq'] },
+  { table: 'ptk-delays', fields: ['state', 'shard', 'dueAt'] },
+];
+
+/** Costs one read for each index. @throws STORE_UNAVAILABLE */
+export async function checkFirestoreSetup(db: Firestore, prefix: string, projectId: string): Promise<SetupFault[]> {
+  const database = `'${db.databaseId}'`;
+  const faultsOf = async ({ table, fields }: IndexDefinition): Promise<SetupFault[]> => {
+    const index = { table: `${prefix}${table}`, fields };
+    if (await hasIndex(db, index)) return [];
+    const command = `gcloud ${createIndexArguments(database, index)} --project=${projectId}`;
+    return [{ what: `an index of ${index.table} is missing`, command, stopsRelay: table === 'ptk-outbox' }];
+  };
+  try {
+    return (await Promise.all(neededIndexes.map(faultsOf))).flat();
+  } catch (error) {
+    if (codeOf(error) !== grpcCode.notFound) throw storeError(error);
+    const command = `gcloud firestore databases create --database=${database} --location=LOCATION --project=${projectId}`;
+    return [{ what: `the database ${db.databaseId} is missing`, command, stopsRelay: true }];
+  }
+}

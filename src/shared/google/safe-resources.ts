@@ -1,0 +1,62 @@
+// The settings with which a subscription or a queue loses no message: as fields for Google's clients, and as the same flags for `gcloud`.
+// `create: true`, error messages and `doctor` all take them from here.
+
+type Seconds = { readonly seconds: number };
+
+export type SubscriptionSettings = {
+  readonly retryPolicy?: { readonly minimumBackoff: Seconds; readonly maximumBackoff: Seconds };
+  /** Without a `ttl` the subscription never expires. By default Pub/Sub deletes it after 31 idle days. */
+  readonly expirationPolicy: { readonly ttl?: Seconds };
+  readonly messageRetentionDuration?: Seconds;
+};
+
+/** The longest that Pub/Sub retains a message: 31 days. */
+export const longestRetentionSeconds = 2_678_400;
+
+/** Without a retry policy a nacked message is redelivered at once, and uses up its attempts in seconds. */
+export const safeRetries = (minimumSeconds: number) => ({
+  fields: { retryPolicy: { minimumBackoff: { seconds: minimumSeconds }, maximumBackoff: { seconds: 600 } } },
+  flags: `--min-retry-delay=${minimumSeconds}s --max-retry-delay=600s`,
+});
+
+export const noExpiry = { fields: { expirationPolicy: {} }, flags: '--expiration-period=never' };
+
+/** Nobody pulls dead letters until an operator does, so their subscription retains them for as long as it can. */
+export function safeSubscription(isForDeadLetters: boolean, minimumSeconds = 1): { fields: SubscriptionSettings; flags: string } {
+  const retries = safeRetries(minimumSeconds);
+  const retention = isForDeadLetters && { messageRetentionDuration: { seconds: longestRetentionSeconds } };
+  return {
+    fields: { ...retries.fields, ...noExpiry.fields, ...retention },
+    flags: `${retries.flags} ${noExpiry.flags}${retention ? ' --message-retention-duration=31d' : ''}`,
+  };
+}
+
+/** The back-off of Terraform's queues, and no limit. By default a queue drops a task after 100 attempts. */
+export const safeQueue = {
+  fields: {
+    retryConfig: {
+      maxAttempts: -1,
+      maxRetryDuration: { seconds: 0 },
+      minBackoff: { seconds: 1 },
+      maxBackoff: { seconds: 300 },
+      maxDoublings: 8,
+    },
+  },
+  flags: '--max-attempts=-1 --max-retry-duration=0s --min-backoff=1s --max-backoff=300s --max-doublings=8',
+};
+
+/** After how many attempts a queue drops a task, from the response of `getQueue`; `undefined` if it never does. */
+export function attemptLimitOf(response: unknown): number | undefined {
+  const maxAttempts: unknown = Object(response)[0]?.retryConfig?.maxAttempts;
+  return typeof maxAttempts === 'number' && maxAttempts > 0 ? maxAttempts : undefined;
+}
+
+/** The arguments of `gcloud` that create an index. `database` and `table` must be quoted for the shell. */
+export const createIndexArguments = (
+  database: string,
+  { table, fields }: { readonly table: string; readonly fields: readonly string[] },
+): string =>
+  [
+    `firestore indexes composite create --database=${database} --collection-group=${table} --query-scope=collection`,
+    ...fields.map((field) => `--field-config=field-path=${field},order=ascending`),
+  ].join(' ');
