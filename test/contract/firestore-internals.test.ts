@@ -89,8 +89,9 @@ test('_writeBatch, commit: a transaction refuses a read after a write, and has n
   });
 });
 
-test('runTransaction: an empty transaction accepts a write after its end', async () => {
+test('_committed, runTransaction: only a transaction that sent a commit shows that it has ended', async () => {
   const { db } = unpatched();
+  expect(hasReturned(await db.runTransaction(async (written) => written.set(db.doc('orders/o'), {})))).toBe(true);
   const ended = () => db.runTransaction(async (transaction) => transaction);
   const transaction = await ended();
   expect(hasReturned(transaction)).toBe(false);

@@ -6,6 +6,7 @@ const owners = {
   'src/shared/firestore/internals.ts': [
     '_clientPool',
     '_commit',
+    '_committed',
     '_settings',
     '_writeBatch',
     'activeClients',
