@@ -16,7 +16,7 @@ export function connectOn(
 ): Toolkit {
   // The runtime reaches Redis and Pub/Sub through its ports, and calls neither of these clients.
   const unused = {} as never;
-  const keys = store !== undefined && store !== 'firestore' && { store, redis: unused };
+  const keys = store !== undefined && store !== 'firestore' && { store, redis: unused, firestore };
   const config = configOfOptions({ projectId, ...options, ...keys }, { ...environment, GAE_SERVICE: 'default' });
   return toolkitOf(createRuntime(config, ports), { pubsub: unused, firestore: () => firestore }).toolkit;
 }

@@ -383,14 +383,14 @@ export const protections: readonly Protection[] = [
   {
     name: 'a process that has not used delays creates the tasks that others left',
     file: 'runtime/background.ts',
-    line: 'config.relays ? watchAbandonedDelays(',
-    without: 'false ? watchAbandonedDelays(',
+    line: 'missingTasks.start(idlePollMs);',
+    without: '{ stop() {} };',
   },
   {
     name: 'a subscription sweeps its parked messages',
     file: 'runtime/subscribe.ts',
-    line: 'guarded) : guarded, sweeping);',
-    without: 'guarded) : guarded, {});',
+    line: 'periodic ? { sweep: periodic.sweep } : {}',
+    without: '{}',
   },
 ];
 

@@ -18,6 +18,11 @@ locals {
   secrets = { for name in local.functions : name => name == "dedup" && local.uses_cache ? module.cache[0].secrets : {} }
 }
 
+# `/relay` of the delay function creates the tasks that dead publishers left: only its account may add tasks to the queues.
+locals {
+  scheduled = { dedup = [], fifo = ["sweep", "relay"], delay = local.uses_app_engine ? ["relay"] : [] }
+}
+
 module "subscription" {
   source   = "./modules/subscription"
   for_each = local.functions
@@ -60,7 +65,7 @@ module "function" {
   concurrency     = var.functions.concurrency
   max_instances   = var.functions.max_instances
   ingress         = var.functions.ingress
-  schedules       = each.key == "fifo" ? { sweep = "/sweep", relay = "/relay" } : {}
+  schedules       = { for path in local.scheduled[each.key] : path => "/${path}" }
   labels          = var.labels
 
   source_code = {

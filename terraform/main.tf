@@ -26,7 +26,7 @@ locals {
     local.uses_cache && var.dedup_backend == "valkey" ? ["memorystore.googleapis.com", "networkconnectivity.googleapis.com", "serviceconsumermanagement.googleapis.com"] : [],
     var.features.delay ? ["cloudtasks.googleapis.com"] : [],
     local.uses_app_engine ? ["appengine.googleapis.com"] : [],
-    var.features.fifo ? ["cloudscheduler.googleapis.com"] : [],
+    var.features.fifo || local.uses_app_engine ? ["cloudscheduler.googleapis.com"] : [],
     var.features.observability ? ["logging.googleapis.com", "monitoring.googleapis.com"] : [],
   )
 }

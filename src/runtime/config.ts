@@ -112,6 +112,7 @@ const emulatorsIn = (environment: Environment): Emulators => ({
 export type Overrides = {
   readonly store?: string | RecordStore<DedupRecord> | undefined;
   readonly redis?: unknown;
+  readonly firestore?: unknown;
   readonly deadLetterTopic?: string | undefined;
   readonly deadLetterRetentionDays?: number | undefined;
   readonly queues?: readonly string[] | undefined;
@@ -150,7 +151,11 @@ export function configOf(program: Program, environment: Environment, overrides: 
     keyStore,
     hasRedis: Boolean(overrides.redis),
     /** A program that brings another place for its keys may have no database. */
-    hasDatabase: !overrides.redis && typeof overrides.store !== 'object',
+    hasDatabase:
+      Boolean(overrides.firestore) ||
+      overrides.store === 'firestore' ||
+      overrides.store === 'two-tier' ||
+      (!overrides.redis && typeof overrides.store !== 'object'),
     deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
     deadLetters: {
       /** A program that keeps its keys elsewhere may have no database. */
@@ -173,7 +178,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
       /** App Engine removes its own headers from outside requests, so there they prove that a task is calling. */
       isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
       /** Where the keys of tasks' tokens are, if not at Google. */
-      certsUrl: preset.isDeployedRelease && emulators.tasks ? `http://${emulators.tasks}/oauth2/v3/certs` : undefined,
+      certsUrl: (preset.isDeployedRelease || isLocal) && emulators.tasks ? `http://${emulators.tasks}/oauth2/v3/certs` : undefined,
     },
   };
 }

@@ -1,8 +1,9 @@
 import { calendar } from '../shared/calendar.ts';
-import { invalid, textOf } from '../shared/core/errors.ts';
+import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { hash } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
+import type { Scheduler } from '../shared/core/ports.ts';
 import { createDelays } from '../shared/delay/client.ts';
 import type { ReleaseParts } from '../shared/delay/dispatch.ts';
 import { createMissingTasks } from '../shared/delay/missing-tasks.ts';
@@ -17,7 +18,7 @@ import type { Config } from './config.ts';
 import type { Context } from './context.ts';
 import { deadLettersOf } from './dead-letters.ts';
 import { type ReleaseListener, type ReleaseServer, releaseListener, serveReleases } from './release-server.ts';
-import { createTaskCalls, type TaskCallsParts } from './task-calls.ts';
+import { createTaskCalls, type TaskCallsParts, type UnreadTaskCall } from './task-calls.ts';
 
 export type DelayParts<Transaction> = ReturnType<typeof createDelayParts<Transaction>>;
 export type DelayCommands = Awaited<ReturnType<DelayParts<unknown>['commands']>>;
@@ -28,12 +29,23 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
   const { queues, drainingQueues, finalTopic, targets } = config.delays;
   const releasedQueues = [...queues, ...drainingQueues];
 
+  const schedulerOf = (release: ReleaseTarget, location: string): Scheduler => {
+    const scheduler = tasks.schedulerFor(release);
+    return {
+      ledgerLocation: `${config.projectId}/${location}`,
+      schedule: (task) => scheduler.schedule(task),
+      remove: (name) => scheduler.remove(name),
+      exists: (name) => scheduler.exists(name),
+      stateOf: (queue) => scheduler.stateOf(queue),
+    };
+  };
+
   /** What each part of the delay feature takes. @throws INVALID_SETTINGS */
   const services = lazy(async () => {
     const options = readOptions(delayOptions, {}, config.tuning);
     const { delays: ledger, payloads, lateness, location } = await context.store();
     const release = releaseTargetOf(config, location);
-    const scheduler = tasks.schedulerFor(release);
+    const scheduler = schedulerOf(release, location);
     return { publisher, finalTopic, targets, queues, scheduler, release, ledger, payloads, lateness, calendar, options, system, log };
   });
 
@@ -44,9 +56,12 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
     return { release, queues: releasedQueues, verify: verifierOf(config), log, meter };
   };
 
-  const serve = async (listener: ReleaseListener, standby: boolean) => {
-    const { release } = await services();
-    return serveReleases(context, listener, { queues: releasedQueues, service: 'url' in release ? '' : (release.service ?? ''), standby });
+  /** On an emulator this process stands in for App Engine. Tasks for a URL go to where the program has mounted `release`. */
+  const serve = async (standby: boolean): Promise<ReleaseServer | undefined> => {
+    const { release: target } = await services();
+    return 'url' in target
+      ? undefined
+      : serveReleases(context, release, { queues: releasedQueues, service: target.service ?? '', standby });
   };
 
   /** Works from the marks alone, so it checks no queue and loads no client until a task is missing. */
@@ -55,7 +70,7 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
     return createMissingTasks({
       ...{ ledger, transactions, publisher, queues: releasedQueues, system, log, own: context.ownWrites },
       release: releaseTargetOf(config, location),
-      schedulerFor: config.delays.mayCreateTasks ? (release) => tasks.schedulerFor(release) : undefined,
+      schedulerFor: config.delays.mayCreateTasks ? (release) => schedulerOf(release, location) : undefined,
       storeTimeoutMs: readOptions(delayOptions, {}, config.tuning).storeTimeoutMs,
     });
   });
@@ -76,11 +91,15 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
       transactions: (await context.store()).delayTransactions,
       storeTimeoutMs: parts.options.storeTimeoutMs,
     });
-    const listener = releaseListener(createTaskCalls(await taskCalls()));
-    const server = config.isLocal ? await serve(listener, false) : undefined;
-    return { transactional, listener, server, client: createDelays(parts) };
+    const answer = createTaskCalls(await taskCalls());
+    const server = config.isLocal ? await serve(false) : undefined;
+    return { transactional, answer, server, client: createDelays(parts) };
   });
-  const release: ReleaseListener = async (request, response) => (await open()).listener(request, response);
+  let isClosed = false;
+  const release: ReleaseListener = releaseListener(async (call: UnreadTaskCall) => {
+    if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
+    return (await open()).answer(call);
+  }, log);
 
   let standby: Promise<ReleaseServer | undefined> | undefined;
   return {
@@ -98,13 +117,13 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
     /** On an emulator a subscriber releases the delayed messages of publishers that have ended. Subscribing does not wait for that. */
     standBy(): void {
       if (!config.isLocal || !config.emulators.tasks || !config.relays) return;
-      standby ??= serve(release, true).catch((error: unknown) => {
+      standby ??= serve(true).catch((error: unknown) => {
         log.warn({ reason: textOf(error) }, 'this process does not release the delayed messages of other processes');
         return undefined;
       });
     },
     async close(): Promise<void> {
-      // First, because a task that reaches this server opens the rest.
+      isClosed = true;
       await (await standby)?.close();
       await (await open.opened())?.server?.close();
     },
@@ -120,11 +139,10 @@ function releaseTargetOf({ delays: { release }, isLocal }: Config, location: str
   return { service: `ptk-${hash(location).slice(0, 12)}` };
 }
 
-/** Who may call the release: on an emulator any task, on App Engine a task with its own headers, elsewhere a task with a token. */
+/** Who may call the release: at a URL a task with a token; on App Engine, or an emulator of it, a task with its own headers. */
 function verifierOf({ delays: { release, isOnAppEngine, certsUrl }, isLocal }: Config): TaskCallsParts['verify'] {
-  if (isLocal) return undefined;
   if ('url' in release) return oidcVerifier({ audience: release.url, account: release.account, certsUrl });
-  if (isOnAppEngine) return undefined;
+  if (isLocal || isOnAppEngine) return undefined;
   return async () => {
     throw new Error('release outside of App Engine needs to know who may call it: give connect release: { url, account }');
   };

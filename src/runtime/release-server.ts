@@ -1,34 +1,44 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { textOf } from '../shared/core/errors.ts';
+import type { Log } from '../shared/core/ports.ts';
 import type { Context } from './context.ts';
 import type { ReleaseScope } from './ports.ts';
-import type { TaskAnswer, TaskCall } from './task-calls.ts';
+import type { TaskAnswer, UnreadTaskCall } from './task-calls.ts';
 
-/** Takes a request of Node's `http`, or of Express, which may have read the body already. */
+/** Takes a request of Node's `http`, or of Express, which may have read the body already. It never rejects. */
 export type ReleaseListener = (request: IncomingMessage & { readonly body?: unknown }, response: ServerResponse) => Promise<void>;
 
-export function releaseListener(answer: (call: TaskCall) => Promise<TaskAnswer>): ReleaseListener {
+/** @param answer may reject, if the release cannot be opened */
+export function releaseListener(answer: (call: UnreadTaskCall) => Promise<TaskAnswer>, log: Log): ReleaseListener {
   const answerTo = async (request: Parameters<ReleaseListener>[0]): Promise<TaskAnswer> => {
     if (request.method !== 'POST') return { status: 405, text: 'only POST is answered' };
-    const body = request.body ?? (await bodyOf(request));
-    return body === undefined ? { status: 413, text: 'no task is so large' } : answer({ headers: request.headers, body });
+    const { headers, body } = request;
+    return answer({ headers, body, ...((body === undefined || body === null) && { readBody: () => bodyOf(request) }) });
   };
   return async (request, response) => {
-    const { status, text = '' } = await answerTo(request);
-    response.writeHead(status, { 'content-type': 'text/plain' }).end(text);
+    const { status, text = '' } = await answerTo(request).catch((error: unknown) => {
+      log.warn({ reason: textOf(error) }, 'not released');
+      return { status: 503, text: 'the release is not available; its log says why' };
+    });
+    // A framework may have answered already, after a timeout of its own.
+    if (!response.headersSent) response.writeHead(status, { 'content-type': 'text/plain' }).end(text);
   };
 }
 
 /** Larger than any task. */
 const maxBodyBytes = 2_000_000;
 
-async function bodyOf(request: IncomingMessage): Promise<string | undefined> {
+async function bodyOf(request: IncomingMessage): Promise<string | TaskAnswer> {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  for await (const chunk of request as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > maxBodyBytes) return undefined;
-    chunks.push(chunk);
+  try {
+    for await (const chunk of request as AsyncIterable<Buffer | string>) {
+      bytes += chunk.length;
+      if (bytes > maxBodyBytes) return { status: 413, text: 'no task is so large' };
+      chunks.push(Buffer.from(chunk));
+    }
+  } catch {
+    return { status: 400, text: 'the request ended before its body did' };
   }
   return Buffer.concat(chunks).toString();
 }
@@ -45,12 +55,7 @@ export async function serveReleases(
   listener: ReleaseListener,
   scope: ReleaseScope,
 ): Promise<ReleaseServer> {
-  const server = createServer((request, response) => {
-    listener(request, response).catch((error: unknown) => {
-      log.warn({ reason: textOf(error) }, 'not released');
-      response.writeHead(500).end();
-    });
-  });
+  const server = createServer((request, response) => void listener(request, response));
   await new Promise<void>((resolve, reject) => server.once('error', reject).listen(0, '127.0.0.1', resolve));
   if (scope.standby) server.unref();
   const address = server.address();

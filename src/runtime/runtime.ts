@@ -46,11 +46,17 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     }
   };
 
+  const closeCalled = new AbortController();
+  const closeSubscriptions = () => Promise.all([...subscriptions].map((subscription) => subscription.close()));
+
   const shutDown = async (): Promise<void> => {
+    closeCalled.abort();
     // Handlers may publish until they are done.
-    await Promise.all([...subscriptions].map((subscription) => subscription.close()));
+    await closeSubscriptions();
     isClosed = true;
     await Promise.allSettled(inFlight);
+    // A subscribe call that was in flight may have started to pull.
+    await closeSubscriptions();
     await Promise.all([context.meter.close(), publishing.close().finally(background.stop).finally(delays.close)]);
     await ports.close?.();
   };
@@ -83,7 +89,13 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     subscribe: (subscription: SubscriptionConfig, sink: Sink) =>
       whileOpen(async () => {
         delays.standBy();
-        const running = await subscribe(context, subscription, handlerOf(subscription.consumer, sink), background.start);
+        const running = await subscribe(
+          context,
+          subscription,
+          handlerOf(subscription.consumer, sink),
+          background.start,
+          closeCalled.signal,
+        );
         subscriptions.add(running);
         return {
           async close() {

@@ -4,6 +4,7 @@ import type { Message } from '../shared/core/message.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import { asPublished, startRetries } from '../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
+import { fifoOptions } from '../shared/fifo/options.ts';
 import { longestRetentionSeconds } from '../shared/google/safe-resources.ts';
 import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
@@ -12,8 +13,10 @@ import type { Context } from './context.ts';
 import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
 import { refusingEarly, waitingUntilDue } from './early-messages.ts';
 import { checkKeyPlace } from './key-place.ts';
+import { withLazyStreams } from './lazy-streams.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import { expiryOf, guardingRetention } from './retention.ts';
+import { skippingIdleSweeps } from './sweeps.ts';
 
 export type SubscriptionConfig = {
   readonly name: string;
@@ -34,6 +37,7 @@ export type RunningSubscription = Pick<Consumer, 'sweep'> & {
 /**
  * Checks a subscription, and pulls its messages into a consumer.
  * @param startBackground starts the relay, which publishes what handlers send
+ * @param closing once it has aborted, nothing is pulled
  * @throws NOT_FOUND, INVALID_SETTINGS
  */
 export async function subscribe<Transaction>(
@@ -41,6 +45,7 @@ export async function subscribe<Transaction>(
   { name, topic, consumer, pull: options }: SubscriptionConfig,
   sink: Sink,
   startBackground: () => Promise<void>,
+  closing: AbortSignal,
 ): Promise<RunningSubscription> {
   const { broker, resources, log, meter } = context;
   const known = await resources.subscription(name, topic);
@@ -52,16 +57,20 @@ export async function subscribe<Transaction>(
   const fifo = consumer.fifo && { ...consumer.fifo, isExpiring: (message: Message) => isExpiring(message, true) };
   const { clock } = context.system;
   const dueSink = refusingEarly(clock, (message, given) => sink(asPublished(message), given));
-  const layers = waitingUntilDue(clock, await createConsumer(context, { ...consumer, dedup, fifo }, dueSink, deadLetters));
+  const layersOf = (config: ConsumerConfig) => createConsumer(context, config, dueSink, deadLetters);
+  const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo }, layersOf, startBackground));
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
-  await startBackground();
   const sweeping = layers.sweep && { sweep: layers.sweep };
+  const periodic = layers.sweep && skippingIdleSweeps(context, consumer.name, layers.sweep);
   const guarded = guardingRetention(isExpiring, layers);
-  const handle = Object.assign(deadLetters.refuses ? keepingDeadLetters(context, guarded) : guarded, sweeping);
+  const deliver = deadLetters.refuses ? keepingDeadLetters(context, guarded) : guarded;
+  const handle = Object.assign<VerdictHandler, object>((...delivery) => deliver(...delivery), periodic ? { sweep: periodic.sweep } : {});
+  const client = await broker.pull(name);
+  if (closing.aborted) return { name, consumer: consumer.name, offerRetry() {}, async close() {} };
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
-  const pull = startSharedPull({ ...(await broker.pull(name)), handle, deadLetters, log, meter, options });
+  const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options, sweepsAtStart: true });
   const owner = { consumer: consumer.name, subscription: shortName(name) };
   const retries = retryParts && startRetries({ ...retryParts, owner, handle: layers, places: pull.places, leaseMs, maxRunMs });
   return {
@@ -69,8 +78,27 @@ export async function subscribe<Transaction>(
     consumer: consumer.name,
     ...sweeping,
     offerRetry: (id) => retries?.offer(id),
-    close: async () => void (await Promise.all([retries?.stop(), pull.close()])),
+    close: async () => void (await Promise.all([periodic?.stop(), retries?.stop(), pull.close()])),
   };
+}
+
+/** Opens the database and starts the background work, unless the program may have no database: then the first message of a stream does. */
+async function openLayers<Transaction>(
+  context: Context<Transaction>,
+  consumer: ConsumerConfig,
+  layersOf: (consumer: ConsumerConfig) => Promise<Consumer>,
+  startBackground: () => Promise<void>,
+): Promise<Consumer> {
+  const { hasDatabase, tuning } = context.config;
+  const open = async () => {
+    const layers = await layersOf(consumer);
+    await startBackground();
+    return layers;
+  };
+  if (hasDatabase || consumer.mode === 'inbox') return open();
+  // Invalid options must fail the call, and not the first message.
+  readOptions(fifoOptions, consumer.fifo?.options, tuning);
+  return withLazyStreams(context, await layersOf({ ...consumer, fifo: undefined }), open);
 }
 
 const defaults = { leaseMs: dedupOptions.leaseMs.default, ttlSeconds: dedupOptions.ttlSeconds.default };

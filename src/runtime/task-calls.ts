@@ -16,6 +16,8 @@ export type TaskCallsParts = {
 
 /** A request with lower-case header names, as in Node's `http`. `body` is a string or the output of a body parser. */
 export type TaskCall = { readonly headers: Readonly<Record<string, string | string[] | undefined>>; readonly body: unknown };
+/** A request whose body is read only once its caller is known. `readBody` may refuse it with an answer. */
+export type UnreadTaskCall = TaskCall & { readonly readBody?: () => Promise<string | TaskAnswer> };
 export type TaskAnswer = { readonly status: number; readonly text?: string };
 
 /** After this many attempts a task waits for its queue's maximum back-off, so the failure is logged as an error, which raises the alert. */
@@ -34,7 +36,7 @@ const headersOf = ({ headers }: TaskCall, kind: 'appengine' | 'cloudtasks'): Tas
  * OIDC token does. 200 completes the task, and any other status retries it. 503 means a service is down and also slows the whole queue; 500 means only this
  * task failed. If another dispatch holds the task, the status is 409 or 429, whichever does not slow the queue (`docs/facts.md` C.5).
  */
-export function createTaskCalls({ release, queues, verify, log, meter }: TaskCallsParts): (call: TaskCall) => Promise<TaskAnswer> {
+export function createTaskCalls({ release, queues, verify, log, meter }: TaskCallsParts): (call: UnreadTaskCall) => Promise<TaskAnswer> {
   const busy = verify ? 409 : 429;
   const names = new Set(queues.map((queue) => queue.slice(queue.lastIndexOf('/') + 1)));
 
@@ -63,11 +65,13 @@ export function createTaskCalls({ release, queues, verify, log, meter }: TaskCal
       log.info({ reason: headers }, 'call refused: no task of our queues');
       return { status: 403, text: 'only tasks of our queues may release' };
     }
+    const body = (await call.readBody?.()) ?? taskTextOf(call.body);
+    if (typeof body !== 'string') return body;
     const { queue = '', task: id } = headers;
     const attempt = Number(headers.retries ?? 0) + 1;
     const logFields = { task: id, queue, attempt };
     try {
-      const released = await release({ id, queue, body: taskTextOf(call.body), attempt });
+      const released = await release({ id, queue, body, attempt });
       log[released.kind === 'deadLettered' ? 'warn' : 'debug']({ ...logFields, ...released }, 'released');
       return { status: released.kind === 'busy' ? busy : 200 };
     } catch (error) {

@@ -50,7 +50,11 @@ class FakeSubscription extends EventEmitter {
 }
 
 /** A pull of a fake subscription in manual time. */
-export function fakePull(handle: Parts['handle'], { options, deadLetters = keptDeadLetters() }: Partial<Parts> = {}, flowControl?: object) {
+export function fakePull(
+  handle: Parts['handle'],
+  { options, deadLetters = keptDeadLetters(), sweepsAtStart = false }: Partial<Parts> = {},
+  flowControl?: object,
+) {
   const manual = manualSystem();
   const timers = new Set<() => void>();
   const clock: Clock = {
@@ -76,6 +80,6 @@ export function fakePull(handle: Parts['handle'], { options, deadLetters = keptD
   const log = { ...silentLog, warn: line('warn'), error: line('error') };
   const meter: Parts['meter'] = { record: (name, attributes) => void counted.push([name, ...Object.values(attributes)].join(' ')) };
   const subscription = Object.assign(fake, { _subscriber: flowControl }) as unknown as Subscription;
-  const pull = startPull({ subscription, handle, deadLetters, system, log, meter, ...(options && { options }) });
+  const pull = startPull({ sweepsAtStart, subscription, handle, deadLetters, system, log, meter, ...(options && { options }) });
   return { fake, system, pull, logged, counted, timers };
 }

@@ -432,7 +432,7 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run.`,
   relay: {
     about: 'publishes what the outbox holds, in order within each stream, until SIGTERM',
     flags: relayFlags,
-    notes: `Woken by Firestore, and in any case every OUTBOX_RELAY_POLL_MS. Any number of them may run. ${reached(...database)} Also read: OUTBOX_RELAY_LEASE_MS, OUTBOX_STUB_TTL_SECONDS and OUTBOX_STORE_TIMEOUT_MS.`,
+    notes: `Also creates the missing tasks of delayed messages. Woken by Firestore, and in any case every 15 minutes, or every OUTBOX_RELAY_POLL_MS if that is set. Any number of them may run. ${reached(...database)} Also read: OUTBOX_RELAY_LEASE_MS, OUTBOX_STUB_TTL_SECONDS and OUTBOX_STORE_TIMEOUT_MS.`,
     examples: [
       ['pubsub-toolkit relay', 'runs until it is stopped'],
       ['pubsub-toolkit relay --once --json', 'one pass, for a schedule'],

@@ -53,6 +53,8 @@ export type ListenParts = {
 };
 
 const rpc = 'Firestore.Listen';
+/** In real time: Google's client reconnects after 120 s of silence, and its query would be counted again. */
+const heartbeatMs = 45_000;
 
 export function createListens(parts: ListenParts): Listens {
   const streams = new Set<ListenStream>();
@@ -85,8 +87,13 @@ function openStream(call: ListenCall, { databases, calls, planned, counted }: Li
   let requests = Promise.resolve();
   let answers = Promise.resolve();
 
+  const heartbeat = setInterval(() => {
+    if (database && targets.size > 0) send([snapshotAnswer(database.read({}).readTime)]);
+  }, heartbeatMs).unref();
+
   const end = () => {
     isOpen = false;
+    clearInterval(heartbeat);
     unwatch();
     targets.clear();
     whenEnded();

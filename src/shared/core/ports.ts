@@ -93,6 +93,8 @@ export type QueueState = 'running' | 'paused' | 'disabled' | 'missing';
 
 /** Holds tasks until their time, by its own clock. */
 export interface Scheduler {
+  /** Where the ledger of these tasks is, as `PROJECT/DATABASE/PREFIX`. Tasks name it, so that a release with another ledger can report the mismatch. */
+  readonly ledgerLocation?: string;
   /**
    * Resolves once the task exists, or has existed under this name, whether this call made it or an earlier one did.
    * @throws MESSAGE_TOO_LARGE, REFUSED, SERVICE_UNAVAILABLE

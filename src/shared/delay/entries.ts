@@ -151,7 +151,7 @@ export async function armUnnamed(parts: EntryParts, scheduled: Scheduled): Promi
 
 /** Makes the first task of an entry's generation. */
 export function armEntry(
-  scheduler: Pick<Scheduler, 'schedule'>,
+  scheduler: Pick<Scheduler, 'schedule' | 'ledgerLocation'>,
   record: DelayRecord,
   named?: Partial<Pick<Task, 'id' | 'onTaken'>>,
 ): Promise<void> {
@@ -159,7 +159,8 @@ export function armEntry(
   const ledger = { id, incarnation, generation };
   const scheduledForMs = nextHop(armedAtMs, dueAtMs);
   const body = { ...packedOf(record), v: 1, source: '', key, instruction: '', hop: 1, dueAtMs, scheduledForMs, target, ledger } as const;
-  return arm(scheduler, [queue], body, named);
+  const { ledgerLocation } = scheduler;
+  return arm(scheduler, [queue], { ...body, ...(ledgerLocation && { ledgerLocation }) }, named);
 }
 
 /**

@@ -1,5 +1,5 @@
 import { verdictOfError } from '../core/delivery.ts';
-import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
+import { errorCodeOf, invalid, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
@@ -125,6 +125,7 @@ async function releaseEntry(parts: Releasing, task: ReadTask, body: TaskBody, re
     const decision = decideRelease(current, dispatched);
     switch (decision.kind) {
       case 'missing': {
+        refuseOtherLedger(body.ledgerLocation, scheduler.ledgerLocation);
         const error = new ToolkitError('LEDGER_MISSING', `the ledger has no entry for the task of generation ${ref.generation}`);
         // Under the task's name, as there is no entry that would tell the next dispatch that this is done.
         return parts.once(task.id, () => deadLettered(parts, task, error));
@@ -154,6 +155,15 @@ async function releaseEntry(parts: Releasing, task: ReadTask, body: TaskBody, re
       }
     }
   }
+}
+
+/** An entry that is in another database is not lost, so its task is retried until the settings agree. @throws INVALID_SETTINGS */
+function refuseOtherLedger(ofTask: string | undefined, own: string | undefined): void {
+  if (ofTask === undefined || own === undefined || ofTask === own) return;
+  throw invalid(
+    `the task's entry is in ${JSON.stringify(ofTask)} (project/database/prefix), and this release reads ${JSON.stringify(own)}: ` +
+      'give the publisher and the release the same FIRESTORE_DATABASE and COLLECTION_PREFIX',
+  );
 }
 
 /** `sentAtMs`: monotonic, before the claim was written. `nowMs`: by the store's clock. */

@@ -23,6 +23,8 @@ export type TaskBody = Packed & {
   readonly delayCount?: string;
   /** Only with a ledger. */
   readonly ledger?: LedgerRef;
+  /** Where that ledger is. Absent in tasks of 0.2.0 and earlier. */
+  readonly ledgerLocation?: string;
 };
 
 export type TaskIdentity = Pick<TaskBody, 'source' | 'key' | 'instruction' | 'hop'> & { readonly delayCount: string };

@@ -52,6 +52,8 @@ export interface FifoStore extends RecordStore<Cursor> {
   postpone(place: Place, dueAtMs: number): Promise<void>;
   /** How many messages of a stream are parked. */
   waiting(consumer: string, stream: string): Promise<number>;
+  /** Tells, now and at each change, whether a consumer has any parked message. Without it every sweep queries the store. @returns ends it */
+  watchParked?(consumer: string, onChange: (isAnyParked: boolean) => void, onError: (error: unknown) => void): () => void;
   /** The streams of a consumer that are blocked or diverted. */
   blockedStreams(consumer: string): Promise<readonly { readonly stream: string; readonly cursor: Stored<Cursor> }[]>;
 }

@@ -110,6 +110,10 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
       await unlessConflict(() => documentOf(place).update({ dueAt: new Date(dueAtMs) }));
     },
     waiting: (consumer, stream) => guarded(async () => (await ofStream(consumer, stream).count().get()).data().count),
+    watchParked(consumer, onChange, onError) {
+      const first = park.where('consumer', '==', consumer).orderBy('dueAt').limit(1);
+      return first.onSnapshot(({ docs }) => onChange(docs.length > 0), onError);
+    },
     blockedStreams: (consumer) =>
       guarded(async () => {
         const scope = `${encodeName(consumer, 'the consumer')}~`;

@@ -20,7 +20,8 @@ export const outboxOptions = {
     min: 100,
     max: 600_000,
     env: 'OUTBOX_RELAY_POLL_MS',
-    about: 'How long a running relay waits before it looks again, where nothing wakes it sooner.',
+    about:
+      'How long a running relay waits before it looks again, where nothing wakes it sooner. Unless it is set, an idle `connect` or `relay` backs off to 15 minutes.',
   },
   stubTtlSeconds: {
     default: 691_200,

@@ -54,6 +54,8 @@ export type PullParts = {
   readonly extraStream?: () => PulledSubscription;
   /** One that has a sweep of its own (`fifo`) is swept every `sweepEveryMs`, until closing. */
   readonly handle: VerdictHandler & { sweep?(stream: undefined, places: SweepPlaces): Promise<unknown> };
+  /** The first sweep runs at once, and not after `sweepEveryMs`. */
+  readonly sweepsAtStart?: boolean;
   readonly deadLetters: DeadLetters;
   readonly system: System;
   readonly log: Log;
@@ -242,7 +244,8 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
     fillPlaces();
   };
   const sweepLater = () => clock.after(jittered(system, sweepEveryMs), () => void sweep());
-  let cancelSweep = handle.sweep ? sweepLater() : () => {};
+  const firstSweep = () => (parts.sweepsAtStart ? clock.after(0, () => void sweep()) : sweepLater());
+  let cancelSweep = handle.sweep ? firstSweep() : () => {};
 
   const idleWithin = (timeoutMs: number) => within(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'a handler', idle.promise).catch(() => {});
   const shutDown = async (timeoutMs: number) => {

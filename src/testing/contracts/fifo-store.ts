@@ -53,6 +53,20 @@ export function fifoStoreContract(hooks: ContractHooks, open: OpenStore<FifoStor
     assertStored(await store.ahead(at(8), 1), [message]);
   });
 
+  test('a watch, where the store has one, tells when a consumer gets a parked message', async () => {
+    const { store, consumer, at } = await begin();
+    if (!store.watchParked) return;
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    const seen: boolean[] = [];
+    const onChange = (isAnyParked: boolean) => {
+      seen.push(isAnyParked);
+      if (isAnyParked) resolve();
+      else store.park(parkedAt(at(8))).catch(reject);
+    };
+    await promise.finally(store.watchParked(consumer, onChange, reject));
+    assert.deepEqual(seen, [false, true]);
+  });
+
   test('a parked message has attributes of whatever name', async () => {
     const { store, key, at } = await begin();
     const names = ['__x__', '~__x__', '__x', '____', '__proto__', 'a.b', '`'];

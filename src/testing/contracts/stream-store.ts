@@ -203,6 +203,16 @@ export function streamStoreContract<Transaction>(
     assertStored(first(due).entry.message, message);
   });
 
+  test('a filter for entries without a stream, where the store takes one, does not count what it refuses', async () => {
+    const { streams } = await unordered(['a', 'b', 'c']);
+    let isAsked = false;
+    const due = await streams.dueUnordered(endOfTimeMs, 1, ({ entry }) => {
+      isAsked = true;
+      return entry.key === 'c';
+    });
+    assert.deepEqual(keysOf(due), [isAsked ? 'c' : 'a']);
+  });
+
   test('a watch tells when the next entry is due, now and at each change', async () => {
     const { streams } = await numbered(['a']);
     const pending = first(await streams.pending('s', 1));

@@ -1,0 +1,46 @@
+import { expect, test, vi } from 'vitest';
+import { withLazyStreams } from '../../../src/runtime/lazy-streams.ts';
+import { skippingIdleSweeps } from '../../../src/runtime/sweeps.ts';
+import { ack } from '../../../src/shared/core/delivery.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { fakePull } from '../../support/fake-subscription.ts';
+import { manualSystem } from '../../support/manual-system.ts';
+
+const emptySweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
+
+test('an idle consumer is swept twice an hour, and one with a parked message every time', async () => {
+  const system = manualSystem();
+  const stop = vi.fn();
+  const watchParked = vi.fn((_consumer: string, _onChange: (isAnyParked: boolean) => void) => stop);
+  const sweepAll = vi.fn(async () => emptySweep);
+  const store = (async () => ({ cursors: { watchParked } })) as never;
+  const { sweep } = skippingIdleSweeps({ store, system }, 'billing', sweepAll);
+  const sweepsIn = async (minutes: number) => {
+    sweepAll.mockClear();
+    for (let minute = 0; minute < minutes; minute++) await system.time.advance(60_000).then(() => sweep());
+    return sweepAll.mock.calls.length;
+  };
+  await sweep();
+  watchParked.mock.lastCall?.[1](false);
+  expect([await sweepsIn(60), watchParked.mock.calls.length]).toEqual([2, 1]);
+  watchParked.mock.lastCall?.[1](true);
+  expect([stop.mock.calls.length, await sweepsIn(3)]).toEqual([1, 3]);
+});
+
+test('a pull can sweep at its start', async () => {
+  const sweep = vi.fn(async () => emptySweep);
+  const handle = Object.assign(async () => ack('processed'), { sweep });
+  const { system, pull } = fakePull(handle, { sweepsAtStart: true });
+  await system.time.advance(0);
+  expect(sweep).toHaveBeenCalledOnce();
+  await pull.close();
+});
+
+test('without a database the layers of streams are opened by the first message of a stream, and not by a sweep', async () => {
+  const openOrdered = vi.fn(async () => async () => ack('parked'));
+  const consumer = withLazyStreams({ log: silentLog }, async () => ack('processed'), openOrdered);
+  const deliver = (attributes: object) => consumer({ attributes } as never, {} as never);
+  await consumer.sweep?.();
+  expect([await deliver({}), openOrdered.mock.calls]).toEqual([ack('processed'), []]);
+  expect(await deliver({ 'ptk-stream': 's', 'ptk-seq': '2' })).toEqual(ack('parked'));
+});
