@@ -23,7 +23,7 @@ class Instant {
 }
 
 type Fields = Readonly<Record<string, unknown>>;
-type Kept = { readonly fields: Fields; readonly updatedAt: Instant };
+type Kept = { readonly fields: Fields; readonly createdAt: Instant; readonly updatedAt: Instant };
 type Precondition = { readonly lastUpdateTime?: Instant };
 type Write = {
   readonly kind: 'create' | 'set' | 'update' | 'delete';
@@ -87,7 +87,7 @@ export function createDocuments(nowMs: () => number): Documents {
     const next = { ...(kind === 'update' && there?.fields), ...(stored(fields, at) as Fields) };
     // A write that changes nothing keeps the instant of the last one.
     if (there && isDeepStrictEqual(next, there.fields)) return there.updatedAt;
-    documents.set(ref.id, { fields: next, updatedAt: at });
+    documents.set(ref.id, { fields: next, createdAt: there?.createdAt ?? at, updatedAt: at });
     return at;
   };
 
@@ -129,8 +129,9 @@ export function createDocuments(nowMs: () => number): Documents {
   };
 }
 
-const picked = (fields: Fields, names: readonly string[]): Fields =>
-  Object.fromEntries(names.flatMap((name) => (name in fields ? [[name, fields[name]]] : [])));
+/** A nested field brings its whole map. */
+const picked = (fields: Fields, paths: readonly string[]): Fields =>
+  Object.fromEntries(paths.map((path) => path.replace(/\..*/, '')).flatMap((name) => (name in fields ? [[name, fields[name]]] : [])));
 
 const isPlain = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
@@ -195,6 +196,7 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
     id: ref.id,
     exists: kept !== undefined,
     readTime: documents.now(),
+    createTime: kept?.createdAt,
     updateTime: kept?.updatedAt,
     data: () => (kept ? { ...kept.fields } : undefined),
     get: (field: string) => kept && valueAt(ref.id, kept.fields, field),

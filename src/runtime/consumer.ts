@@ -3,6 +3,7 @@ import { type Options, readOptions } from '../shared/core/options.ts';
 import { createDedup, type DedupParts, type KeyRules } from '../shared/dedup/dedup.ts';
 import { createInbox } from '../shared/dedup/inbox.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
+import { retryBackOffMs } from '../shared/fifo/decide.ts';
 import { createDedupFifo } from '../shared/fifo/dedup-fifo.ts';
 import { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
 import { createInboxFifo } from '../shared/fifo/inbox-fifo.ts';
@@ -10,9 +11,11 @@ import { type FifoParts, fifoOptions, type Gaps } from '../shared/fifo/options.t
 import { createOutbox } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
 import { type DeadLetterRoute, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
+import { gapsOf } from './gaps.ts';
 
 export type FifoConfig = Partial<
-  Pick<FifoParts, 'isExpiring' | 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'options'> & Pick<Gaps, 'onMissing'>
+  Pick<FifoParts, 'isExpiring' | 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'backOffMs' | 'owns' | 'receives' | 'options'> &
+    Pick<Gaps, 'onMissing'>
 >;
 
 /** The options of `subscribe` and the variables of a function both become this. */
@@ -47,18 +50,20 @@ export async function createConsumer<Transaction>(
   const leaseParts = async () => ({ ...layer, ...keys, ...lease, options, store: await context.records() });
   if (!fifo && mode !== 'inbox') return mode === 'off' ? withoutDedup(sink) : createDedup(await leaseParts())(sink);
 
-  const { inbox, cursors, cursorTransactions: transactions, streams } = await context.store();
+  const store = await context.store();
+  const { inbox, cursors, cursorTransactions: transactions, streams } = store;
   const inboxParts = { ...layer, ...keys, outbox: createOutbox({ streams, system }) };
   if (!fifo) return createInbox({ ...inboxParts, options, store: inbox })(sink);
 
   const { onMissing, ...rules } = fifo;
   const fifoParts: FifoParts = {
     ...layer,
+    backOffMs: retryBackOffMs,
     ...rules,
     deadLetters: loggingDeadLetters(deadLetters, log),
     ...(deadLetters.refuses && { onPoison: 'block', blocksOnDeadLetter: true }),
     store: cursors,
-    gaps: { ledger: streams, publisher, ...(onMissing && { onMissing }) },
+    gaps: { ...gapsOf(context, store), publisher, ...(onMissing && { onMissing }) },
     // Whoever limits how many messages may wait has the others parked.
     bursts: fifo.options?.holdMessages === undefined ? config.preset.bursts : 'park',
     options: readOptions(fifoOptions, fifo.options, config.tuning),

@@ -11,6 +11,7 @@ import type { Selection } from '../shared/redrive/scan.ts';
 import { createSendNext, type SendNext } from '../shared/redrive/send-next.ts';
 import type { Context } from './context.ts';
 import { deadLetterPartsOf, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
+import { gapsOf } from './gaps.ts';
 
 export type RedriveRequest = Selection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
@@ -39,6 +40,7 @@ export function createOperations<Transaction>(context: Context<Transaction>) {
       createFifoCommands({
         consumer,
         store: (await context.store()).cursors,
+        gaps: gapsOf(context, await context.store()),
         system,
         log,
         deadLetters: loggingDeadLetters(deadLettersFor(consumer, subscription), log),

@@ -11,6 +11,11 @@ import { topicName } from './settings.ts';
 /** What is known of a subscription that this account may read. */
 export type KnownSubscription = {
   readonly facts: SubscriptionFacts;
+  /** The full name of its topic. */
+  readonly topic: string;
+  readonly filter: string;
+  /** What `readClock` gave just before this call created the subscription; 0 if it did not. */
+  readonly absentMs: number;
   /** Where Pub/Sub itself sends messages that were nacked too often. */
   readonly deadLetterTopic: string | undefined;
 };
@@ -96,8 +101,12 @@ export function createResources(
       return typeof found === 'string' ? undefined : found.deadLetterPolicy?.deadLetterTopic || undefined;
     },
 
+    /** Whether a subscription is known not to exist. @throws SERVICE_UNAVAILABLE */
+    isDeleted: async (name: string): Promise<boolean> => (await readSubscription(name)) === 'missing',
+
     /** @param of the topic that it must belong to @throws NOT_FOUND, INVALID_SETTINGS */
-    async subscription(name: string, of: string | undefined): Promise<KnownSubscription | undefined> {
+    async subscription(name: string, of: string | undefined, readClock?: () => Promise<number>): Promise<KnownSubscription | undefined> {
+      let absentMs = 0;
       let found = await readSubscription(name);
       if (found === 'missing') {
         const wanted = of ?? shortName(name);
@@ -105,7 +114,9 @@ export function createResources(
         const command = `pubsub subscriptions create ${shortName(name)} --topic=${of === undefined ? 'TOPIC' : shortName(of)} ${flags}`;
         if (!mayCreate) throw missing(`subscription ${name}`, command);
         await topic(wanted);
-        await created(`subscription ${name}`, broker.createSubscription(fullTopicName(wanted, projectId), name, fields));
+        const beforeMs = (await readClock?.()) ?? 0;
+        const creating = broker.createSubscription(fullTopicName(wanted, projectId), name, fields).then(() => true);
+        if (await created(`subscription ${name}`, creating)) absentMs = beforeMs;
         createdSubscriptions.add(name);
         found = await readSubscription(name);
       }
@@ -122,7 +133,13 @@ export function createResources(
         throw invalid(`subscription ${name} is of ${found.topic}, and not of topic ${of}`);
       if (found.pushConfig?.pushEndpoint)
         throw invalid(`subscription ${name} pushes to ${new URL(found.pushConfig.pushEndpoint).origin}; subscribe pulls`);
-      return { facts: factsOf(found), deadLetterTopic: found.deadLetterPolicy?.deadLetterTopic || undefined };
+      return {
+        facts: factsOf(found),
+        topic: found.topic ?? '',
+        filter: found.filter ?? '',
+        absentMs,
+        deadLetterTopic: found.deadLetterPolicy?.deadLetterTopic || undefined,
+      };
     },
 
     /** @throws NOT_FOUND, INVALID_SETTINGS */

@@ -16,6 +16,7 @@ import { checkKeyPlace } from './key-place.ts';
 import { withLazyStreams } from './lazy-streams.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import { expiryOf, guardingRetention } from './retention.ts';
+import { storeTimeOf, streamRulesOf } from './subscription-streams.ts';
 import { skippingIdleSweeps } from './sweeps.ts';
 
 export type SubscriptionConfig = {
@@ -48,13 +49,14 @@ export async function subscribe<Transaction>(
   closing: AbortSignal,
 ): Promise<RunningSubscription> {
   const { broker, resources, log, meter } = context;
-  const known = await resources.subscription(name, topic);
+  const known = await resources.subscription(name, topic, () => storeTimeOf(context));
   const deadLetters = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic });
   if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
   if (known) checkFits(context, name, known.facts, dedup);
   const isExpiring = expiryOf(known?.facts, context.system.clock);
-  const fifo = consumer.fifo && { ...consumer.fifo, isExpiring: (message: Message) => isExpiring(message, true) };
+  const rules = await streamRulesOf(context, name, known, consumer);
+  const fifo = rules && { ...rules, isExpiring: (message: Message) => isExpiring(message, true) };
   const { clock } = context.system;
   const dueSink = refusingEarly(clock, (message, given) => sink(asPublished(message), given));
   const layersOf = (config: ConsumerConfig) => createConsumer(context, config, dueSink, deadLetters);

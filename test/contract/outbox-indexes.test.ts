@@ -18,6 +18,7 @@ const queries: [string, Query][] = [
   ['pending entries of a stream', (streams) => streams.pending('s', 10)],
   ['due entries without a stream', (streams) => streams.dueUnordered(5, 10)],
   ['the entry of a number', (streams) => streams.find('s', 1, 2)],
+  ['the entries of a range', async (streams) => streams.history?.({ stream: 's', epoch: 1, from: 2, to: 9 }, 10)],
   ['the entry that is due next', (streams) => watched(streams)],
 ];
 

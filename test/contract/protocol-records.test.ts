@@ -88,7 +88,7 @@ describe('documents have the ids, fields and types of the protocol', () => {
     const published = { ...entry, message: 'null', messageId: 'text', expireAt: 'time' };
     const unordered = { ...published, nextAttemptAt: 'null' };
     expect(await stored('ptk-outbox')).toEqual({
-      [id]: { ...published, fingerprint: 'text' },
+      [id]: { ...published, fingerprint: 'text', attributes: {} },
       [`~${sha256('mails ')}~${sha256('k2')}`]: unordered,
     });
     const lease = { v: 'int', rev: 'int', runId: 'text', leaseMs: 'int', restMs: 'int', expireAt: 'time' };

@@ -178,6 +178,7 @@ describe('sequencer on firestore: what is stored', () => {
       topic: 't',
       fingerprint: 'ea1d43c695732c604d860837d00e8997ad68f5a70dc4ab80fc099b938e89fa20',
       message: null,
+      attributes: {},
       attempts: 0,
       messageId: 'm1',
       shard: 14,

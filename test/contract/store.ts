@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { neverScheduled } from '../../src/shared/delay/decide.ts';
 import { ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
+import type { ConsumerRecord } from '../../src/shared/fifo/consumers.ts';
 import { planNumbers, type RelayLease } from '../../src/shared/outbox/decide.ts';
 import type { Store } from '../../src/shared/store/store.ts';
 import { type ContractHooks, downTests, type OpenStore } from '../../src/testing/contracts/contract.ts';
@@ -47,6 +48,15 @@ export function storeContract<Transaction>(hooks: ContractHooks, open: OpenStore
     transactions: store.cursorTransactions,
   }));
   port('streams', streamStoreContract<Transaction>, (store) => ({ streams: store.streams, transact: (work) => store.transaction(work) }));
+  const consumerOf = (runId: string, rev: number): ConsumerRecord => ({
+    ...{ v: 1, runId, rev },
+    subscriptions: [{ name: 's', topic: 't', filter: '', absentMs: 0, existedMs: 1_000.125, beganMs: 1_000.125 }],
+  });
+  port<Store<Transaction>['consumers']>(
+    'consumers',
+    (own, openOwn) => recordTests(own, openOwn, undefined, consumerOf),
+    (store) => store.consumers,
+  );
   port('relayLeases', leasesContract, (store) => store.relayLeases);
   port('delays', delayLedgerContract, (store) => store.delays);
   port('delayTransactions', delayTransactionsContract<Transaction>, (store) => ({

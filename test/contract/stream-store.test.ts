@@ -59,6 +59,11 @@ const broken: Broken<UnderTest>[] = [
     })),
   ],
   [
+    'ignores the limit of a history',
+    'a history, if the store has one, lists a range in order, with attributes and with times by the store’s clock',
+    breaking(({ history }) => ({ history: async (range) => (await history?.(range, 100)) ?? [] })),
+  ],
+  [
     'no message is kept once it is published',
     'a published entry keeps its number, and its message where that is to be kept',
     breaking(({ markPublished }) => ({

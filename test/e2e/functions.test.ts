@@ -217,7 +217,8 @@ describe('functions/fifo', () => {
     answers = [500, 500];
     expect(await post(chosen.url, numbered(2))).toBe(429);
     expect(await post(chosen.url, numbered(1))).toBe(500);
-    expect(await post(chosen.url, numbered(1))).toBe(204);
+    // It is answered 429 until its back-off is over.
+    await expect.poll(() => post(chosen.url, numbered(1))).toBe(204);
     expect(await post(chosen.url, numbered(2))).toBe(204);
     expect(handled()).toEqual(['n1', 'n1', 'n2']);
     await chosen.kill();

@@ -1,6 +1,7 @@
 import { verdictOfError } from './delivery.ts';
 import { textOf } from './errors.ts';
 import { attribute, fittingKey, keyOrIdOf, type Message, type OutgoingMessage, type SequenceRef, sequenceRefOf } from './message.ts';
+import { checkedAttributes, refuseUnpublishable } from './message-limits.ts';
 import type { Log, Publisher } from './ports.ts';
 
 /** At the end of the key of what runs in place of another message (protocol 0.13). */
@@ -45,6 +46,21 @@ export function forwarded(message: Message, key: string, extra: Readonly<Record<
   };
 }
 
+/** The attributes that a publisher gave a message, without those of the toolkit and of Google. */
+export const userAttributesOf = (attributes: Message['attributes']): Message['attributes'] =>
+  Object.fromEntries(Object.entries(attributes).filter(([name]) => !/^(ptk-|goog)/i.test(name)));
+
+/** A tombstone has its message's attributes, so that it passes the same filters; unless Pub/Sub would refuse it with them. */
+function withUserAttributes(ours: Message['attributes'], ofMessage: unknown): Message['attributes'] {
+  try {
+    const attributes = { ...userAttributesOf(checkedAttributes(ofMessage)), ...ours };
+    refuseUnpublishable({ attributes });
+    return attributes;
+  } catch {
+    return ours;
+  }
+}
+
 /**
  * A tombstone takes the place of a number in its stream when the message that had it ends here (protocol 0.12): without it the consumer of the
  * stream would wait for that number for ever.
@@ -52,7 +68,7 @@ export function forwarded(message: Message, key: string, extra: Readonly<Record<
 export function tombstoneOf(message: Message, key: string, reason: string): OutgoingMessage {
   const { attributes, orderingKey } = forwarded(message, key, { [attribute.tombstone]: reason });
   const ours = Object.fromEntries(Object.entries(attributes).filter(([name]) => name.startsWith('ptk-')));
-  return { data: new Uint8Array(), attributes: ours, ...(orderingKey !== undefined && { orderingKey }) };
+  return { data: new Uint8Array(), attributes: withUserAttributes(ours, attributes), ...(orderingKey !== undefined && { orderingKey }) };
 }
 
 /** The tombstone that a received message leaves; `undefined` for one without a number, or with one that nobody can read. */
@@ -65,15 +81,23 @@ export function tombstoneLeft(message: Message, reason: string, key = keyOrIdOf(
 }
 
 /** The tombstone of a number whose message is not at hand, or was never published. */
-export const tombstoneFor = (key: string, { stream, epoch, sequence }: SequenceRef, reason: string): OutgoingMessage => ({
+export const tombstoneFor = (
+  key: string,
+  { stream, epoch, sequence }: SequenceRef,
+  reason: string,
+  ofMessage?: Message['attributes'],
+): OutgoingMessage => ({
   data: new Uint8Array(),
-  attributes: {
-    [attribute.key]: key,
-    [attribute.stream]: stream,
-    [attribute.epoch]: String(epoch),
-    [attribute.sequence]: String(sequence),
-    [attribute.tombstone]: reason,
-  },
+  attributes: withUserAttributes(
+    {
+      [attribute.key]: key,
+      [attribute.stream]: stream,
+      [attribute.epoch]: String(epoch),
+      [attribute.sequence]: String(sequence),
+      [attribute.tombstone]: reason,
+    },
+    ofMessage,
+  ),
 });
 
 /**

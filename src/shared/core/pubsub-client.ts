@@ -19,6 +19,7 @@ type Maybe<T> = T | null | undefined;
 
 export type SubscriptionMetadata = {
   readonly topic?: Maybe<string>;
+  readonly filter?: Maybe<string>;
   readonly ackDeadlineSeconds?: Maybe<number>;
   readonly messageRetentionDuration?: unknown;
   readonly topicMessageRetentionDuration?: unknown;

@@ -12,7 +12,7 @@ import {
 } from '../core/message.ts';
 import type { Recurrence, Stored } from '../core/ports.ts';
 import { contentOf } from './attributes.ts';
-import { type DelayRecord, type Instruction, type OwedNumber, readable, type Wanted } from './ledger.ts';
+import { type DelayRecord, type Instruction, type OwedNumber, owedAttributesOf, readable, type Wanted } from './ledger.ts';
 import { type LedgerRef, nextHop, queueOf } from './tasks.ts';
 
 export type DelayPlan =
@@ -212,8 +212,10 @@ export const hasSeen = ({ seen }: DelayRecord, { key, content = key }: Instructi
   seen.includes(content) || seen.includes(key);
 
 /** A message that is not published any more still owes its number to the stream. */
-function owedBy({ owed, state, seqRef, target, key }: DelayRecord, reason: string): readonly OwedNumber[] {
-  return seqRef && (state === 'pending' || state === 'releasing') ? [...owed, { target, key, seqRef, reason }] : owed;
+function owedBy({ owed, state, seqRef, target, key, message }: DelayRecord, reason: string): readonly OwedNumber[] {
+  return seqRef && (state === 'pending' || state === 'releasing')
+    ? [...owed, { target, key, seqRef, reason, ...owedAttributesOf(message) }]
+    : owed;
 }
 
 /** A number in its topic. A message that comes again with the same one is what its stream waits for: a tombstone would make it old. */

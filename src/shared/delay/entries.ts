@@ -216,5 +216,8 @@ export async function deleteReplaced(parts: EntryParts, record: DelayRecord, bef
  * @throws SERVICE_UNAVAILABLE
  */
 export async function publishOwed(parts: Pick<EntryParts, 'publisher' | 'log'>, owed: readonly OwedNumber[]): Promise<void> {
-  for (const { target, key, seqRef, reason } of owed) await publishTombstone(parts, target, tombstoneFor(key, seqRef, reason));
+  for (const { target, key, seqRef, reason, attributes = [] } of owed) {
+    const ofMessage = Object.fromEntries(attributes.map(({ name, value }) => [name, value]));
+    await publishTombstone(parts, target, tombstoneFor(key, seqRef, reason, ofMessage));
+  }
 }

@@ -1,5 +1,6 @@
 import { malformed, ToolkitError } from '../core/errors.ts';
 import { hash, type OutgoingMessage, type SequenceRef } from '../core/message.ts';
+import { userAttributesOf } from '../core/onward.ts';
 import type { PayloadRef, RecordStore, Recurrence, Revised, Stored } from '../core/ports.ts';
 import type { Packed } from './payloads.ts';
 
@@ -20,7 +21,20 @@ export type Instruction = {
 };
 
 /** A number whose message was replaced or cancelled, and which its stream still waits for. */
-export type OwedNumber = { readonly target: string; readonly key: string; readonly seqRef: SequenceRef; readonly reason: string };
+export type OwedNumber = {
+  readonly target: string;
+  readonly key: string;
+  readonly seqRef: SequenceRef;
+  readonly reason: string;
+  /** The message's own attributes, for its tombstone. Absent if it has none, if it was stored as a payload, and in records of 0.2.0. */
+  readonly attributes?: readonly { readonly name: string; readonly value: string }[];
+};
+
+/** As a list: not every attribute name is a valid field name. */
+export function owedAttributesOf(message: Pick<OutgoingMessage, 'attributes'> | null | undefined): Pick<OwedNumber, 'attributes'> {
+  const attributes = Object.entries(userAttributesOf(message?.attributes ?? {})).map(([name, value]) => ({ name, value }));
+  return attributes.length > 0 ? { attributes } : {};
+}
 
 /**
  * An entry of the ledger (**wire**): what is delayed under an id. `pending` becomes `releasing` before anything is published, and never

@@ -13,7 +13,7 @@ import { allowedTarget, contentOf, countIn, delayCountOf, released, type Targets
 import { finalVerdictOf, giveNumberBack } from './dead-letters.ts';
 import { hasSeen, instructionKey, numberOf, planDelay } from './decide.ts';
 import { armScheduled, armUnnamed, type DelayRequest, type DelayServices, type EntryParts, publishOwed, scheduleEntry } from './entries.ts';
-import type { DelayLedger } from './ledger.ts';
+import { type DelayLedger, owedAttributesOf } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepMsUntil, pack, timedPayloads } from './payloads.ts';
 import { arm, queueOf, taskId } from './tasks.ts';
@@ -187,7 +187,7 @@ async function scheduleById(
   const { target, key } = request;
   const seqRef = sequenceRefOf(message);
   if (kind === 'superseded' && seqRef && !hasSeen(record, instr) && numberOf(record) !== numberOf({ target, seqRef }))
-    await publishOwed(parts, [{ target, key, seqRef, reason: 'superseded' }]);
+    await publishOwed(parts, [{ target, key, seqRef, reason: 'superseded', ...owedAttributesOf(message) }]);
   return ack('superseded');
 }
 

@@ -11,7 +11,7 @@ import { deadLettered, lastAttempt } from './dead-letters.ts';
 import { awaitsTask, decideRelease, fired, freed, keyAtRelease, queueFor, recurring } from './decide.ts';
 import type { DispatchedTask, ReadTask, Released, ReleaseParts } from './dispatch.ts';
 import { armEntry, getEntry, publishOwed, putEntry, rearm } from './entries.ts';
-import { type DelayRecord, packedOf } from './ledger.ts';
+import { type DelayRecord, owedAttributesOf, packedOf } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads, unpack } from './payloads.ts';
 import { armNextHop, type LedgerRef, readTask, releaseConsumer, type TaskBody } from './tasks.ts';
@@ -194,7 +194,9 @@ async function publishEntry(parts: Releasing, task: ReadTask, claim: ClaimedEntr
   } catch (error) {
     try {
       if (record.seqRef && verdictOfError(error).kind === 'deadLetter')
-        await publishOwed(parts, [{ ...record, seqRef: record.seqRef, reason: 'deadLetter' }]);
+        await publishOwed(parts, [
+          { ...record, seqRef: record.seqRef, reason: 'deadLetter', ...owedAttributesOf(message ?? record.message) },
+        ]);
       end = await deadLettered(parts, task, error, message);
     } catch (failure) {
       // The next dispatch need not wait for the end of the lease then; where this write fails too, it does.

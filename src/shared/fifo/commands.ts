@@ -18,7 +18,8 @@ import {
   skippedNext,
 } from './cursor.ts';
 import { heldMs, triedMs } from './decide.ts';
-import { fifoOptions } from './options.ts';
+import { dueAtOf } from './gaps.ts';
+import { fifoOptions, type Gaps } from './options.ts';
 import type { FifoStore, Place } from './store.ts';
 import type { Sweep } from './sweep.ts';
 
@@ -33,6 +34,8 @@ export type FifoCommandParts = {
   readonly sweep?: (stream: string) => Promise<Sweep>;
   /** Has a parked message delivered once more, so that its consumer runs it at once; where that fails, the next sweep does. */
   readonly bring?: (message: Message) => Promise<void>;
+  /** The outbox. With it, `blocked` leaves out streams that wait for a delayed message. */
+  readonly gaps?: Pick<Gaps, 'ledger' | 'delayOf'>;
   readonly options?: Partial<Options<typeof fifoOptions>>;
 };
 
@@ -140,6 +143,16 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       await parts.bring?.(parked).catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'left to the next sweep'));
   };
 
+  /** Whether the next sequence number belongs to a delayed message that is not overdue. */
+  const waitsForDelay = async ({ stream, state, epoch, last, lowestParked }: StreamStatus): Promise<boolean> => {
+    const { gaps } = parts;
+    if (!gaps || !lowestParked) return false;
+    const place = { consumer, stream, epoch: state === 'unknown' ? lowestParked.epoch : epoch, seq: last + 1 };
+    const entry = await timed(gaps.ledger, clock, storeTimeoutMs).find(stream, place.epoch, place.seq);
+    const dueAtMs = entry && (await dueAtOf(gaps, place, entry));
+    return typeof dueAtMs === 'number' && clock.nowMs() < dueAtMs + gapTimeoutMs;
+  };
+
   /** Streams with parked messages that nobody has stopped, and whose next number is missing or not done for too long. */
   const stuck = async (): Promise<StreamStatus[]> => {
     const found: StreamStatus[] = [];
@@ -148,7 +161,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
       // A stream whose first number is missing has no cursor yet.
       const isMissing = (status.state === 'waiting' || status.state === 'unknown') && waitsMs >= gapTimeoutMs;
-      if (!status.blocked && (isMissing || (waitsMs > 0 && status.triedMs >= gapTimeoutMs))) found.push(status);
+      const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
+      if (!status.blocked && (isFailing || (isMissing && !(await waitsForDelay(status))))) found.push(status);
     };
     // Also those that a sweep has looked at just now, which puts them off.
     await atOnce(streamsAtOnce, store.due(consumer, clock.nowMs() + aheadMs), look, () => true);

@@ -222,6 +222,13 @@ export function skippedNext(cursor: Cursor, writeId: string): Cursor {
   };
 }
 
+/** Moved behind numbers that the subscription cannot receive. They count as skipped or as before the start, so a message that comes after all is a dead letter. */
+export function passedOver(cursor: Cursor, writeId: string, last: number): Cursor {
+  const hasHandledNone = cursor.last < cursor.start;
+  const placed = { ...placedAt(cursor, writeId, last), blocked: cursor.blocked };
+  return hasHandledNone ? { ...placed, start: last + 1, skipped: [] } : placed;
+}
+
 /** Whether the numbers of a stream go to a lane. */
 export const isDiverted = ({ blocked }: Pick<Cursor, 'blocked'>): boolean => blocked?.lane !== undefined;
 
@@ -251,11 +258,13 @@ export const replayedFrom = (cursor: Cursor, writeId: string, from: number): Cur
 export function placedAt(cursor: Cursor, writeId: string, last: number): Cursor {
   const first = Math.max(cursor.last + 1, last + 1 - mostSkipped);
   const passed = Array.from({ length: Math.max(last + 1 - first, 0) }, (_, index) => first + index);
+  const skipped = [...cursor.skipped.filter((seq) => seq <= last), ...passed];
+  const forgotten = skipped.splice(0, skipped.length - mostSkipped).at(-1) ?? 0;
   return {
     ...resumed(cursor, writeId),
     last,
-    start: first > cursor.last + 1 ? first : Math.min(cursor.start, last + 1),
-    skipped: [...cursor.skipped.filter((seq) => seq <= last), ...passed].slice(-mostSkipped),
+    start: first > cursor.last + 1 ? first : Math.max(Math.min(cursor.start, last + 1), forgotten + 1),
+    skipped,
     recent: cursor.recent.filter(({ seq }) => seq <= last),
   };
 }

@@ -4,7 +4,10 @@ import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, isDiverted, t
 import type { Place } from './store.ts';
 
 /** One try to take a stream: by which run, for how long, and on behalf of which delivery (0: of none). */
-export type Taking = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & { readonly nowMs?: number };
+export type Taking = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & { readonly nowMs?: number; readonly backOffMs?: BackOff | undefined };
+
+/** How long to wait after so many failed attempts. */
+export type BackOff = (attempts: number) => number;
 
 /** What arrives: a number, and how its message is told from another one of that number. */
 export type Arrival = Pick<SequenceRef, 'epoch' | 'sequence'> & {
@@ -25,6 +28,8 @@ export type FifoDecision =
   | { readonly kind: 'busy'; readonly retryAfterMs: number }
   /** A copy of this message is running, or guards a run. This one must not be acked: if that process dies, it is the only copy left. */
   | { readonly kind: 'own'; readonly retryAfterMs: number }
+  /** The message at the head has failed, and its next attempt is not due yet. */
+  | { readonly kind: 'backOff'; readonly retryAfterMs: number }
   | { readonly kind: 'blocked' }
   | { readonly kind: 'newEpoch'; readonly cursor: Cursor }
   /** The consumer's first message, where it starts at the first that it sees. */
@@ -68,6 +73,18 @@ export function isRedrivenForOther(cursor: Cursor, { attributes, subscription }:
 /** Whether a number has failed, or taken its process down, as often as it may; 0: no limit. */
 export const isUsedUp = (attempts: number, maxAttempts: number): boolean => maxAttempts > 0 && attempts >= maxAttempts;
 
+/** 1 s, doubled after each failure, 10 min at most: ten attempts take 511 s. */
+export const retryBackOffMs: BackOff = (attempts) => Math.min(1_000 * 2 ** (attempts - 1), 600_000);
+
+/** The rest of the head's back-off, by the store's clock. It counts from the write that freed the stream; after a crash the lease is the back-off. */
+function backOffLeftMs(current: Stored<Cursor> | undefined, backOffMs: BackOff | undefined): number {
+  if (!current || !backOffMs || current.record.runId !== '' || current.record.attempts === 0) return 0;
+  return current.writtenAtMs + backOffMs(current.record.attempts) - current.nowMs;
+}
+
+/** A short back-off is spent in redeliveries. For a longer one the message is parked, and a sweep runs it. */
+export const isShortBackOff = (retryAfterMs: number): boolean => retryAfterMs <= 10_000;
+
 /** For how long a stream is still held, by the store's own clock; 0 while it is free. */
 export const heldMs = (current: Stored<Cursor> | undefined): number =>
   current?.record.runId ? Math.max(current.writtenAtMs + current.record.leaseMs - current.nowMs, 0) : 0;
@@ -107,7 +124,9 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   const retryAfterMs = heldMs(current);
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
   const outlived = cursor.runId !== '' && cursor.started === arrival.sequence ? 1 : 0;
-  const { nowMs, ...holder } = taking;
+  const { nowMs, backOffMs, ...holder } = taking;
+  const leftMs = backOffLeftMs(current, backOffMs);
+  if (leftMs > 0) return { kind: 'backOff', retryAfterMs: leftMs };
   const begun = nowMs === undefined ? { started: arrival.sequence } : tried(cursor, nowMs, arrival.soleKey);
   const write = { ...cursor, rev: cursor.rev + 1, ...holder, ...begun, attempts: cursor.attempts + outlived };
   return { kind: 'process', write };
@@ -157,3 +176,26 @@ export const isReused = (waiting: Arrival, { key, isTombstone }: Arrival): boole
 
 /** When an early message that is given back is worth another look: the further ahead, the later; at most a second. */
 export const earlyRetryMs = (delta: number): number => Math.min(100 * (delta - 1), 1_000);
+
+type GapTimes = { readonly gapTimeoutMs: number; readonly sweepAfterMs: number };
+
+/** The latest of the instants `first`, 2 × `first`, 4 × `first`, … that a gap has reached. */
+function doubledMs(waitingMs: number, { gapTimeoutMs, sweepAfterMs }: GapTimes): number {
+  const firstMs = Math.max(gapTimeoutMs, sweepAfterMs);
+  return firstMs * 2 ** Math.floor(Math.log2(Math.max(waitingMs, 1) / firstMs));
+}
+
+/**
+ * Whether a missing message is published again: once it is missing for the time given, then for twice as long, and so on. It may be on its way behind a
+ * backlog, which a copy each minute to all subscriptions would feed. Two sweeps follow each of these instants: the first may fail.
+ */
+export const isDueAgain = (waitingMs: number, times: GapTimes): boolean => waitingMs - doubledMs(waitingMs, times) < 2 * times.sweepAfterMs;
+
+/** Sweeps check a waiting stream at least this often. */
+export const longestGapBackOffMs = 900_000;
+
+/** When a sweep next checks a gap: at the instants of `isDueAgain`. */
+export function gapBackOffMs(waitingMs: number, times: GapTimes): number {
+  if (isDueAgain(waitingMs + times.sweepAfterMs, times)) return times.sweepAfterMs;
+  return Math.min(2 * doubledMs(waitingMs, times) - waitingMs, longestGapBackOffMs);
+}

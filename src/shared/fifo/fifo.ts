@@ -8,8 +8,9 @@ import type { SweepPlaces } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
 import { streamDedups } from '../dedup/dedup.ts';
 import { cursorKeyOf } from './cursor.ts';
-import { arrivalOf, earlyRetryMs, heldMs, isReused } from './decide.ts';
+import { arrivalOf, earlyRetryMs, heldMs, isReused, isShortBackOff } from './decide.ts';
 import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
+import { createPassOver } from './pass-over.ts';
 import { createRun, type Run } from './run.ts';
 import { type ParkReason, parkedFor } from './store.ts';
 import { clearPassed, createSweep, type Sweep } from './sweep.ts';
@@ -52,14 +53,15 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
  * @returns takes a way to run a stream that is held, and the handler of messages without a stream
  */
 export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, alone: Handler) => FifoHandler {
-  const { consumer, system, log, early = 'park', startAt = 1, onPoison = 'block' } = parts;
+  const { consumer, system, log, receives, early = 'park', startAt = 1, onPoison = 'block' } = parts;
   const options = readOptions(fifoOptions, parts.options);
   const { holdMs, holdMessages, sweepAfterMs } = options;
   const { clock } = system;
   const deliveries = createLocalDeliveries(clock);
   const watched = telemetry(parts);
   const store = timed(parts.store, clock, options.storeTimeoutMs);
-  const layer: FifoLayer = { ...parts, ...options, store, clock, telemetry: watched, deliveries, early, startAt, onPoison };
+  const base: FifoLayer = { ...parts, ...options, store, clock, telemetry: watched, deliveries, early, startAt, onPoison };
+  const layer: FifoLayer = { ...base, passOver: receives && createPassOver(base, receives) };
   const take = createTakeTurn(layer);
   // The consumer's name is checked here, and not with the first message.
   cursorKeyOf(consumer, 'any');
@@ -111,7 +113,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
    *
    * @param delta how far the number was ahead at the first look
    */
-  const parkOrTake = async (delivery: LocalDelivery, reason: ParkReason, delta: number): Promise<TurnTaken | 'parked'> => {
+  const parkOrTake = async (delivery: LocalDelivery, reason: ParkReason, delta: number): Promise<TurnTaken | 'parked' | 'passed'> => {
     const { place, message } = delivery;
     deliveries.parks(place);
     const there = await store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs));
@@ -120,8 +122,9 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
     const head = { ...place, seq: place.seq - delta + 1 };
     const { cursor, parked } = await store.look(cursorKeyOf(consumer, place.stream), head);
     const taken = await take(place, message, place.seq, { cursor, isParked: true });
-    if (!reasonToPark(taken)) return taken;
+    if (!reasonToPark(taken, message)) return taken;
     watched.count('ptk.fifo.parked', { reason });
+    if (taken.kind === 'early' && taken.hasPassed) return 'passed';
     if (taken.kind !== 'early' || taken.delta !== delta || !parked || heldMs(cursor) > 0) return 'parked';
     const first = await take(head, parked, place.seq, { cursor, isParked: true });
     if (first.kind !== 'turn') return 'parked';
@@ -133,8 +136,8 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
     const drain = createDrain(layer, take, runOf(layer));
 
     const inTurn = async (delivery: LocalDelivery): Promise<Verdict> => {
-      let taken: TurnTaken | 'answered' | 'parked' = await takeTurnHere(delivery);
-      const reason = taken !== 'answered' && reasonToPark(taken);
+      let taken: TurnTaken | 'answered' | 'parked' | 'passed' = await takeTurnHere(delivery);
+      const reason = taken !== 'answered' && reasonToPark(taken, delivery.message);
       if (reason && early === 'park') {
         try {
           taken = await parkOrTake(delivery, reason, typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1);
@@ -144,6 +147,12 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
         }
       }
       if (taken === 'parked') return ack('parked');
+      if (taken === 'passed') {
+        // It has moved the cursor, perhaps up to a parked message.
+        delivery.verdict = ack('parked');
+        void drain(delivery);
+        return await delivery.answer;
+      }
       if (taken === 'answered') return await delivery.answer;
       switch (taken.kind) {
         case 'turn':
@@ -160,6 +169,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
           return nack('early', earlyRetryMs(taken.delta));
         case 'busy':
         case 'own':
+        case 'backOff':
           return nack('inProgress', taken.retryAfterMs);
         case 'blocked':
         case 'newEpoch':
@@ -178,17 +188,22 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
         delivery.leave();
       }
     };
-    return Object.assign(neverThrowing(log, deliver), { sweep: createSweep(layer, take, drain) });
+    const handle = neverThrowing(log, deliver);
+    const watching = receives?.membership.watching(handle, Math.max(options.gapTimeoutMs / 4, 1_000));
+    return Object.assign(watching ?? handle, { sweep: createSweep(layer, take, drain) });
   };
 }
 
 /** Why a message has to wait, if it has to. */
-function reasonToPark({ kind }: TurnTaken): ParkReason | undefined {
-  switch (kind) {
+function reasonToPark(taken: TurnTaken, { deliveryAttempt }: Message): ParkReason | undefined {
+  switch (taken.kind) {
     case 'early':
     case 'busy':
     case 'blocked':
-      return kind;
+      return taken.kind;
+    case 'backOff':
+      // Under a dead-letter policy each nack would use up a delivery attempt.
+      return deliveryAttempt === undefined && isShortBackOff(taken.retryAfterMs) ? undefined : 'busy';
     case 'newEpoch':
       return 'epoch';
     default:

@@ -2,8 +2,8 @@ import { textOf } from '../core/errors.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
 import { type Cursor, cursorKeyOf, cursorOf, isDiverted, skippedNext } from './cursor.ts';
-import { heldMs, isUnderWay, triedMs } from './decide.ts';
-import type { FifoLayer, Gaps } from './options.ts';
+import { gapBackOffMs, heldMs, isDueAgain, isUnderWay, longestGapBackOffMs, triedMs } from './decide.ts';
+import type { FifoLayer, GapEntry, Gaps } from './options.ts';
 import type { Place } from './store.ts';
 
 /**
@@ -15,15 +15,6 @@ export function missingMs(current: Stored<Cursor> | undefined, parkedForMs: numb
   return Math.min(parkedForMs, current.nowMs - current.writtenAtMs);
 }
 
-/**
- * Whether a number is published again: once it is missing for the time given, then for twice as long, and so on. It may be on its way behind a
- * backlog, which a copy each minute to all subscriptions would feed. Two looks follow each of these instants: the first may fail.
- */
-function isDueAgain(waitingMs: number, { gapTimeoutMs, sweepAfterMs }: Pick<FifoLayer, 'gapTimeoutMs' | 'sweepAfterMs'>): boolean {
-  const firstMs = Math.max(gapTimeoutMs, sweepAfterMs);
-  return waitingMs - firstMs * 2 ** Math.floor(Math.log2(waitingMs / firstMs)) < 2 * sweepAfterMs;
-}
-
 /** Tells that a stream makes no way though its next number has come: its handler does not end, or fails again and again. */
 export function tellIfStuck({ telemetry, gapTimeoutMs }: FifoLayer, stream: string, current: Stored<Cursor> | undefined): void {
   const forMs = current ? triedMs(current) : 0;
@@ -33,15 +24,21 @@ export function tellIfStuck({ telemetry, gapTimeoutMs }: FifoLayer, stream: stri
   telemetry.log.error({ stream, epoch, seq: last + 1, attempts, triedMs: forMs }, 'stream stands still: its next number is not done');
 }
 
-/** As many of a gap are looked up in one sweep. */
+/** When the delayed message of an entry is due, after any reschedule; `undefined` if it is not delayed. */
+export async function dueAtOf({ delayOf }: Pick<Gaps, 'delayOf'>, place: Place, { key, dueAtMs }: GapEntry) {
+  const delay = dueAtMs === undefined || key === undefined ? undefined : await delayOf?.(place, { key, dueAtMs });
+  return delay?.state === 'cancelled' ? 'cancelled' : (delay?.dueAtMs ?? dueAtMs);
+}
+
+/** One sweep repairs at most this many sequence numbers of a gap. It stops at the first that it cannot repair. */
 const numbersAtOnce = 100;
 
 /**
  * Looks missing numbers up, publishes again what can be, and passes over what was never written down (protocol 4.10).
- * @returns whether the stream may go on now
+ * @returns `closed` if the stream may go on now; else how long until a sweep should check again
  */
-export function createCloseGap(layer: FifoLayer): (first: Place, before: number, waitingMs: number) => Promise<boolean> {
-  const { consumer, gaps, telemetry } = layer;
+export function createCloseGap(layer: FifoLayer): (first: Place, before: number, waitingMs: number) => Promise<'closed' | number> {
+  const { consumer, gaps, telemetry, sweepAfterMs } = layer;
   const { log, count } = telemetry;
 
   const skip = async ({ stream, epoch, seq }: Place): Promise<boolean> => {
@@ -55,13 +52,17 @@ export function createCloseGap(layer: FifoLayer): (first: Place, before: number,
     return put.kind === 'applied';
   };
 
-  const lookUp = async ({ ledger, publisher, onMissing }: Gaps, place: Place, waitingMs: number): Promise<string> => {
+  const lookUp = async (gaps: Gaps, place: Place, waitingMs: number): Promise<string | { readonly dueInMs: number }> => {
+    const { ledger, publisher, onMissing } = gaps;
     const entry = await ledger.find(place.stream, place.epoch, place.seq);
     if (!entry) return onMissing === 'skip' && (await skip(place)) ? 'skipped' : 'unknown';
     // Its tombstone has not come, and may never: a topic with a schema refuses that too.
     if (entry.state === 'dead') return (await skip(place)) ? 'skipped' : 'dead';
     if (entry.state !== 'published') return entry.state;
-    if (entry.dueAtMs !== undefined && entry.dueAtMs > layer.clock.nowMs()) return 'delayed';
+    const dueAtMs = await dueAtOf(gaps, place, entry);
+    if (dueAtMs === 'cancelled') return (await skip(place)) ? 'skipped' : 'cancelled';
+    const dueInMs = (dueAtMs ?? 0) - layer.clock.nowMs();
+    if (dueInMs > 0) return { dueInMs };
     if (!entry.message || !isDueAgain(waitingMs, layer)) return 'published';
     await publisher.publish(entry.topic, [entry.message]);
     return 'published again';
@@ -71,22 +72,27 @@ export function createCloseGap(layer: FifoLayer): (first: Place, before: number,
     const current = await settledGet(layer, cursorKeyOf(consumer, first.stream));
     if (current && isUnderWay(cursorOf(current.record, `of stream ${first.stream}`), waitingMs)) {
       tellIfStuck(layer, first.stream, current);
-      return false;
+      return sweepAfterMs;
     }
     const found: Record<string, number> = {};
+    let backOffMs = gapBackOffMs(waitingMs, layer);
     const to = Math.min(before, first.seq + numbersAtOnce);
     for (let seq = first.seq; gaps && seq < to; seq++) {
       const fate = await lookUp(gaps, { ...first, seq }, waitingMs).catch((error: unknown) => {
         log.warn({ stream: first.stream, seq, reason: textOf(error) }, 'missing number not looked up');
         return 'not looked up';
       });
-      found[fate] = (found[fate] ?? 0) + 1;
+      const name = typeof fate === 'string' ? fate : 'delayed';
+      found[name] = (found[name] ?? 0) + 1;
+      if (typeof fate !== 'string') backOffMs = Math.min(fate.dueInMs + sweepAfterMs, longestGapBackOffMs);
+      if (name === 'skipped' || name === 'not looked up') backOffMs = sweepAfterMs;
+      if (name !== 'skipped' && name !== 'published again') break;
     }
     const { stream, epoch } = first;
     const gap = { stream, epoch, seq: first.seq, missing: before - first.seq, waitingMs, ...found };
-    if (found.delayed === gap.missing) log.info(gap, 'a stream waits for a delayed message');
+    if (found.delayed && !found['published again']) log.info(gap, 'a stream waits for a delayed message');
     else log.error(gap, 'a stream waits for a number that has not come');
     if (found.skipped) count('ptk.fifo.skipped');
-    return found.skipped === before - first.seq;
+    return found.skipped === before - first.seq ? 'closed' : backOffMs;
   };
 }

@@ -1,10 +1,14 @@
 import type { LayerParts, Telemetry } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
 import { type Options, type OptionTable, storeTimeout } from '../core/options.ts';
-import type { Clock, DeadLetters, Publisher } from '../core/ports.ts';
+import type { Clock, DeadLetters, Publisher, Stored } from '../core/ports.ts';
+import type { DelayRecord } from '../delay/ledger.ts';
 import type { Entry } from '../outbox/decide.ts';
-import type { StartAt } from './decide.ts';
-import type { FifoStore } from './store.ts';
+import type { StreamStore } from '../outbox/store.ts';
+import type { Cursor } from './cursor.ts';
+import type { BackOff, StartAt } from './decide.ts';
+import type { Membership } from './membership.ts';
+import type { FifoStore, Place } from './store.ts';
 import type { LocalDeliveries } from './waiting.ts';
 
 export const fifoOptions = {
@@ -58,7 +62,7 @@ export const fifoOptions = {
     min: 0,
     max: 86_400_000,
     env: 'FIFO_GAP_TIMEOUT_MS',
-    about: 'How long a stream may wait for a number that has not come before each sweep looks it up and reports it.',
+    about: 'How long a stream may wait for a number that has not come before a sweep looks it up and reports it; later checks back off.',
   },
   startSettleMs: {
     default: 1_000,
@@ -93,20 +97,50 @@ export type FifoParts = LayerParts & {
   readonly startAt?: StartAt;
   /** What a sweep does about a number that does not come. */
   readonly gaps?: Gaps;
+  /** The least time between attempts of a message, whatever triggers them. Without it, each delivery and each sweep is an attempt. */
+  readonly backOffMs?: BackOff | undefined;
+  /** Where several subscriptions share the consumer's name: whether a sweep of this layer may run a parked message. */
+  readonly owns?: ((place: Place, message: Message) => Promise<boolean>) | undefined;
+  /** Set by `connect`: the layer then passes over sequence numbers that this subscription cannot receive. */
+  readonly receives?: SubscriptionParts | undefined;
   readonly options?: Partial<Options<typeof fifoOptions>>;
+};
+
+export type SubscriptionParts = {
+  /** Whether it joins running streams, rather than wait for the messages from before it existed. */
+  readonly joins: boolean;
+  readonly hasFilter: boolean;
+  readonly retentionMs: number;
+  readonly membership: Membership;
+  readonly history: NonNullable<StreamStore['history']>;
+};
+
+export type PassOver = {
+  /** Whether the numbers after this cursor are worth a look-up even if no delivery asks for one. Reads nothing. */
+  isLikely(cursor: Cursor): boolean;
+  /**
+   * Moves the cursor towards an early message, over the numbers that cannot arrive. `changed`: the cursor must be read again.
+   * @param waitingMs for how long a sweep has found the next number missing
+   */
+  attempt(early: Place, current: Stored<Cursor> | undefined, waitingMs?: number): Promise<'changed' | 'undecided' | 'expected'>;
 };
 
 /** What is done about numbers that do not come, once they are missing for `gapTimeoutMs`; without it they are only reported. */
 export type Gaps = {
   /** The outbox, where a publisher has written its numbers down. */
   readonly ledger: {
-    find(stream: string, epoch: number, seq: number): Promise<Pick<Entry, 'state' | 'topic' | 'message' | 'dueAtMs'> | undefined>;
+    find(stream: string, epoch: number, seq: number): Promise<GapEntry | undefined>;
   };
+  /** The delay ledger's record of a delayed sequence number: its message may have been rescheduled or cancelled since. */
+  readonly delayOf?: (place: Place, entry: { readonly key: string; readonly dueAtMs: number }) => Promise<DelayState | undefined>;
   /** Publishes a number again whose entry still holds its message. */
   readonly publisher: Publisher;
   /** A number without an outbox entry, as publishers in `direct` mode give them: reported (default), or passed over, and a dead letter if it still comes. */
   readonly onMissing?: 'report' | 'skip';
 };
+
+export type GapEntry = Pick<Entry, 'state' | 'topic' | 'message' | 'dueAtMs'> & Partial<Pick<Entry, 'key'>>;
+export type DelayState = Pick<DelayRecord, 'state' | 'dueAtMs'> & { readonly writtenAtMs: number };
 
 /** Another topic, to which a stream's numbers go, in their order, once one of them has used up its attempts. */
 export type Lane = { readonly publisher: Publisher; readonly topic: string };
@@ -114,8 +148,10 @@ export type Lane = { readonly publisher: Publisher; readonly topic: string };
 /** The parts of one layer, as its files share them: every option has its value, and every call of the store an end. */
 export type FifoLayer = Options<typeof fifoOptions> &
   Pick<FifoParts, 'consumer' | 'store' | 'system' | 'log' | 'deadLetters' | 'blocksOnDeadLetter' | 'isExpiring' | 'onNewEpoch' | 'gaps'> &
+  Pick<FifoParts, 'backOffMs' | 'owns'> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;
     readonly deliveries: LocalDeliveries;
+    readonly passOver?: PassOver | undefined;
   };

@@ -29,13 +29,22 @@ type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
  * @returns the sweep, of all streams that are due or of one
  */
 export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (stream?: string, places?: SweepPlaces) => Promise<Sweep> {
-  const { consumer, store, clock, gapTimeoutMs, sweepAfterMs } = layer;
+  const { consumer, store, clock, gapTimeoutMs, sweepAfterMs, owns } = layer;
   const { log, count } = layer.telemetry;
   const closeGap = createCloseGap(layer);
   /** Where the last sweep was when its platform cut it off: the next one goes on behind that stream. */
   let from: string | undefined;
 
+  const isForeign = async (place: Place): Promise<boolean> => {
+    if (!owns) return false;
+    const { parked } = await store.look(cursorKeyOf(consumer, place.stream), place);
+    return parked !== undefined && !(await owns(place, parked));
+  };
+
   const sweepStream = async (stream: string, found: Found, bounds: Pick<Guard, 'context' | 'mayContinue'>): Promise<void> => {
+    const checkAgainIn = async (place: Place, waitMs: number): Promise<void> => {
+      if (waitMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + waitMs);
+    };
     /** On behalf of no delivery: Pub/Sub will not bring a swept message again. Resolves to whether the stream may go on. */
     const run = async (place: Place, turn?: Turn): Promise<boolean> => {
       const answers: Verdict[] = [];
@@ -50,8 +59,9 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       const { parkedAtMs, ...place } = lowest;
       const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), place);
       // A run has taken it since the first read.
-      if (!parked) return;
-      const taken = await take(place, parked, 0, { cursor, isParked: true });
+      if (!parked || (owns && !(await owns(place, parked)))) return;
+      const waitingMs = missingMs(cursor, clock.nowMs() - parkedAtMs);
+      const taken = await take(place, parked, 0, { cursor, isParked: true, waitingMs });
       switch (taken.kind) {
         case 'turn':
           if (await run(place, taken.turn)) continue;
@@ -73,12 +83,18 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
         }
         case 'early': {
           found.gaps += 1;
-          const waitingMs = missingMs(cursor, clock.nowMs() - parkedAtMs);
+          if (taken.hasPassed) return;
           if (waitingMs < gapTimeoutMs) return tellIfStuck(layer, stream, cursor);
+          if (taken.isUndecided)
+            return log.warn({ stream, waitingMs }, 'a stream waits until the backlog of its subscription is delivered');
           count('ptk.fifo.gaps');
-          if (await closeGap({ ...place, seq: place.seq - taken.delta + 1 }, place.seq, waitingMs)) continue;
-          return;
+          const gap = await closeGap({ ...place, seq: place.seq - taken.delta + 1 }, place.seq, waitingMs);
+          if (gap === 'closed') continue;
+          return await checkAgainIn(place, gap);
         }
+        case 'backOff':
+          tellIfStuck(layer, stream, cursor);
+          return await checkAgainIn(place, Math.min(taken.retryAfterMs, gapTimeoutMs));
         case 'blocked':
         case 'newEpoch':
           found.blocked += 1;
@@ -113,6 +129,8 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       try {
         // A later version wrote it, and would never find it due if this version put it off.
         refuseUnreadable(lowest, 'the lowest parked message');
+        // If this sweep postponed another subscription's stream, that one's own sweep might never find it due.
+        if (await isForeign(lowest)) return;
         // Before it is run: a stream that takes this process down must not keep the next sweep from the others.
         await store.postpone(lowest, clock.nowMs() + sweepAfterMs);
         await sweepStream(stream, found, bounds);

@@ -6,8 +6,8 @@ import type { Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { pause } from '../core/time.ts';
-import { type Cursor, cursorKeyOf, freshCursor, released, touchedIn } from './cursor.ts';
-import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision, guardedMs } from './decide.ts';
+import { type Cursor, cursorKeyOf, cursorOf, freshCursor, released, touchedIn } from './cursor.ts';
+import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision, guardedMs, isShortBackOff } from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { Run, Turn } from './run.ts';
@@ -15,7 +15,11 @@ import { type Place, parkedFor } from './store.ts';
 import type { Guard } from './waiting.ts';
 
 /** The stream, held for a number, or why it is not that number's turn. */
-export type TurnTaken = { readonly kind: 'turn'; readonly turn: Turn } | Exclude<FifoDecision, { kind: 'process' | 'unstarted' }>;
+export type TurnTaken =
+  | { readonly kind: 'turn'; readonly turn: Turn }
+  | Exclude<FifoDecision, { kind: 'process' | 'unstarted' | 'early' }>
+  /** `hasPassed`: some numbers before it were passed over just now. `isUndecided`: the next one may be passed over later. */
+  | { readonly kind: 'early'; readonly delta: number; readonly hasPassed?: boolean; readonly isUndecided?: boolean };
 
 export type TakeTurn = (
   place: Place,
@@ -23,7 +27,7 @@ export type TakeTurn = (
   /** Number of the delivery on whose behalf the stream is held; 0 for none. */
   by: number,
   /** What the caller has just read. */
-  seen?: { readonly cursor: Stored<Cursor> | undefined; readonly isParked: boolean },
+  seen?: { readonly cursor: Stored<Cursor> | undefined; readonly isParked: boolean; readonly waitingMs?: number },
 ) => Promise<TurnTaken>;
 
 /** Tries once to take a stream for a number; after a lost race it decides on what the winner wrote. */
@@ -70,8 +74,9 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
 
   return async (place, message, by, seen) => {
     const key = cursorKeyOf(consumer, place.stream);
-    const taking = { runId: system.randomId(), leaseMs, by, nowMs: clock.nowMs() };
+    const taking = { runId: system.randomId(), leaseMs, by, nowMs: clock.nowMs(), backOffMs: layer.backOffMs };
     let current = seen ? seen.cursor : await settledGet(layer, key);
+    let hasPassed = false;
     for (;;) {
       // A run that never began holds nothing, and is no attempt.
       if (current?.record.runId && late.has(key, current.record.runId)) current = { ...current, record: { ...current.record, runId: '' } };
@@ -102,6 +107,12 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
         case 'unstarted':
           await start(key, place, message);
           break;
+        case 'early': {
+          const outcome = await layer.passOver?.attempt(place, current, seen?.waitingMs);
+          if (outcome !== 'changed') return { ...decision, hasPassed, isUndecided: outcome === 'undecided' };
+          hasPassed = true;
+          break;
+        }
         case 'newEpoch':
           if (!current || (await newEpoch(key, current, place)) === 'waits') return decision;
           break;
@@ -126,7 +137,18 @@ export type Drain = (guard: Guard, turn?: Turn) => Promise<number>;
  * be parked with no delivery to run it. The guard therefore stays unacked until a read shows that this is not so. If the process crashes first,
  * the guard is redelivered and checks again.
  */
-export function createDrain({ consumer, store, system, leaseMs, log, deliveries }: FifoLayer, take: TakeTurn, run: Run): Drain {
+export function createDrain(layer: FifoLayer, take: TakeTurn, run: Run): Drain {
+  const { consumer, store, system, leaseMs, backOffMs, passOver, log, deliveries } = layer;
+
+  /** While the stream was held, a message behind numbers that cannot arrive could not pass over them, and was parked. */
+  const passTowardsParked = async (head: Place, cursor: Stored<Cursor>): Promise<boolean> => {
+    if (!passOver?.isLikely(cursorOf(cursor.record, `of stream ${head.stream}`))) return false;
+    const lowest = await store.lowest(consumer, head.stream);
+    return (
+      lowest?.epoch === head.epoch && lowest.seq > head.seq && (await passOver.attempt({ ...head, seq: lowest.seq }, cursor)) === 'changed'
+    );
+  };
+
   /** The next turn; or the answer for the guard, where there is none or another delivery takes it. */
   const next = async (after: Place, guard: Guard): Promise<Turn | Verdict> => {
     for (let seq = after.seq + 1; ; ) {
@@ -138,9 +160,15 @@ export function createDrain({ consumer, store, system, leaseMs, log, deliveries 
         seq = cursor.record.last + 1;
         continue;
       }
-      const taking = { runId: system.randomId(), leaseMs, by: guard.place.seq };
+      const taking = { runId: system.randomId(), leaseMs, by: guard.place.seq, backOffMs };
       const decision = decideSequence(cursor, arrivalOf(parked ?? { attributes: {} }, place), taking, 1);
       if (decision.kind === 'own') return nack('inProgress', decision.retryAfterMs);
+      if (parked && decision.kind === 'backOff') {
+        // The guard's redelivery then runs the parked message, sooner than a sweep would.
+        if (isShortBackOff(decision.retryAfterMs)) return nack('inProgress', decision.retryAfterMs);
+        await store.postpone(place, system.clock.nowMs() + decision.retryAfterMs);
+      }
+      if (!parked && decision.kind === 'process' && (await passTowardsParked(place, cursor))) continue;
       if (!parked || decision.kind !== 'process') return guard.verdict;
       // A handler that began now might be stopped at once, which would count as its failure.
       if (!guard.mayContinue()) return nack('inProgress');
@@ -176,7 +204,8 @@ export function createDrain({ consumer, store, system, leaseMs, log, deliveries 
       log.warn({ stream: last.stream, reason: textOf(error) }, 'not looked for what is left behind');
       guard.settle(verdictOfError(error));
     }
-    deliveries.wake(last.stream, last.seq + 1);
+    // Where numbers may be passed over, the next delivery need not have the next number.
+    deliveries.wake(last.stream, (passOver && deliveries.lowestAfter(last)) ?? last.seq + 1);
     return count;
   };
 }

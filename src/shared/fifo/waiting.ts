@@ -163,6 +163,13 @@ export function createLocalDeliveries(clock: Clock) {
     /** The message of a number whose delivery is here, so that a run may yet take it. */
     messageOf: ({ stream, epoch, seq }: Place): Message | undefined =>
       [...(streams.get(stream)?.deliveries ?? [])].find(({ place }) => place.seq === seq && place.epoch === epoch)?.message,
+    /** The lowest sequence number after the place whose delivery is here. */
+    lowestAfter({ stream, epoch, seq }: Place): number | undefined {
+      let lowest: number | undefined;
+      for (const { place } of streams.get(stream)?.deliveries ?? [])
+        if (place.epoch === epoch && place.seq > seq && place.seq < (lowest ?? Number.POSITIVE_INFINITY)) lowest = place.seq;
+      return lowest;
+    },
     /** For a run, in place of what it has read before; fewer than are wanted where they might take more memory than is left. */
     async readAhead(name: string, wanted: number, read: (limit: number) => Promise<readonly Message[]>): Promise<readonly Message[]> {
       const stream = streamOf(name);

@@ -28,6 +28,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     duplicates: duplicatesInFirestore(() => db, prefix),
     inbox: firestoreInbox(db, clock, keys),
     cursors: firestoreFifoStore(db, clock, prefix),
+    consumers: firestoreRecordStore(db, clock, `${prefix}ptk-consumers`),
     cursorTransactions: firestoreFifoTransactions(db, clock, prefix),
     streams: firestoreStreamStore(db, clock, prefix),
     relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),

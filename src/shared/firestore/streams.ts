@@ -3,9 +3,17 @@ import { ToolkitError } from '../core/errors.ts';
 import { attribute, encodeName, keyHashOf, shardOf } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import { type Counter, type CounterState, carriedBy, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
+import {
+  type Counter,
+  type CounterState,
+  carriedBy,
+  counterFault,
+  type Entry,
+  keptAttributesOf,
+  type Numbering,
+} from '../outbox/decide.ts';
 import { outboxOptions } from '../outbox/options.ts';
-import { delayedIdOf, entryIdOf, type PendingEntry, type StreamStore } from '../outbox/store.ts';
+import { type DatedEntry, delayedIdOf, entryIdOf, type PendingEntry, type StreamStore } from '../outbox/store.ts';
 import { attemptOf } from './attempts.ts';
 import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.ts';
 import { withWorkarounds } from './internals.ts';
@@ -21,6 +29,11 @@ const clockErrorMs = 1_000;
 /** The fields that are read of a pending entry: those that the query does not say already, since each costs. */
 const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody', 'fingerprint', 'nextAttemptAt', 'attempts'];
 
+const historyFields = ['v', 'state', 'stream', 'epoch', 'seq', 'key', 'topic', 'messageId', 'dueAt', 'attributes', 'message.attributes'];
+
+/** With microseconds, which order the writes of one millisecond. */
+const preciseMs = ({ seconds, nanoseconds }: Timestamp): number => seconds * 1_000 + nanoseconds / 1e6;
+
 /**
  * Counters in `ptk-streams`, entries in `ptk-outbox`; every name with the prefix given. The composite indexes that the queries need, and
  * the fields that need none, stand in `terraform/firestore.indexes.json`.
@@ -33,6 +46,8 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
   const { nowMs: storeMs, asked } = storeClock(clock);
   const outbox = db.collection(`${prefix}ptk-outbox`);
   const pendingOnes = outbox.where('state', '==', 'pending');
+  const ofEpoch = (stream: string, epoch: number) =>
+    outbox.where('stream', '==', stream).where('state', 'in', ['pending', 'published', 'dead']).where('epoch', '==', epoch);
   const counters = db.collection(`${prefix}ptk-streams`);
   const counterOf = (stream: string) => counters.doc(encodeName(stream, attribute.stream));
   const entryOf = (stream: string, key: string) => outbox.doc(entryIdOf({ stream, key }));
@@ -43,8 +58,11 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     shard: shardOf(entry.stream || entry.key),
     keyHash: keyHashOf(entry.key),
   });
-  const fieldsOfPublished = ({ nextAttemptAtMs: _, ...entry }: Entry, messageId: string | null, keepMs: number) =>
-    fieldsOfEntry({ ...entry, state: 'published', messageId, message: entry.keepBody ? entry.message : null }, keepMs);
+  const fieldsOfPublished = ({ nextAttemptAtMs: _, ...entry }: Entry, messageId: string | null, keepMs: number) => {
+    const attributes = entry.stream === '' || entry.keepBody ? undefined : keptAttributesOf(entry);
+    const kept = { message: entry.keepBody ? entry.message : null, ...(attributes && { attributes }) };
+    return fieldsOfEntry({ ...entry, state: 'published', messageId, ...kept }, keepMs);
+  };
   /** Of a transaction. */
   const fieldsOfNew = ({ nextAttemptAtMs, ...entry }: Entry) =>
     entry.dueAtMs === undefined
@@ -122,15 +140,35 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     markPublished,
 
     async find(stream, epoch, seq) {
-      const states: Entry['state'][] = ['pending', 'published', 'dead'];
-      const numbered = outbox.where('stream', '==', stream).where('state', 'in', states);
-      const { docs } = await asked(() => numbered.where('epoch', '==', epoch).where('seq', '==', seq).limit(1).get());
+      const { docs } = await asked(() => ofEpoch(stream, epoch).where('seq', '==', seq).limit(1).get());
       const entry = docs[0] && storedEntryOf(docs[0])?.record;
       if (entry) refuseUnreadable(entry, `the entry of number ${seq}`);
       if (entry && !mayBeCarried(entry)) return entry;
       const carried = carriedIn(await asked(() => counterOf(stream).get()));
       return carried.find((one) => one.epoch === epoch && one.seq === seq) ?? entry;
     },
+
+    async history({ stream, epoch, from, to }, limit) {
+      // The counter first: a relay that takes its group makes the entries pending in the same commit.
+      const carried = carriedIn(await asked(() => counterOf(stream).get()));
+      const inRange = ofEpoch(stream, epoch).where('seq', '>=', from).where('seq', '<=', to).orderBy('seq');
+      const { docs } = await asked(() =>
+        inRange
+          .select(...historyFields)
+          .limit(limit)
+          .get(),
+      );
+      return docs.flatMap((document): DatedEntry[] => {
+        const stored = storedEntryOf(document)?.record;
+        if (!stored) return [];
+        refuseUnreadable(stored, `the entry of number ${stored.seq}`);
+        const entry = carried.find((one) => one.epoch === epoch && one.seq === stored.seq) ?? stored;
+        return [{ entry, createdAtMs: preciseMs(document.createTime), writtenAtMs: preciseMs(document.updateTime) }];
+      });
+    },
+
+    // No entry has this id.
+    readClock: async () => preciseMs((await asked(() => outbox.doc('clock').get())).readTime),
 
     async *dueCounters(nowMs) {
       const behindMs = storeMs() - nowMs;
@@ -233,8 +271,11 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
   };
 }
 
-const withAttributes = <E extends Partial<Entry>>(entry: E, change: typeof attributesOf): E =>
-  entry.message?.attributes ? { ...entry, message: { ...entry.message, attributes: change(entry.message.attributes) } } : entry;
+const withAttributes = <E extends Partial<Entry>>(entry: E, change: typeof attributesOf): E => ({
+  ...entry,
+  ...(entry.attributes && { attributes: change(entry.attributes) }),
+  ...(entry.message?.attributes && { message: { ...entry.message, attributes: change(entry.message.attributes) } }),
+});
 
 function storedEntryOf(snapshot: DocumentSnapshot): Stored<Entry> | undefined {
   const stored = storedOf<Entry>(snapshot);

@@ -51,7 +51,17 @@ export type Entry = {
   readonly messageId: string | null;
   /** The number waits until then with its message, which the delay ledger holds: the entry is `published` from the beginning, as no relay publishes it. */
   readonly dueAtMs?: number;
+  /** `keptAttributesOf` its message, once that is dropped. Absent in entries of 0.2.0. */
+  readonly attributes?: OutgoingMessage['attributes'];
 };
+
+/** The user's own attributes, which no hop changes, and those that ask for a delay. */
+export const isKeptAttribute = (name: string): boolean =>
+  name === attribute.deliverAt || name === attribute.delayMs || !/^(ptk-|goog|traceparent$|tracestate$)/.test(name);
+
+/** The attributes by which a consumer tells whether a missing message can still reach it; `undefined` if they are not known. */
+export const keptAttributesOf = ({ message, attributes }: Pick<Entry, 'message' | 'attributes'>): Entry['attributes'] =>
+  message?.attributes ? Object.fromEntries(Object.entries(message.attributes).filter(([name]) => isKeptAttribute(name))) : attributes;
 
 /** A message that is to be numbered. */
 export type Unnumbered = Pick<Entry, 'stream' | 'key' | 'topic' | 'keepBody' | 'dueAtMs' | 'fingerprint'> & {

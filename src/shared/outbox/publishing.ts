@@ -94,7 +94,7 @@ export const halvesOf = <T>(request: readonly T[]): readonly T[][] => {
 export function tombstoneOfEntry({ stream, epoch, seq: sequence, key, message }: Entry): OutgoingMessage | undefined {
   const attributes: unknown = message?.attributes;
   const isPlain = typeof attributes === 'object' && attributes !== null && !(attribute.sequence in attributes);
-  return stream === '' || isPlain ? undefined : tombstoneFor(key, { stream, epoch, sequence }, 'refused');
+  return stream === '' || isPlain ? undefined : tombstoneFor(key, { stream, epoch, sequence }, 'refused', message?.attributes);
 }
 
 /** Publishes the tombstone of a refused entry, where it needs one. @throws SERVICE_UNAVAILABLE */

@@ -17,6 +17,11 @@ export const unorderedIdOf = ({ topic, key }: Pick<Entry, 'topic' | 'key'>, send
 /** Says that an entry's message is in its topic, under the message id given. With a version it holds only if the entry has not changed since. */
 export type Mark = { readonly entry: Entry; readonly id: string; readonly messageId: string; readonly version?: Version };
 
+/** An entry without its message's body, and when it was created and last written, by `readClock`. */
+export type DatedEntry = { readonly entry: Entry; readonly createdAtMs: number; readonly writtenAtMs: number };
+/** Sequence numbers of one epoch; both ends are included. */
+export type SequenceRange = { readonly stream: string; readonly epoch: number; readonly from: number; readonly to: number };
+
 /** Counters and their entries, which change together. `Transaction` is the type of the store's own transactions, for callers that bring one. */
 export interface StreamStore<Transaction = unknown> {
   /** The store's wall clock, by which entries are due; without it the machine's own stands in. */
@@ -53,6 +58,14 @@ export interface StreamStore<Transaction = unknown> {
   markPublished(marks: readonly Mark[], keepMs: number): Promise<void>;
   /** The entry that has a number, whatever became of it. */
   find(stream: string, epoch: number, seq: number): Promise<Entry | undefined>;
+  /**
+   * The lowest entries of a range, in order; `keptAttributesOf` each is known. An entry that the counter carries is pending. Without this and `readClock`,
+   * a consumer waits for every sequence number.
+   * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+   */
+  history?(range: SequenceRange, limit: number): Promise<readonly DatedEntry[]>;
+  /** Reads the store's clock, precisely enough to order it with every write. @throws STORE_UNAVAILABLE */
+  readClock?(): Promise<number>;
   /**
    * The streams behind the one given that have entries due for a relay at that instant, and `''` where entries without a stream are due. However many
    * entries a stream has, it hides no other stream and costs no more than a page of reads.

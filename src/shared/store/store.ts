@@ -6,6 +6,7 @@ import type { InboxStore } from '../dedup/inbox.ts';
 import type { DelayLedger } from '../delay/ledger.ts';
 import type { LatenessStore } from '../delay/status.ts';
 import type { DelayTransactions } from '../delay/transactional.ts';
+import type { ConsumerRecord } from '../fifo/consumers.ts';
 import type { FifoStore, FifoTransactions } from '../fifo/store.ts';
 import type { RelayLease } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
@@ -32,6 +33,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly location: string;
   readonly inbox: InboxStore<Transaction>;
   readonly cursors: FifoStore;
+  readonly consumers: RecordStore<ConsumerRecord>;
   readonly cursorTransactions: FifoTransactions<Transaction>;
   readonly streams: StreamStore<Transaction>;
   readonly relayLeases: RecordStore<RelayLease>;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Version } from '../../shared/core/ports.ts';
-import { carriedBy, type Entry, type Numbering } from '../../shared/outbox/decide.ts';
+import { carriedBy, type Entry, keptAttributesOf, type Numbering } from '../../shared/outbox/decide.ts';
 import { entryIdOf, type PendingEntry, type StreamStore, unorderedIdOf } from '../../shared/outbox/store.ts';
 import { assertStored, type ContractHooks, downTests, type OpenStore } from './contract.ts';
 
@@ -108,6 +108,25 @@ export function streamStoreContract<Transaction>(
       assert.deepEqual(await streams.pending('s', 10), []);
       assert.deepEqual([await streams.find('s', 99, 1), await streams.find('s', 100, 2)], [undefined, undefined]);
     }
+  });
+
+  test('a history, if the store has one, lists a range in order, with attributes and with times by the store’s clock', async () => {
+    const { streams } = await numbered(['a', 'b', 'c', 'd']);
+    if (!streams.history || !streams.readClock) return;
+    const betweenMs = await streams.readClock();
+    const entry = entryOf('b', 2);
+    await streams.markPublished([{ id: entryIdOf(entry), entry, messageId: 'm' }], keepMs);
+    const range = { stream: 's', epoch: 100, from: 2, to: 3 };
+    const found = await streams.history(range, 10);
+    assert.deepEqual(
+      found.map((one) => [one.entry.seq, one.entry.state, keptAttributesOf(one.entry), one.createdAtMs <= betweenMs]),
+      [
+        [2, 'published', { __x__: 'y' }, true],
+        [3, 'pending', { __x__: 'y' }, true],
+      ],
+    );
+    assert.ok((found[0]?.writtenAtMs ?? 0) >= betweenMs, 'a mark did not change the time of the last write');
+    assert.deepEqual([(await streams.history(range, 1)).length, await streams.history({ ...range, epoch: 99 }, 10)], [1, []]);
   });
 
   test('a mark with a version holds unless its entry has changed since, and those beside it hold', async () => {

@@ -153,7 +153,7 @@ describe('a number whose message ends here goes on as a tombstone', () => {
     return { passed, deliver };
   };
 
-  test('a duplicate with another number, without its body and the user’s attributes', async () => {
+  test('a duplicate with another number, without its body, and with the user’s attributes for filters', async () => {
     const { passed, deliver } = passing();
     await deliver(numbered('1', { data: 'x' }));
     expect(await deliver(numbered('2', { data: 'x', messageId: '2' }))).toEqual(ack('duplicate'));
@@ -169,7 +169,7 @@ describe('a number whose message ends here goes on as a tombstone', () => {
         }),
       },
     ]);
-    expect(Object.keys(passed[0]?.attributes ?? {}).filter((name) => !name.startsWith('ptk-'))).toEqual([]);
+    expect(Object.keys(passed[0]?.attributes ?? {}).filter((name) => !name.startsWith('ptk-'))).toEqual(['colour']);
   });
 
   test('but no duplicate with the same number, in whatever order the store gives the fields of an object back', async () => {

@@ -59,7 +59,7 @@ describe('cancel', () => {
     const world = setUpDelay();
     await world.delays.schedule({ ...draft, attributes: { ...number, a: 'b' } }, inFive);
     expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
-    const attributes = { 'ptk-key': 'k', ...number, 'ptk-tombstone': 'cancelled' };
+    const attributes = { a: 'b', 'ptk-key': 'k', ...number, 'ptk-tombstone': 'cancelled' };
     expect(world.topics).toEqual([['final', { data: new Uint8Array(), attributes }]]);
   });
 

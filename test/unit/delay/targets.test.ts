@@ -96,7 +96,9 @@ describe('a message with a target', () => {
     const verdicts = await Promise.all([delay(message, context), delay(message, context)]);
     expect(verdicts.map(({ reason }) => reason)).toEqual(['malformed', 'malformed']);
     const origin = { 'ptk-origin-id': '1', 'ptk-origin-time': '2026-01-01T00:00:00.000Z' };
-    expect(topics).toEqual([['final', { data: new Uint8Array(), attributes: { ...number, ...origin, 'ptk-tombstone': 'malformed' } }]]);
+    expect(topics).toEqual([
+      ['final', { data: new Uint8Array(), attributes: { own: 'a', ...number, ...origin, 'ptk-tombstone': 'malformed' } }],
+    ]);
   });
 });
 

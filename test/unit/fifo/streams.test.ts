@@ -218,7 +218,7 @@ describe('a number that does not come', () => {
     const { worker, publisher, logged, handle } = await missing({ 2: entry('published', true), 3: entry('pending') });
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 1 });
     expect(publisher.numbers()).toEqual([2]);
-    expect(logged.at(-1)?.fields).toMatchObject({ seq: 2, missing: 3, 'published again': 1, pending: 1, unknown: 1 });
+    expect(logged.at(-1)?.fields).toMatchObject({ seq: 2, missing: 3, 'published again': 1, pending: 1 });
     expect(handle.runs).toEqual([1]);
   });
 

@@ -85,10 +85,10 @@ describe('tombstoneOfEntry', () => {
   const numbers = { stream: 's', seq: 4, epoch: 1, state: 'pending', attempts: 0, nextAttemptAtMs: 0, messageId: null } as const;
   const entry = { ...unnumbered('k'), ...numbers };
 
-  test('keeps the key and the place, and nothing else of the message', () => {
+  test('keeps the key, the place and the user’s attributes, and nothing else of the message', () => {
     expect(tombstoneOfEntry({ ...entry, message: { data: Buffer.from('big'), attributes, orderingKey: 'o' } })).toEqual({
       data: new Uint8Array(),
-      attributes: { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': '4', 'ptk-epoch': '1', 'ptk-tombstone': 'refused' },
+      attributes: { a: '1', 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-seq': '4', 'ptk-epoch': '1', 'ptk-tombstone': 'refused' },
     });
   });
 

@@ -1,0 +1,109 @@
+import type { VerdictHandler } from '../core/delivery.ts';
+import { textOf } from '../core/errors.ts';
+import { lazy } from '../core/lazy.ts';
+import { encodeName } from '../core/message.ts';
+import type { Log } from '../core/ports.ts';
+import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../core/records.ts';
+import type { ConsumerRecord, Subscribed } from './consumers.ts';
+
+export type MembershipParts = StoreParts<ConsumerRecord> & {
+  readonly consumer: string;
+  readonly subscription: Pick<Subscribed, 'name' | 'topic' | 'filter' | 'absentMs'>;
+  readonly log: Log;
+  readonly readClock: () => Promise<number>;
+  readonly isDeleted: (subscription: string) => Promise<boolean>;
+};
+
+export type Membership = ReturnType<typeof createMembership>;
+
+/** Records since when a subscription belongs to its consumer, and whether its backlog from before then is still being delivered (protocol 4.13). */
+export function createMembership(parts: MembershipParts) {
+  const { subscription, system, log } = parts;
+  const { clock } = system;
+  const key = encodeName(parts.consumer, 'the consumer');
+  const isOwn = ({ name }: Subscribed) => name === subscription.name;
+  let own: Subscribed | undefined;
+  let earliestMs = Number.POSITIVE_INFINITY;
+  /** Deliveries from the backlog that are being handled, and when the last one ended: by the wall clock, which manual time moves. */
+  const backlog = { running: 0, endedAtMs: clock.nowMs(), reportedAtMs: Number.NEGATIVE_INFINITY };
+
+  const read = async () => {
+    const current = await settledGet(parts, key);
+    if (current) refuseUnreadable(current.record, 'the record of the consumer');
+    own = current?.record.subscriptions.find(isOwn) ?? own;
+    return current;
+  };
+
+  /** @param change returns `undefined` to write nothing */
+  const update = async (change: (listed: readonly Subscribed[]) => Promise<readonly Subscribed[] | undefined>): Promise<void> => {
+    for (;;) {
+      const current = await read();
+      const subscriptions = await change(current?.record.subscriptions ?? []);
+      if (!subscriptions) return;
+      const record = { v: 1, rev: (current?.record.rev ?? 0) + 1, runId: '', opId: system.randomId(), subscriptions } as const;
+      if ((await settledPut(parts, key, record, current?.version ?? 'absent', 'forever')).kind !== 'applied') continue;
+      own = subscriptions.find(isOwn);
+      return;
+    }
+  };
+
+  const register = lazy(() =>
+    update(async (listed) => {
+      const others = listed.filter((one) => !isOwn(one));
+      const deleted = await Promise.all(others.map(({ name }) => parts.isDeleted(name)));
+      const kept = others.filter((_, index) => !deleted[index]);
+      const before = listed.find(isOwn);
+      const { topic, filter, absentMs } = subscription;
+      // Topic and filter never change, so a difference means that the subscription was created again.
+      const isSame = before && absentMs <= before.absentMs && (topic === '' || (before.topic === topic && before.filter === filter));
+      if (isSame) return kept.length === others.length ? undefined : [...kept, before];
+      const beganMs = await parts.readClock();
+      return [...kept, { ...subscription, beganMs, existedMs: beganMs }];
+    }),
+  );
+
+  const reportBacklog = (everyMs: number): void => {
+    if (clock.monotonicMs() - backlog.reportedAtMs < everyMs) return;
+    backlog.reportedAtMs = clock.monotonicMs();
+    update(async (listed) => listed.map((one) => (isOwn(one) ? { ...one, existedMs: Math.min(one.existedMs, earliestMs) } : one))).catch(
+      (error: unknown) => log.debug({ reason: textOf(error) }, 'backlog not recorded'),
+    );
+  };
+
+  return {
+    register,
+    /** An instant at which the subscription existed, without a read; `undefined` until it is registered. */
+    existedMs: (): number | undefined => own && Math.min(own.existedMs, earliestMs),
+
+    /** The consumer's subscriptions of this topic, and for how long no process has seen their backlog. @throws STORE_UNAVAILABLE */
+    async read(): Promise<{ readonly subscriptions: readonly Subscribed[]; readonly quietMs: number; readonly nowMs: number }> {
+      await register();
+      const current = await read();
+      if (!current || !own) throw new Error('the record of the consumer was deleted; the next subscribe creates it again');
+      const { topic } = own;
+      const siblings = current.record.subscriptions.filter((one) => !isOwn(one) && (one.topic === topic || one.topic === ''));
+      const quietHereMs = backlog.running > 0 ? 0 : clock.nowMs() - backlog.endedAtMs;
+      return {
+        subscriptions: [{ ...own, existedMs: Math.min(own.existedMs, earliestMs) }, ...siblings],
+        quietMs: Math.min(quietHereMs, current.nowMs - current.writtenAtMs),
+        nowMs: current.nowMs,
+      };
+    },
+
+    /** Notes each delivery from the backlog, and tells other processes at most once in `everyMs`. */
+    watching:
+      (handle: VerdictHandler, everyMs: number): VerdictHandler =>
+      (message, context) => {
+        // A publish time is rounded down to the millisecond.
+        const publishedMs = (message.publishTimeMs ?? Number.POSITIVE_INFINITY) + 1;
+        earliestMs = Math.min(earliestMs, publishedMs);
+        if (!own || publishedMs > own.beganMs) return handle(message, context);
+        reportBacklog(everyMs);
+        backlog.running += 1;
+        return handle(message, context).finally(() => {
+          backlog.running -= 1;
+          backlog.endedAtMs = clock.nowMs();
+        });
+      },
+  };
+}

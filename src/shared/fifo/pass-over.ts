@@ -1,0 +1,130 @@
+import { textOf } from '../core/errors.ts';
+import type { Stored } from '../core/ports.ts';
+import { settledPut } from '../core/records.ts';
+import type { DatedEntry } from '../outbox/store.ts';
+import { type Cursor, cursorKeyOf, cursorOf, freshCursor, passedOver } from './cursor.ts';
+import { heldMs } from './decide.ts';
+import { decideMissing, decideWithoutEntry, type Fate, isFilteredOut, type Reach } from './decide-missing.ts';
+import { parseFilter } from './filter.ts';
+import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
+import type { Place } from './store.ts';
+
+/** Entries are read in pages of these sizes, so a stream that must wait costs few reads. After the last page the cursor is saved. */
+const pages = [2, 8, 32, 128, 500, 500, 500];
+/** A delivery that waits checks its cursor several times a second, and the outbox at most this often. */
+const lookUpEveryMs = 5_000;
+const rememberedStreams = 2_000;
+
+/** Passes over the sequence numbers that a subscription can never receive: those that its filter excludes, and those from before it existed (protocol 4.13). */
+export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription: SubscriptionParts): PassOver {
+  const { consumer, store, clock, deliveries, gapTimeoutMs } = layer;
+  const { log } = layer.telemetry;
+  const { membership, history, hasFilter } = subscription;
+  const lookUps = new Map<string, { readonly head: string; readonly atMs: number; readonly outcome: ReturnType<PassOver['attempt']> }>();
+
+  /** False, without a read, for a stream that began after the subscription or has moved beyond that, and where an operator has placed the cursor. */
+  const mayJoin = ({ epoch, last, round, commanded = 0, recent }: Cursor, existedMs: number): boolean =>
+    subscription.joins && Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= existedMs && round === 0 && last >= commanded;
+
+  /** What the last handled message proves: the subscription receives whatever was published after it. */
+  const evidenceOf = async ({ stream, epoch }: Place, { last, start, skipped }: Cursor): Promise<Pick<Reach, 'joins' | 'handledMs'>> => {
+    const seq = skipped.reduceRight((highest, one) => (one === highest ? highest - 1 : highest), last);
+    if (seq < start) return { joins: true, handledMs: undefined };
+    const [handled] = await history({ stream, epoch, from: seq, to: seq }, 1);
+    // A delayed or republished message arrives out of turn, and proves nothing about the numbers after it.
+    const isInTurn = handled?.entry.state === 'published' && handled.entry.dueAtMs === undefined;
+    return { joins: handled !== undefined, handledMs: isInTurn ? handled.writtenAtMs : undefined };
+  };
+
+  const reachOf = async (place: Place, cursor: Cursor, waitingMs: number): Promise<Reach> => {
+    const { subscriptions, quietMs, nowMs } = await membership.read();
+    const earliest = (field: 'existedMs' | 'absentMs') => Math.min(...subscriptions.map((one) => one[field]));
+    const existedMs = earliest('existedMs');
+    return {
+      ...(mayJoin(cursor, existedMs) ? await evidenceOf(place, cursor) : { joins: false, handledMs: undefined }),
+      ...{ existedMs, quietMs, nowMs, waitingMs, gapTimeoutMs },
+      topic: subscriptions[0]?.topic ?? '',
+      filters: subscriptions.map(({ filter }) => parseFilter(filter) ?? (() => undefined)),
+      horizonMs: Math.max(earliest('absentMs'), nowMs - subscription.retentionMs),
+    };
+  };
+
+  const fateOf = async (place: Place, dated: DatedEntry, reach: Reach): Promise<Fate> => {
+    const { key, dueAtMs, seq } = dated.entry;
+    const needsLedger = dueAtMs !== undefined && reach.joins && !isFilteredOut(dated.entry, reach);
+    return decideMissing(dated, needsLedger ? await layer.gaps?.delayOf?.({ ...place, seq }, { key, dueAtMs }) : undefined, reach);
+  };
+
+  /** The first number from `from` on that is not passed over, at most `arrived.seq`, and why the search stopped there. */
+  const search = async (arrived: Place, from: number, reach: Reach): Promise<{ readonly next: number; readonly fate: Fate }> => {
+    const { stream, epoch, seq: to } = arrived;
+    let next = from;
+    for (const limit of pages) {
+      const entries = await history({ stream, epoch, from: next, to }, limit);
+      for (const dated of entries) {
+        const before = dated.entry.seq > next ? decideWithoutEntry(epoch, true, reach) : 'unreachable';
+        if (before !== 'unreachable') return { next, fate: before };
+        next = dated.entry.seq;
+        const fate = next === to ? 'expected' : await fateOf(arrived, dated, reach);
+        if (fate !== 'unreachable') return { next, fate };
+        next += 1;
+      }
+      if (next === to) break;
+      if (entries.length === limit) continue;
+      const fate = decideWithoutEntry(epoch, false, reach);
+      return { next: fate === 'unreachable' ? to : next, fate };
+    }
+    return { next, fate: 'expected' };
+  };
+
+  const pass = async (place: Place, cursor: Cursor, current: Stored<Cursor> | undefined, waitingMs: number) => {
+    const { stream, epoch } = place;
+    const from = cursor.last + 1;
+    const reach = await reachOf(place, cursor, waitingMs);
+    if (!reach.joins && !hasFilter) return 'expected';
+    // Never beyond a message that has arrived. A copy of a finished one hides those in the park, until a sweep removes it.
+    const parked = reach.joins ? await store.lowest(consumer, stream) : undefined;
+    if (parked && (parked.epoch < epoch || (parked.epoch === epoch && parked.seq <= from))) return 'expected';
+    const lowestHere = deliveries.lowestAfter({ ...place, seq: cursor.last });
+    const seq = Math.min(place.seq, lowestHere ?? place.seq, parked?.epoch === epoch ? parked.seq : place.seq);
+    if (seq === from) return 'expected';
+    const { next, fate } = await search({ ...place, seq }, from, reach);
+    if (next === from) return fate === 'undecided' ? fate : 'expected';
+    const write = passedOver(cursor, layer.system.randomId(), next - 1);
+    const put = await settledPut(layer, cursorKeyOf(consumer, stream), write, current?.version ?? 'absent', 'forever');
+    if (put.kind === 'applied')
+      log[reach.joins ? 'info' : 'debug'](
+        { stream, epoch, from, to: next - 1 },
+        'passed over numbers that this subscription cannot receive',
+      );
+    deliveries.wake(stream, next);
+    return 'changed';
+  };
+
+  return {
+    isLikely: (cursor) => hasFilter || mayJoin(cursor, (membership.existedMs() ?? 0) - 1),
+
+    async attempt(place, current, waitingMs) {
+      const { stream, epoch } = place;
+      const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(epoch, Number(layer.startAt));
+      const hasHeadArrived = cursor.attempts > 0 || cursor.started > cursor.last;
+      if (hasHeadArrived || heldMs(current) > 0) return 'expected';
+      if (!hasFilter && !mayJoin(cursor, membership.existedMs() ?? Number.POSITIVE_INFINITY)) return 'expected';
+      // Deliveries that see the same cursor share one look-up.
+      const head = `${epoch} ${cursor.last} ${current?.version}`;
+      const before = lookUps.get(stream);
+      if (waitingMs === undefined && before?.head === head && clock.monotonicMs() - before.atMs < lookUpEveryMs)
+        return await before.outcome;
+      const outcome = pass(place, cursor, current, waitingMs ?? 0).catch((error: unknown) => {
+        log.warn({ stream, seq: cursor.last + 1, reason: textOf(error) }, 'missing number not looked up');
+        return 'expected' as const;
+      });
+      lookUps.delete(stream);
+      const [oldest = ''] = lookUps.set(stream, { head, atMs: clock.monotonicMs(), outcome }).keys();
+      if (lookUps.size > rememberedStreams) lookUps.delete(oldest);
+      // A cursor that is deleted later looks the same as before, so a change is not remembered.
+      if ((await outcome) === 'changed' && lookUps.get(stream)?.outcome === outcome) lookUps.delete(stream);
+      return await outcome;
+    },
+  };
+}

@@ -1,0 +1,134 @@
+import { describe, expect, test } from 'vitest';
+import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
+import { manualTime } from '../../src/entry/emulator.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
+
+const { connectedAnew, emulator, waitingKeys } = connections({ time: manualTime() });
+
+const minute = 60_000;
+const options = { topic: 'orders', fifo: { holdMs: 0 }, pull: { sweepEveryMs: 1_000 } } satisfies SubscribeOptions;
+const messageOf = (text: string) => ({ key: text, text, stream: 's', attributes: { type: text.replace(/\d+$/, '') } });
+const statusOf = (ptk: Toolkit) => ptk.streams.status('late', 's');
+
+/** Resolves once the entries are marked as published. */
+async function publish(ptk: Toolkit, ...texts: string[]): Promise<void> {
+  await ptk.publish('orders', texts.map(messageOf));
+  await expect.poll(async () => (await ptk.firestore.collection('ptk-outbox').where('state', '==', 'pending').get()).size).toBe(0);
+}
+
+/** Delivers a message of the stream as Pub/Sub does when it is late. */
+async function deliver(ptk: Toolkit, text: string, sequence: number): Promise<void> {
+  const epoch = String((await ptk.firestore.doc('ptk-streams/s').get()).get('epoch'));
+  const attributes = { 'ptk-key': text, 'ptk-stream': 's', 'ptk-seq': String(sequence), 'ptk-epoch': epoch };
+  await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from(text), attributes });
+}
+
+describe('a subscription that is added later', () => {
+  test('joins a running stream at once, and an earlier message that arrives after all is a dead letter', async () => {
+    const ptk = await connectedAnew();
+    await publish(ptk, ...Array.from({ length: 12 }, (_, n) => `old${n}`));
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, options);
+    await publish(ptk, 'a', 'b');
+    await until(2);
+    await deliver(ptk, 'old3', 4);
+    await expect.poll(() => waitingKeys('dead-letters')).toEqual(['old3']);
+    expect(got).toEqual(['a', 'b']);
+  });
+
+  test('waits for an earlier message that is still delayed, and passes over those around it', async () => {
+    const ptk = await connectedAnew();
+    await publish(ptk, 'old1');
+    await ptk.publish('orders', { ...messageOf('cancelled'), id: 'cancelled', delayMs: 60 * minute });
+    await ptk.delays.cancel('cancelled');
+    await ptk.publish('orders', { ...messageOf('delayed'), delayMs: minute });
+    await publish(ptk, 'old2');
+    await emulator().time.advance(10);
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, options);
+    await publish(ptk, 'a');
+    await expect.poll(() => statusOf(ptk)).toMatchObject({ last: 2, parked: 1 });
+    await emulator().time.advance(minute);
+    await until(2);
+    expect(got).toEqual(['delayed', 'a']);
+  });
+
+  test('with a startAt waits for that sequence number', async () => {
+    const ptk = await connectedAnew();
+    await publish(ptk, 'old');
+    await ptk.subscribe('late', () => {}, { ...options, fifo: { holdMs: 0, startAt: 1 } });
+    await publish(ptk, 'a');
+    await expect.poll(() => statusOf(ptk)).toMatchObject({ state: 'unknown', parked: 1 });
+  });
+
+  describe('and was created before its first subscribe', () => {
+    async function subscribedLate() {
+      const ptk = await connectedAnew();
+      await publish(ptk, 'old');
+      await emulator().time.advance(minute);
+      await createSubscription(ptk, 'late', 'orders');
+      const recorded = recorder();
+      await ptk.subscribe('late', recorded.handle, options);
+      await publish(ptk, 'a');
+      await expect.poll(() => statusOf(ptk)).toMatchObject({ state: 'unknown', parked: 1 });
+      await expect.poll(() => waitingKeys('late')).toEqual([]);
+      return { ptk, ...recorded };
+    }
+
+    test('handles an earlier message that its backlog delivers late', async () => {
+      const { ptk, got, until } = await subscribedLate();
+      await emulator().time.advance(2 * minute);
+      await deliver(ptk, 'old', 1);
+      await until(2);
+      expect(got).toEqual(['old', 'a']);
+    });
+
+    test('joins once its backlog has been quiet for gapTimeoutMs', async () => {
+      const { got, until } = await subscribedLate();
+      await emulator().time.advance(7 * minute);
+      await until(1);
+      expect(got).toEqual(['a']);
+    });
+  });
+});
+
+describe('a subscription with a filter', () => {
+  async function filteredBy(filter: string) {
+    const ptk = await connectedAnew();
+    await ptk.pubsub.createTopic('orders');
+    await ptk.pubsub.createSubscription('orders', 'late', { filter });
+    return ptk;
+  }
+
+  test.each([0, 5_000])('passes over what it excludes, without a sweep and without time passing, with holdMs %i', async (holdMs) => {
+    const ptk = await filteredBy('attributes.type = "paid"');
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, { fifo: { holdMs } });
+    await publish(ptk, 'viewed1', 'paid1', 'viewed2', 'viewed3', 'paid2', 'paid3', 'viewed4', 'paid4');
+    await until(4);
+    expect(got).toEqual(['paid1', 'paid2', 'paid3', 'paid4']);
+  });
+
+  test('gets the tombstone of a cancelled message that it would have got', async () => {
+    const ptk = await filteredBy('attributes.type = "paid"');
+    await ptk.publish('orders', { ...messageOf('paid1'), id: 'first', delayMs: minute });
+    await ptk.delays.cancel('first');
+    expect(waitingKeys('late')).toEqual(['paid1']);
+  });
+
+  test('does not pass over what another subscription of its consumer receives', async () => {
+    const ptk = await filteredBy('attributes.type = "paid"');
+    await ptk.pubsub.createSubscription('orders', 'rest', { filter: 'attributes.type != "paid"' });
+    const { got, handle, until } = recorder();
+    const subscribeRest = () => ptk.subscribe('rest', handle, { ...options, consumer: 'late' });
+    await (await subscribeRest()).close();
+    await ptk.subscribe('late', handle, options);
+    await ptk.publish('orders', [{ ...messageOf('viewed'), delayMs: minute }]);
+    await publish(ptk, 'paid');
+    await expect.poll(() => statusOf(ptk)).toMatchObject({ last: 0, parked: 1 });
+    await subscribeRest();
+    await emulator().time.advance(minute);
+    await until(2);
+    expect(got).toEqual(['viewed', 'paid']);
+  });
+});

@@ -1,0 +1,105 @@
+import { describe, expect, test } from 'vitest';
+import { parseFilter as emulatorFilter } from '../../../src/emulator/pubsub/filter.ts';
+import { decideMissing, decideWithoutEntry, type Reach } from '../../../src/shared/fifo/decide-missing.ts';
+import { type Filter, parseFilter } from '../../../src/shared/fifo/filter.ts';
+import type { DelayState } from '../../../src/shared/fifo/options.ts';
+import type { Entry } from '../../../src/shared/outbox/decide.ts';
+
+const [minute, day] = [60_000, 86_400_000];
+const began = 100 * day;
+/** Somebody else created the subscription; the consumer began a minute ago. */
+const reach: Reach = {
+  ...{ topic: 'projects/p/topics/t', filters: [() => true], joins: true, handledMs: undefined, gapTimeoutMs: 5 * minute },
+  ...{ horizonMs: began - 7 * day, existedMs: began, nowMs: began + minute, quietMs: minute, waitingMs: minute },
+};
+const settled = { nowMs: began + 10 * minute, quietMs: 10 * minute, waitingMs: 10 * minute };
+const created = { horizonMs: began - 1_000 };
+const filtered = (...filters: string[]) => ({ joins: false, filters: filters.map((filter) => parseFilter(filter) as Filter) });
+
+type Missing = Partial<Entry> & { readonly createdAtMs?: number; readonly writtenAtMs?: number; readonly delay?: DelayState };
+function fateOf({ createdAtMs = began - 10_000, writtenAtMs = createdAtMs, delay, ...changes }: Missing, changed: Partial<Reach>) {
+  const entry: Entry = {
+    ...{
+      state: 'published',
+      stream: 's',
+      epoch: 1,
+      seq: 1,
+      key: 'k',
+      topic: 't',
+      message: null,
+      nextAttemptAtMs: 0,
+      attempts: 0,
+      messageId: 'm',
+    },
+    ...changes,
+  };
+  return decideMissing({ entry, createdAtMs, writtenAtMs }, delay, { ...reach, ...changed });
+}
+const delayed = (state: DelayState['state'], writtenAtMs = began - 5_000) => ({ dueAtMs: 1, delay: { state, dueAtMs: 1, writtenAtMs } });
+const eu = { attributes: { region: 'eu' } };
+
+test.each<[string, Missing, Partial<Reach>, string]>([
+  ['published before the subscription was created', {}, created, 'unreachable'],
+  ['published before the first subscribe, and so perhaps in the backlog', {}, {}, 'undecided'],
+  ['published before the first subscribe, once the backlog is over', {}, settled, 'unreachable'],
+  ['published before the first subscribe, while the backlog lasts', {}, { ...settled, quietMs: 0 }, 'undecided'],
+  ['older than the retention', { createdAtMs: began - 8 * day }, {}, 'unreachable'],
+  ['numbered after the subscription existed', { createdAtMs: began + 1 }, settled, 'expected'],
+  ['still in the outbox', { state: 'pending' }, { ...created, ...settled }, 'expected'],
+  ['published late by a relay', { writtenAtMs: began + 2 * minute }, { ...created, ...settled }, 'expected'],
+  ['of a compact stream, numbered just before the subscription was created', { messageId: null }, created, 'undecided'],
+  ['published after one that was handled', {}, { ...settled, handledMs: began - day }, 'expected'],
+  ['of a consumer with a startAt', {}, { ...created, joins: false }, 'expected'],
+  ['delayed, overdue and not released', delayed('pending'), { ...created, ...settled }, 'expected'],
+  ['delayed, and released before', delayed('fired'), created, 'unreachable'],
+  ['delayed, and released after', delayed('fired', began + 2 * minute), { ...created, ...settled }, 'expected'],
+  ['delayed and cancelled', delayed('cancelled'), {}, 'unreachable'],
+  ['delayed by an attribute', { attributes: { 'ptk-delay-ms': String(day) } }, { ...created, ...settled }, 'expected'],
+  ['that the filter excludes', eu, filtered('attributes.region = "us"'), 'unreachable'],
+  [
+    'that the filter of another subscription of the consumer takes',
+    eu,
+    filtered('attributes.region = "us"', 'attributes:region'),
+    'expected',
+  ],
+  ['whose entry of 0.2.0 has no attributes', {}, filtered('attributes.region = "us"'), 'expected'],
+  ['filtered by an attribute that a hop may add', eu, filtered('attributes:ptk-delay-count'), 'expected'],
+  ['that comes through another topic', { ...eu, topic: 'other' }, filtered('attributes.region = "us"'), 'expected'],
+])('a missing message %s', (_, missing, changed, fate) => {
+  expect(fateOf(missing, changed)).toBe(fate);
+});
+
+test.each<[string, number, boolean, Partial<Reach>, string]>([
+  ['that has expired', began - 30 * day, true, {}, 'unreachable'],
+  ['that has expired, under a longer retention', began - 30 * day, true, { horizonMs: began - 31 * day }, 'undecided'],
+  ['in direct mode', began - 30 * day, false, created, 'undecided'],
+  ['in direct mode, after the wait', began - 30 * day, false, settled, 'unreachable'],
+  ['in a stream that began after the subscription', began + 1, false, settled, 'expected'],
+])('a missing message without an entry, %s', (_, epoch, hasLaterEntry, changed, fate) => {
+  expect(decideWithoutEntry(epoch, hasLaterEntry, { ...reach, ...changed })).toBe(fate);
+});
+
+describe('a filter', () => {
+  test.each([
+    '',
+    'attributes:a',
+    'attributes : "a.b"',
+    'attributes.a="x"',
+    'attributes.a != "x"',
+    'attributes."a.b" = "q\\"\\u00e9"',
+    'NOT attributes:a AND -attributes:b-c',
+    'hasPrefix(attributes.a, "x") OR attributes:constructor OR attributes.b-c = ""',
+    'NOT (attributes:a AND (attributes.a = "xy" OR NOT attributes:b-c))',
+  ])('%s takes what it takes on the emulator', (source) => {
+    const messages: Record<string, string>[] = [{}, { a: 'x' }, { a: 'xy', 'b-c': '' }, { 'b-c': 'AND' }, { 'a.b': 'q"é' }];
+    const results = messages.map((values) => parseFilter(source)?.({ values, isKnown: () => true }));
+    expect(results).toEqual(messages.map(emulatorFilter(source)));
+  });
+
+  test.each(['attributes:a AND attributes:b OR attributes:c', '(attributes:a', 'attributes.a = "\\x41"', 'data = "x"'])(
+    '%s is not evaluated',
+    (source) => {
+      expect(parseFilter(source)).toBeUndefined();
+    },
+  );
+});
