@@ -10,7 +10,7 @@ import type { Rest } from './rest.ts';
 import type { SubscriptionSettings } from './safe-resources.ts';
 
 /** A new streaming pull, the clock by which it stamps its deliveries, and a way to open another. */
-export type StreamingPull = {
+export type NewPull = {
   readonly subscription: PulledSubscription;
   readonly system: System;
   readonly extraStream?: () => PulledSubscription;
@@ -23,7 +23,7 @@ export interface Broker {
   createTopic(name: string): Promise<unknown>;
   subscription(name: string): ReadSubscription;
   createSubscription(topic: string, name: string, settings: SubscriptionSettings): Promise<unknown>;
-  pull(name: string): Promise<StreamingPull>;
+  pull(name: string): Promise<NewPull>;
   /** Loads the code that the first publish would wait for. */
   load(): Promise<unknown>;
   /** Opens the connection that the first publish would wait for. */

@@ -6,7 +6,6 @@ import type { Message } from '../core/message.ts';
 import type { Clock, Log, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { jittered, within } from '../core/time.ts';
-import { codeOf, grpcCode } from '../google/grpc.ts';
 import { onExtensionRefused } from '../google/pubsub-internals.ts';
 
 /** The first version whose subscription can be closed without dropping the acks of what is being handled. */
@@ -131,6 +130,7 @@ function messageOf(received: PubsubMessage, subscription: string): Message {
 const longestReopenMs = 10_000;
 /** A subscription that has just gone may be created again at once, as after an emulator's restart. */
 const recreatedMs = 1_000;
+const isNotFound = (error: unknown): boolean => Object(error).code === 5;
 
 /**
  * Opens the client's streams again where an error has closed them. The client takes some errors for final that are not (`docs/facts.md` A.4), such
@@ -146,7 +146,7 @@ export function keepOpen(subscription: PulledSubscription, system: System, log: 
   const onError = (error: unknown) => {
     hasFailed = true;
     const nowMs = system.clock.monotonicMs();
-    reopenMs = codeOf(error) === grpcCode.notFound && nowMs - failedAtMs > 2 * longestReopenMs ? recreatedMs : longestReopenMs;
+    reopenMs = isNotFound(error) && nowMs - failedAtMs > 2 * longestReopenMs ? recreatedMs : longestReopenMs;
     failedAtMs = nowMs;
     log.error({ subscription: subscription.name, reason: textWithGrant(error, 'pubsub.subscriber') }, 'subscription closed by an error');
   };
