@@ -86,7 +86,7 @@ export const settingFaults: readonly Planted[] = [
   {
     kind: 'nobody sweeps',
     tree: 'terraform',
-    edits: [{ file: 'deployables.tf', from: '{ sweep = "/sweep", relay = "/relay" }', to: '{ relay = "/relay" }' }],
+    edits: [{ file: 'deployables.tf', from: 'fifo = ["sweep", "relay"]', to: 'fifo = ["relay"]' }],
     tier: 'B',
     says: /no Cloud Scheduler job posts to \/sweep/,
   },
