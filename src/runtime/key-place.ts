@@ -26,7 +26,7 @@ export async function checkKeyPlace<Transaction>(
   const isUnknown = before === '' && keyStore === 'redis' && !isNew;
   if (!isUnknown && (!before || before === now)) return;
   const [here, there] = now === 'redis' ? ['Redis', 'the database'] : ['the database', 'Redis'];
-  const past = isUnknown ? `if this consumer kept them in ${there} before` : `this consumer kept them in ${there} before, so`;
+  const past = isUnknown ? `if this consumer kept them in ${there} before,` : `this consumer kept them in ${there} before, so`;
   const fix =
     now === 'redis'
       ? "store: 'two-tier' keeps the old keys"

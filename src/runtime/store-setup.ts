@@ -7,33 +7,32 @@ import type { Config } from './config.ts';
 const describe = (faults: readonly SetupFault[]): string => faults.map(({ what, command }) => `${what}: \`${command}\``).join('; ');
 
 /** Finds out what the database lacks, such as an index, before background work fails on it. */
-export function createStoreSetup(
-  config: Config,
-  store: () => Promise<Pick<Store<unknown>, 'name' | 'checkSetup'>>,
-  system: System,
-  log: Log,
-) {
+export function createStoreSetup(config: Config, store: () => Promise<Pick<Store<unknown>, 'checkSetup'>>, system: System, log: Log) {
   let stopsRelay: readonly SetupFault[] = [];
+  const inTime = <T>(work: Promise<T>) =>
+    within(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'the database', work);
   const look = async () => {
-    const opened = await store();
-    const checking = opened.checkSetup?.(config.projectId) ?? Promise.resolve([]);
-    const faults = await within(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', opened.name, checking);
+    const faults = (await (await store()).checkSetup?.(config.projectId)) ?? [];
     stopsRelay = faults.filter((fault) => fault.stopsRelay);
     return faults;
   };
+  const report = async () => {
+    try {
+      const faults = await look();
+      if (faults.length > 0) log.warn({}, `the database is not set up, so streams, delays or transactions fail: ${describe(faults)}`);
+    } catch (error) {
+      log.warn({ reason: textOf(error) }, 'the indexes of the database could not be checked');
+    }
+  };
   return {
-    /** Logs one warning with the commands. It never throws: a program may use nothing that needs what is missing. */
-    async check(): Promise<void> {
-      try {
-        const faults = await look();
-        if (faults.length > 0) log.warn({}, `the database is not set up, so streams, delays or transactions fail: ${describe(faults)}`);
-      } catch (error) {
-        log.warn({ reason: textOf(error) }, 'the indexes of the database could not be checked');
-      }
-    },
+    /**
+     * Logs one warning with the commands. It never throws: a program may use nothing that needs what is missing.
+     * A slow check goes on in the background.
+     */
+    check: (): Promise<void> => inTime(report()).catch(() => {}),
     /** Asks again only while something is known to be missing. @throws NOT_FOUND if no relay could publish an outbox entry */
     async requireRelay(): Promise<void> {
-      if (stopsRelay.length > 0) await look();
+      if (stopsRelay.length > 0) await inTime(look());
       if (stopsRelay.length > 0) throw new ToolkitError('NOT_FOUND', `the message would stay in the outbox: ${describe(stopsRelay)}`);
     },
   };
