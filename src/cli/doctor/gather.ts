@@ -8,7 +8,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system, within } from '../../shared/core/time.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
-import { attemptLimitOf } from '../../shared/google/safe-resources.ts';
+import { attemptLimitOf, longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
 import { carriedBy } from '../../shared/outbox/decide.ts';
 import type { Store } from '../../shared/store/store.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
@@ -74,7 +74,9 @@ export async function gatherFacts({ sound, subscriptions: named, own, folder, sa
       services: { pubsub: pubsubReach, firestore: firestoreReach, ...(delay.reach && { tasks: delay.reach }) },
       topics,
       // Whoever reads dead letters is no consumer whose deadlines count.
-      subscriptions: subscriptions.filter(({ name, found }) => named.includes(name) || !letterTopics.has(topicIn(found, place))),
+      subscriptions: subscriptions.filter(
+        (one) => named.includes(one.name) || !(letterTopics.has(topicIn(one.found, place)) || isMadeForDeadLetters(one)),
+      ),
       consuming: {
         leaseMs: numbers.dedup.leaseMs,
         ttlSeconds: numbers.dedup.ttlSeconds,
@@ -174,6 +176,10 @@ async function subscriptionsOf(pubsub: PubSub, named: readonly string[], place: 
 
 const topicIn = (found: Subscription['found'], place: Place): string =>
   'value' in found && found.value ? nameIn(found.value.topic, place) : '';
+
+/** As `connect` and this command create it: named after its topic, with the longest retention. No variable need name that topic. */
+const isMadeForDeadLetters = ({ name, found }: Subscription): boolean =>
+  'value' in found && found.value?.topic === name && found.value.facts.retentionSeconds === longestRetentionSeconds;
 
 type Need = Omit<Topic, 'subscriptions'>;
 
