@@ -212,7 +212,7 @@ describe('when Firestore does not say', () => {
 
   test.each([4, 7, 8, 13, 14])('each call is STORE_UNAVAILABLE when it is refused with the code %i', async (code) => {
     const store = firestorePayloadStore(refusing(code), system.clock);
-    const unavailable = { code: 'STORE_UNAVAILABLE', message: 'Firestore: refused' };
+    const unavailable = { code: 'STORE_UNAVAILABLE', message: expect.stringMatching(/^Firestore: refused/) };
     await expect(store.put(small, part, 60_000)).rejects.toMatchObject(unavailable);
     await expect(store.get(small)).rejects.toMatchObject(unavailable);
     await expect(store.remove(small)).rejects.toMatchObject(unavailable);

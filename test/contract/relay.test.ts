@@ -178,7 +178,7 @@ describe('relay on firestore: a message that is refused', () => {
     expect(publisher.published[1]).toEqual({
       topic: 't',
       messageId: 'm2',
-      message: { data: new Uint8Array(), attributes: { ...place, 'ptk-key': 'k2', 'ptk-tombstone': 'refused' } },
+      message: { data: new Uint8Array(), attributes: { ...place, colour: 'red', 'ptk-key': 'k2', 'ptk-tombstone': 'refused' } },
     });
     expect(await entry('k2')).toMatchObject({ state: 'dead', seq: 2 });
     expect(await entry('k3')).toMatchObject({ state: 'published' });

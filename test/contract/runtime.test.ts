@@ -1,6 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { configOf, type Overrides } from '../../src/runtime/config.ts';
-import { NoDeadLetterTopic } from '../../src/runtime/dead-letters.ts';
 import { createRuntime } from '../../src/runtime/runtime.ts';
 import { dedupService, fifoService } from '../../src/runtime/services.ts';
 import type { Program } from '../../src/runtime/settings.ts';
@@ -71,13 +70,14 @@ describe('a runtime', () => {
     expect(getMetadata).not.toHaveBeenCalled();
   });
 
-  test('lets a command that names no subscription skip nothing into the topic of a policy', async () => {
-    const { runtime } = runtimeOn('connect', {}, { relay: false });
+  test('stores a message that a command skips, though it knows no dead-letter topic', async () => {
+    const { runtime, publisher } = runtimeOn('connect', {}, { relay: false });
     const message = testMessage({ subscription: 'projects/p/subscriptions/billing' });
     const commands = await runtime.streamCommands('c');
     await (await runtime.store()).cursors.park(parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 1 }, message, 'blocked', 0, 0));
     await commands.reset('s', { to: 0 });
-    await expect(commands.skip('s', 1)).rejects.toBeInstanceOf(NoDeadLetterTopic);
+    expect(await commands.skip('s', 1)).toMatchObject({ kind: 'done' });
+    expect([await (await runtime.store()).deadLetters.count({}), publisher.published]).toEqual([1, []]);
   });
 
   test.each([

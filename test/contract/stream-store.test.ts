@@ -148,6 +148,13 @@ const broken: Broken<UnderTest>[] = [
     }),
   ],
   [
+    'a filter is applied after the limit',
+    'a filter for entries without a stream, where the store takes one, does not count what it refuses',
+    breaking(({ dueUnordered }) => ({
+      dueUnordered: async (nowMs, limit, isWanted) => (await dueUnordered(nowMs, limit)).filter((one) => isWanted?.(one) ?? true),
+    })),
+  ],
+  [
     'a watch tells what was due before',
     'a watch tells when the next entry is due, now and at each change',
     breaking(({ watch }) => ({ watch: (_, ...listeners) => watch(0, ...listeners) })),
@@ -165,6 +172,11 @@ findsBrokenStores<UnderTest>(compactStoreContract, open, [
     'no counter is ever due',
     'a carried entry is pending to whoever asks for it, and relays find its counter once it is due',
     breaking(() => ({ async *dueCounters() {} })),
+  ],
+  [
+    'a watch of counters reports nothing due',
+    'a watch of counters, where the store has one, tells when the next carried group is due',
+    breaking(({ watchCounters }) => ({ watchCounters: (_, ...listeners) => watchCounters?.(2_000, ...listeners) ?? (() => {}) })),
   ],
   [
     'a counter is written whole',

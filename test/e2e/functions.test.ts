@@ -205,6 +205,9 @@ describe('functions/fifo', () => {
     answers = [500];
     expect(await post(fifo.url, numbered(3))).toBe(500);
     expect(await post(fifo.url, numbered(4))).toBe(204);
+    // The back-off after the first attempt.
+    expect(await post(fifo.url, numbered(3))).toBe(429);
+    await time.advance(1_000);
     expect(await post(fifo.url, numbered(3))).toBe(204);
     expect(handled()).toEqual(['n3', 'n3', 'n4']);
     expect(calls.at(-1)?.body.message).toMatchObject({ messageId: 'n4', attributes: { 'ptk-seq': '4' } });
@@ -217,8 +220,8 @@ describe('functions/fifo', () => {
     answers = [500, 500];
     expect(await post(chosen.url, numbered(2))).toBe(429);
     expect(await post(chosen.url, numbered(1))).toBe(500);
-    // It is answered 429 until its back-off is over.
-    await expect.poll(() => post(chosen.url, numbered(1))).toBe(204);
+    await time.advance(1_000);
+    expect(await post(chosen.url, numbered(1))).toBe(204);
     expect(await post(chosen.url, numbered(2))).toBe(204);
     expect(handled()).toEqual(['n1', 'n1', 'n2']);
     await chosen.kill();

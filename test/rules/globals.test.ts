@@ -59,7 +59,8 @@ describe('time, chance and environment', () => {
     expect(
       offences(
         'src/emulator',
-        ['core/time', 'core/journal', ...withIds].map((file) => `src/emulator/${file}.ts`),
+        // A listener's heartbeat keeps a real connection open.
+        ['core/time', 'core/journal', 'firestore/listen', ...withIds].map((file) => `src/emulator/${file}.ts`),
       ),
     ).toEqual([]);
   });

@@ -118,6 +118,16 @@ const broken: Broken<FifoStore>[] = [
     }),
   ],
   [
+    'a watch reports a parked message before there is one',
+    'a watch, where the store has one, tells when a consumer gets a parked message',
+    () => ({
+      watchParked(_, onChange) {
+        onChange(true);
+        return () => {};
+      },
+    }),
+  ],
+  [
     'the message that was parked first is the lowest',
     'the lowest number counts, the older epoch first',
     ({ park }) => {
