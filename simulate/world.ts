@@ -1,6 +1,7 @@
 import { attribute, fullTopicName, type OutgoingMessage } from '../src/shared/core/message.ts';
 import type { Log, Publisher } from '../src/shared/core/ports.ts';
 import type { DedupRecord } from '../src/shared/dedup/decide.ts';
+import type { DelayRecord } from '../src/shared/delay/ledger.ts';
 import { type Cursor, cursorKeyOf } from '../src/shared/fifo/cursor.ts';
 import type { Counter, Entry } from '../src/shared/outbox/decide.ts';
 import { billingOn } from './billing.ts';
@@ -229,6 +230,13 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     return letters.add(letter);
   }
 
+  function isDelayed(stream: string, sequence: number): boolean {
+    return all<Pick<DelayRecord, 'state' | 'seqRef'> & { dueAt: { toMillis(): number } }>('ptk-delays').some(
+      ({ state, seqRef, dueAt }) =>
+        state === 'pending' && seqRef?.stream === stream && seqRef.sequence === sequence && dueAt.toMillis() > time.nowMs(),
+    );
+  }
+
   /** Counts the minutes for which each stream with parked messages has had the same position. */
   function noteStandstills(): void {
     const before = standing;
@@ -245,7 +253,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       count('logged', `${round} ${last}`, seen.loggedAtMs);
       // The command waits for the default gap timeout of five minutes. That starts again when a lower message is parked, or the next one begins to run.
       const lowest = Math.min(...parked.map(({ seq }) => seq));
-      count('listed by fifo blocked', `${round} ${last} ${lowest} ${tried?.seq}`, seen.listedAtMs);
+      // A stream that waits for a delayed message is not listed before that message is due.
+      if (!isDelayed(stream, (last ?? 0) + 1)) count('listed by fifo blocked', `${round} ${last} ${lowest} ${tried?.seq}`, seen.listedAtMs);
     }
   }
 

@@ -45,7 +45,7 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
     return restore();
   };
   const retried = <T>(name: string, call: () => Promise<T>): Promise<T> =>
-    (restoring ? restoring.then(call, call) : call()).catch(async (error: unknown) => {
+    (restoring?.then(call, call) ?? call()).catch(async (error: unknown) => {
       if (!isNotFound(error) || !known.has(name)) throw error;
       await restoreFor(name);
       return call();
