@@ -16,12 +16,19 @@ export function createHandlers<Transaction>(context: Context<Transaction>, write
 
   const withSend =
     (consumer: string, sink: Sink): Sink =>
-    (message, given) => {
+    async (message, given) => {
       const { transaction, idempotencyKey = '' } = given as InboxContext<Transaction>;
-      let sent = 0;
-      const send = (draft: SentMessage) =>
-        write(transaction, consumer, () => sentMessage(draft, sentKeyOf(idempotencyKey, sent++), consumer));
-      return sink(message, Object.assign({ ...given }, { send }));
+      const sends: SendResult[] = [];
+      const send = (draft: SentMessage) => {
+        const key = sentKeyOf(idempotencyKey, sends.length);
+        const result = SendResult.of(write(transaction, consumer, () => sentMessage(draft, key, consumer)));
+        sends.push(result);
+        return result;
+      };
+      const returned = await sink(message, Object.assign({ ...given }, { send }));
+      // The run must not commit without a message whose failure its handler has not seen.
+      await Promise.all(sends.filter(({ isAwaited }) => !isAwaited));
+      return returned;
     };
 
   return ({ name, mode }: ConsumerConfig, sink: Sink): Sink => {
@@ -39,3 +46,23 @@ export function createHandlers<Transaction>(context: Context<Transaction>, write
 
 /** By name too, because another copy of the package has its own class. */
 const isToolkitError = (error: unknown): boolean => error instanceof ToolkitError || Object(error).name === 'ToolkitError';
+
+/** The promise of a `send`, which knows whether the handler has asked for its result. Its rejection never ends the process. */
+class SendResult extends Promise<Published> {
+  isAwaited = false;
+
+  static of(written: Promise<Published>): SendResult {
+    const result = new SendResult((resolve) => resolve(written));
+    Promise.prototype.then.call(result, undefined, () => {});
+    return result;
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: `await`, `catch` and `finally` all call it.
+  override then<A = Published, B = never>(
+    onFulfilled?: ((value: Published) => A | PromiseLike<A>) | null,
+    onRejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.isAwaited = true;
+    return super.then(onFulfilled, onRejected);
+  }
+}

@@ -14,13 +14,14 @@ const isNotFound = (error: unknown): boolean =>
   [error, (error as Error | undefined)?.cause].some((one) => codeOf(one) === grpcCode.notFound);
 
 /**
- * The resources of a runtime, and the ports that use them. A runtime that may create topics, subscriptions and queues creates them again when they are gone,
- * as after an emulator's restart. It creates all of them at once: a topic without its subscriptions would drop the next message.
+ * The resources of a runtime, and the ports that use them. A runtime that may create topics, subscriptions and queues on an emulator creates them again when they are gone,
+ * as after its restart. It creates all of them at once: a topic without its subscriptions would drop the next message.
  */
 export function restoringResources(config: Config, ports: Omit<Ports<unknown>, 'store'>) {
   const { broker, tasks, log } = ports;
   const resources = createResources(config, ports);
-  if (!config.mayCreate) return { resources, broker, tasks, publisher: broker.publisher, restore: async () => {} };
+  // On Google Cloud the subscriptions of a deleted topic stay detached, so a new topic would accept messages that reach nobody.
+  if (!config.mayCreate || !config.isLocal) return { resources, broker, tasks, publisher: broker.publisher, restore: async () => {} };
 
   /** How to create each resource that was there once. */
   const known = new Map<string, (fresh: Resources) => Promise<unknown>>();

@@ -13,7 +13,11 @@ const assumed: Retention = { retentionMs: 604_800_000, minBackOffMs: 0, maxBackO
 export function expiryOf(facts: SubscriptionFacts | undefined, clock: Pick<Clock, 'nowMs'>): IsExpiring {
   const { minimumSeconds = 0, maximumSeconds = 0 } = facts?.retryPolicy ?? {};
   const retention = facts
-    ? { retentionMs: facts.retentionSeconds * 1_000, minBackOffMs: minimumSeconds * 1_000, maxBackOffMs: maximumSeconds * 1_000 }
+    ? {
+        retentionMs: Math.max(facts.retentionSeconds, facts.topicRetentionSeconds ?? 0) * 1_000,
+        minBackOffMs: minimumSeconds * 1_000,
+        maxBackOffMs: maximumSeconds * 1_000,
+      }
     : assumed;
   return ({ publishTimeMs }, hasFailed) => publishTimeMs !== undefined && isNearExpiry(retention, clock.nowMs() - publishTimeMs, hasFailed);
 }

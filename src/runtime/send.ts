@@ -37,13 +37,16 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
     const one = prepared(context, topic, message, true);
     const { delay } = one;
     if (!delay || message.id !== undefined) return one;
-    // Two consumers of one message derive the same key. Under one id, the message of the second would replace that of the first.
-    if (context.config.delays.queues.length > 0) return { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } };
-
-    warnOnce(
-      consumer,
-      'without queues, send publishes a delayed message at once with ptk-deliver-at, for a delay function; give connect queues',
-    );
+    // These attributes are instructions for a delay function, and the release would remove them.
+    const isForFunction = [attribute.target, attribute.delayId].some((name) => rest.attributes?.[name] !== undefined);
+    if (!isForFunction) {
+      // Two consumers of one message derive the same key. Under one id, the message of the second would replace that of the first.
+      if (context.config.delays.queues.length > 0) return { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } };
+      warnOnce(
+        consumer,
+        'without queues, send publishes a delayed message at once with ptk-deliver-at, for a delay function; give connect queues',
+      );
+    }
     const now = prepared(context, topic, { ...message, deliverAt: undefined, delayMs: undefined }, true);
     const dueAt = new Date(instantOf(delay.when, context.system.clock.nowMs(), delay.name));
     return withAttributes(now, { ...now.unnumbered.message.attributes, [attribute.deliverAt]: dueAt.toISOString() });
@@ -54,6 +57,12 @@ const withAttributes = ({ unnumbered, ...one }: Prepared, attributes: Readonly<R
   ...one,
   unnumbered: { ...unnumbered, message: { ...unnumbered.message, attributes } },
 });
+
+/** The message under a key that only this consumer derives. */
+export function keyedBy(consumer: string, { unnumbered, ...one }: Prepared): Prepared {
+  const key = fittingKey(`${consumer}/${unnumbered.key}`);
+  return withAttributes({ ...one, unnumbered: { ...unnumbered, key } }, { ...unnumbered.message.attributes, [attribute.key]: key });
+}
 
 /**
  * The form in which a sent message fits a stream that has refused it, if there is one. Handlers may rely on two things that `publish` does not offer:

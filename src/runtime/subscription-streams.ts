@@ -80,5 +80,12 @@ async function subscriptionPartsOf<Transaction>(
       .register()
       .catch((error: unknown) => log.warn({ subscription: name, reason: textOf(error) }, 'subscription not recorded yet'));
   const retentionMs = (known?.facts.retentionSeconds ?? longestRetentionSeconds) * 1_000;
-  return { joins: fifo.startAt === undefined, hasFilter: filter !== '', retentionMs, membership, history };
+  return {
+    joins: fifo.startAt === undefined,
+    hasFilter: filter !== '',
+    mayHaveSiblings: !fullName.endsWith(`/${consumer}`),
+    retentionMs,
+    membership,
+    history,
+  };
 }

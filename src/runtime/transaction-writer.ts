@@ -8,7 +8,7 @@ import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
 import type { Published } from './message.ts';
 import { type Prepared, refuseSameId } from './prepare.ts';
-import { fittedTo } from './send.ts';
+import { fittedTo, keyedBy } from './send.ts';
 
 /** Sees the ledger entries that a transaction is about to replace, and may refuse by throwing. */
 type CheckEntries = (entries: readonly LookedUp[]) => void;
@@ -72,13 +72,16 @@ export function createTransactionWriter<Transaction>(
   const write = async (transaction: Transaction, topic: string, group: readonly Prepared[], sender?: string): Promise<Published[]> => {
     await resources.topic(topic);
     await startRelay();
-    await context.storeSetup.requireRelay();
+    // A delayed message without a stream does not pass through the outbox.
+    if (group.some(({ unnumbered, delay }) => unnumbered.stream !== '' || !delay)) await context.storeSetup.requireRelay();
     return (await publishWithin(transaction, group, undefined, sender)).published;
   };
 
   const writeSent = async (transaction: Transaction, sender: string, one: Prepared): Promise<Published> => {
     const { topic, stream, key } = one.unnumbered;
     const [published = { key }] = await write(transaction, topic, [one], sender).catch(async (error: unknown) => {
+      // Another consumer of the same message has derived the same key for this stream.
+      if (errorCodeOf(error) === 'KEY_CONFLICT') return write(transaction, topic, [keyedBy(sender, one)], sender);
       if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
       const { state } = await (await context.store()).streams.lookWithin(transaction, stream, []);
       const fitted = 'counter' in state && fittedTo(state.counter, one);
@@ -95,7 +98,7 @@ export function createTransactionWriter<Transaction>(
     /** For a transaction of the user or of a handler. */
     publish: (transaction: Transaction, topic: string, group: readonly Prepared[]): Promise<Published[]> =>
       inTurn(transaction, () => write(transaction, topic, group)),
-    /** For a handler's `send`. It returns the queue's own promise: if the handler does not await it, the run fails and not the process. */
+    /** For a handler's `send`. */
     send(transaction: Transaction, sender: string, prepare: () => Prepared): Promise<Published> {
       // The executor runs at once, so the message is copied before the call returns.
       const preparing = new Promise<Prepared>((resolve) => resolve(prepare()));

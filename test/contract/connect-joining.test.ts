@@ -3,7 +3,7 @@ import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 
-const { connectedAnew, emulator, waitingKeys } = connections({ time: manualTime() });
+const { backlog, connectedAnew, emulator, waitingKeys } = connections({ time: manualTime() });
 
 const minute = 60_000;
 const options = { topic: 'orders', fifo: { holdMs: 0 }, pull: { sweepEveryMs: 1_000 } } satisfies SubscribeOptions;
@@ -114,6 +114,18 @@ describe('a subscription with a filter', () => {
     await ptk.publish('orders', { ...messageOf('paid1'), id: 'first', delayMs: minute });
     await ptk.delays.cancel('first');
     expect(waitingKeys('late')).toEqual(['paid1']);
+  });
+
+  test('passes over nothing while another subscription of its consumer may still start', async () => {
+    const ptk = await filteredBy('attributes.type = "paid"');
+    await ptk.pubsub.createSubscription('orders', 'rest', { filter: 'attributes.type != "paid"' });
+    await publish(ptk, 'paid1', 'viewed', 'paid2');
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, { ...options, consumer: 'billing' });
+    await expect.poll(() => backlog('late')).toBe(0);
+    await ptk.subscribe('rest', handle, { ...options, consumer: 'billing' });
+    await until(3);
+    expect(got).toEqual(['paid1', 'viewed', 'paid2']);
   });
 
   test('does not pass over what another subscription of its consumer receives', async () => {

@@ -92,3 +92,16 @@ describe('several publish calls in one transaction', () => {
     expect('stream' in stream ? got : got.toSorted()).toEqual(['1a', '1b', '2a', '2b', '3a', '3b']);
   });
 });
+
+test('a read that fails beside a pending publish fails the transaction, and leaves no unhandled rejection', async () => {
+  const ptk = await connectedAnew();
+  const invalid = ptk.firestore.collection('orders').where(
+    'a',
+    'in',
+    Array.from({ length: 31 }, (_, index) => index),
+  );
+  const running = ptk.firestore.runTransaction((transaction) =>
+    Promise.all([transaction.get(invalid), ptk.publish('orders', { key: 'a', text: 'a' }, { transaction })]),
+  );
+  await expect(running).rejects.toMatchObject({ code: 3 });
+});

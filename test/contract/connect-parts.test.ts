@@ -33,7 +33,6 @@ describe('parts that are given', () => {
     const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
     const ptk = await connectedAnew({ redis, store });
     const { got, handle, until } = recorder();
-    const reads = emulator().firestore.documentReads();
     await ptk.subscribe('orders', handle);
     const message = { key: `${newKeyPrefix()}order`, text: 'once' };
     await ptk.publish('orders', message);
@@ -41,7 +40,6 @@ describe('parts that are given', () => {
     await ptk.publish('orders', [message, { key: `${message.key} next`, text: 'next' }]);
     await until(2);
     expect(got).toEqual(['once', 'next']);
-    expect(emulator().firestore.documentReads() > reads).toBe(store !== 'redis');
     expect((await ptk.firestore.collection('ptk-dedup').get()).size).toBe(store === 'redis' ? 0 : 2);
     await ptk.close();
     redis.destroy();

@@ -6,9 +6,9 @@ import type { Delivered } from '../../src/runtime/message.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { createOutbox } from '../../src/shared/outbox/outbox.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
-import { connections } from '../support/connected.ts';
+import { connections, createSubscription } from '../support/connected.ts';
 
-const { connectedAnew } = connections();
+const { connectedAnew, emulator } = connections();
 const hourMs = 3_600_000;
 
 /** Subscribes to each topic. @returns what has arrived, as `topic key stream sequence body` */
@@ -33,6 +33,40 @@ async function delayed(ptk: Toolkit) {
 }
 
 describe('send', () => {
+  test('that fails before its handler returns, and is not awaited, fails the run', async () => {
+    const ptk = await connectedAnew();
+    let runs = 0;
+    await handleOne(ptk, async (_, { send, transaction }) => {
+      if (++runs === 1) void send({ topic: 'steps', txt: 'mistyped' } as never);
+      await transaction.get(ptk.firestore.doc('orders/17'));
+      transaction.set(ptk.firestore.doc('orders/17'), { runs });
+    });
+    await expect.poll(async () => (await ptk.firestore.doc('orders/17').get()).data()).toEqual({ runs: 2 });
+  });
+
+  test('of two consumers of one message reaches one stream twice', async () => {
+    const ptk = await connectedAnew();
+    const got = await listen(ptk, 'steps');
+    for (const name of ['billing', 'shipping'])
+      await ptk.subscribe(name, (_, { send }) => send({ topic: 'steps', stream: 's', text: name }).then(() => {}), {
+        topic: 'orders',
+        transaction: true,
+      });
+    await ptk.publish('orders', { key: 'k', text: 'order' });
+    await expect.poll(() => got.map((line) => line.split(' ').at(-1)).toSorted()).toEqual(['billing', 'shipping']);
+  });
+
+  test('with instructions for a delay function publishes at once, and keeps them', async () => {
+    const ptk = await connectedAnew();
+    await createSubscription(ptk, 'delay');
+    await handleOne(
+      ptk,
+      async (_, { send }) => void (await send({ topic: 'delay', text: 'a', delayMs: hourMs, attributes: { 'ptk-target': 'due' } })),
+    );
+    const waiting = () => emulator().pubsub.messages(`projects/${ptk.projectId}/subscriptions/delay`);
+    await expect.poll(waiting).toMatchObject([{ message: { attributes: { 'ptk-target': 'due', 'ptk-deliver-at': expect.any(String) } } }]);
+  });
+
   test('numbers a stream in the order of the calls, awaited or not, and the handler may read afterwards', async () => {
     const ptk = await connectedAnew();
     const got = await listen(ptk, 'steps');

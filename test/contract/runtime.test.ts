@@ -77,7 +77,7 @@ describe('a runtime', () => {
     await (await runtime.store()).cursors.park(parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 1 }, message, 'blocked', 0, 0));
     await commands.reset('s', { to: 0 });
     expect(await commands.skip('s', 1)).toMatchObject({ kind: 'done' });
-    expect([await (await runtime.store()).deadLetters.count({}), publisher.published]).toEqual([1, []]);
+    expect([await (await runtime.store()).deadLetters.count({ state: 'dead' }), publisher.published]).toEqual([1, []]);
   });
 
   test.each([

@@ -7,6 +7,7 @@ const owners = {
     '_clientPool',
     '_commit',
     '_committed',
+    '_transactionIdPromise',
     '_settings',
     '_writeBatch',
     'activeClients',

@@ -110,6 +110,8 @@ export type SubscriptionParts = {
   /** Whether it joins running streams, rather than wait for the messages from before it existed. */
   readonly joins: boolean;
   readonly hasFilter: boolean;
+  /** Whether its consumer is named apart from it, as it is where several subscriptions share one. */
+  readonly mayHaveSiblings: boolean;
   readonly retentionMs: number;
   readonly membership: Membership;
   readonly history: NonNullable<StreamStore['history']>;

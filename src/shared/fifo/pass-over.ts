@@ -38,13 +38,15 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
 
   const reachOf = async (place: Place, cursor: Cursor, waitingMs: number): Promise<Reach> => {
     const { subscriptions, quietMs, nowMs } = await membership.read();
-    const earliest = (field: 'existedMs' | 'absentMs') => Math.min(...subscriptions.map((one) => one[field]));
+    const earliest = (field: 'existedMs' | 'absentMs' | 'beganMs') => Math.min(...subscriptions.map((one) => one[field]));
     const existedMs = earliest('existedMs');
+    // A subscription with another filter may be about to register.
+    const areAllKnown = !subscription.mayHaveSiblings || nowMs - earliest('beganMs') >= gapTimeoutMs;
     return {
       ...(mayJoin(cursor, existedMs) ? await evidenceOf(place, cursor) : { joins: false, handledMs: undefined }),
       ...{ existedMs, quietMs, nowMs, waitingMs, gapTimeoutMs },
       topic: subscriptions[0]?.topic ?? '',
-      filters: subscriptions.map(({ filter }) => parseFilter(filter) ?? (() => undefined)),
+      filters: subscriptions.map(({ filter }) => (areAllKnown && parseFilter(filter)) || (() => undefined)),
       horizonMs: Math.max(earliest('absentMs'), nowMs - subscription.retentionMs),
     };
   };

@@ -91,6 +91,8 @@ export function hookAttempts(
   for (const [name, hook] of methods) {
     const method = Reflect.get(transaction, name);
     Reflect.set(transaction, name, async function (this: Transaction, ...args: unknown[]) {
+      // If the first read has failed, only `rollback` handles this promise, and the hook delays that.
+      Reflect.get(this, '_transactionIdPromise')?.catch(() => undefined);
       await hook();
       return method.apply(this, args);
     });

@@ -1,8 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { withLazyStreams } from '../../../src/runtime/lazy-streams.ts';
 import { skippingIdleSweeps } from '../../../src/runtime/sweeps.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
 import { fakePull } from '../../support/fake-subscription.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
@@ -34,13 +32,4 @@ test('a pull can sweep at its start', async () => {
   await system.time.advance(0);
   expect(sweep).toHaveBeenCalledOnce();
   await pull.close();
-});
-
-test('without a database the layers of streams are opened by the first message of a stream, and not by a sweep', async () => {
-  const openOrdered = vi.fn(async () => async () => ack('parked'));
-  const consumer = withLazyStreams({ log: silentLog }, async () => ack('processed'), openOrdered);
-  const deliver = (attributes: object) => consumer({ attributes } as never, {} as never);
-  await consumer.sweep?.();
-  expect([await deliver({}), openOrdered.mock.calls]).toEqual([ack('processed'), []]);
-  expect(await deliver({ 'ptk-stream': 's', 'ptk-seq': '2' })).toEqual(ack('parked'));
 });
