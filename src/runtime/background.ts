@@ -88,9 +88,10 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     start: async (): Promise<void> => void (config.relays && (await running())),
     /** Publishes the outbox entries that this process wrote, and creates the tasks of its delayed messages. */
     flush: (before: Promise<unknown>) => flush(flushMs, before),
-    /** Stops the timers, and flushes. What cannot be finished in time is logged. */
+    /** Stops the timers, and flushes unless this process leaves that to others. What cannot be finished in time is logged. */
     async stop(): Promise<void> {
-      const flushed = flush(closeFlushMs, Promise.allSettled([...flushes])).catch((error: unknown) =>
+      const pending = Promise.allSettled([...flushes]);
+      const flushed = (config.relays ? flush(closeFlushMs, pending) : pending).catch((error: unknown) =>
         log.warn(
           { reason: textOf(error) },
           'closed with unfinished messages; they are stored, and the next process or relay finishes them',

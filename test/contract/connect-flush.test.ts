@@ -59,13 +59,23 @@ function setUp() {
   return { db, queue, start, shop, fieldsIn };
 }
 
+/** Makes a runtime relay from now on, without the timers that would do the work before `close` does. */
+const relaying = <R extends { readonly config: object }>(runtime: R): R => Object.assign(runtime.config, { relays: true }) && runtime;
+
 describe('flush', () => {
+  test('is no part of close with relay: false', async () => {
+    const { runtime, commit, keys } = setUp().shop();
+    await commit('orders', { key: 'a', text: 'a' });
+    await runtime.close();
+    expect(keys()).toEqual([]);
+  });
+
   test.each(['flush', 'close'] as const)('%s finishes what this process committed, and nothing of another process', async (call) => {
     const { shop, fieldsIn } = setUp();
     const [own, other] = [shop(), shop()];
     await other.commit('orders', { key: 'x', text: 'x' }, { key: 'y', text: 'y', stream: 't' }, { key: 'z', ...later });
     await own.commit('orders', { key: 'a', text: 'a' }, { key: 'b', text: 'b', stream: 's' }, { key: 'c', ...later });
-    await own.runtime[call]();
+    await (call === 'close' ? relaying(own.runtime).close() : own.runtime.flush());
     expect([own.keys(), own.cloudTasks.created]).toEqual([['a', 'b'], [{ service: 'shop' }]]);
     expect(await fieldsIn('ptk-untasked')).toHaveLength(1);
   });
@@ -102,7 +112,7 @@ describe('flush', () => {
     await commit('orders', { key: 'a', ...later });
     cloudTasks.refusal = down();
     await expect(runtime.flush()).rejects.toThrow('down');
-    await runtime.close();
+    await relaying(runtime).close();
     expect(log.warn).toHaveBeenCalledWith({ reason: expect.stringContaining('down') }, expect.stringContaining('unfinished messages'));
     await expect(runtime.flush()).rejects.toThrow('this connection is closed');
   });
