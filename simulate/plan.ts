@@ -88,6 +88,8 @@ export type HandlerTrouble = {
 
 /** Everything that is to happen in a run, so that a run can be repeated and shortened. */
 export type Plan = {
+  /** For so long from the start no task is dispatched. */
+  readonly queuePausedMs?: number;
   readonly seed: number;
   readonly setup: Setup;
   readonly messages: readonly Sent[];
@@ -247,6 +249,7 @@ function eventsOf(seed: number): Events {
   if (percent < 38) return withDeadLetters(plan);
   if (percent < 43) return withSlowRenewals(plan);
   if (percent < 46) return withSkipsDuringRuns(plan);
+  if (percent < 47) return withPausedQueue(plan);
   return percent < 90 ? plan : withReleased(plan);
 }
 
@@ -275,6 +278,17 @@ const withSkipsDuringRuns = (plan: Events): Events => ({
   ),
   commands: [2, 6, 10, 14].map((second) => ({ kind: 'skip', stream: 's0', atMs: second * 1_000, numbers: 1, force: false })),
   handler: { ...plan.handler, fails: 0, slow: 0.5, slowMs: 15_000 },
+});
+
+/** A stream begins with a delayed message, which a paused queue holds long past its due time. */
+const withPausedQueue = (plan: Events): Events => ({
+  ...plan,
+  queuePausedMs: 25 * minute,
+  messages: [
+    { key: 'later-first', atMs: 0, way: 'direct', dueMs: minute, stream: 's2' },
+    { key: 'number-behind', atMs: minute, way: 'direct', stream: 's2' },
+    ...plan.messages,
+  ],
 });
 
 /** 0.1.0 is known to break promises where writes land late and processes freeze (`CHANGELOG.md`), so a run with it has neither. */

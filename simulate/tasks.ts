@@ -8,6 +8,8 @@ import type { VirtualTime } from './time.ts';
 export type Releaser = { readonly machine: Machine; readonly answer: (call: TaskCall) => Promise<TaskAnswer> };
 
 export type QueueParts = {
+  /** No task is dispatched before this instant. */
+  readonly pausedUntilMs?: number;
   readonly time: VirtualTime;
   readonly dice: Dice;
   readonly releasers: () => readonly Releaser[];
@@ -22,13 +24,13 @@ const longestPauseMs = 60_000;
 export type Queue = { readonly scheduler: Scheduler; waiting(): number };
 
 /** Queues that dispatch each task at least once, at its time or later, and keep its name taken for ever. */
-export function createQueue({ time, dice, releasers, trouble }: QueueParts): Queue {
+export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble }: QueueParts): Queue {
   const waiting = new Map<string, Task>();
   const names = new Set<string>();
   const nameOf = ({ queue, id }: TaskName) => `${queue}/${id}`;
 
   const dispatch = (task: Task, retries: number, atMs: number): void =>
-    void time.at(atMs, () => {
+    void time.at(Math.max(atMs, pausedUntilMs), () => {
       if (!waiting.has(nameOf(task))) return;
       const alive = releasers().filter(({ machine }) => machine.isAlive());
       const releaser = alive[dice.below(alive.length)];

@@ -102,7 +102,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     },
   };
   const releasers = () => programs.map(({ machine, release }) => ({ machine, answer: release }));
-  const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers });
+  const queue = createQueue({ pausedUntilMs: startMs + (plan.queuePausedMs ?? 0), time, dice: diceOf('queue'), trouble, releasers });
   const services = { documents, redis, broker, publisher, queue };
   const world: World = {
     ...{ plan, time, seen, services, letters, programs, sinceMs, isTroubled, diceOf, startHost, tell, strike },
