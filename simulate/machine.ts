@@ -27,6 +27,8 @@ export type Machine = {
   readonly killed: Promise<undefined>;
   /** When it was stopped, for a while or for good. */
   readonly stops: readonly number[];
+  /** Its calls that failed or were slow. */
+  readonly badCalls: readonly { readonly what: string; readonly atMs: number }[];
   /** How many timers of its program are set: each holds what it is to work on in memory. */
   timers(): number;
   kill(): void;
@@ -72,6 +74,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
   let isDead = false;
   let frozenUntilMs = 0;
   const stops: number[] = [];
+  const badCalls: Machine['badCalls'][number][] = [];
   const timers = new Set<() => void>();
   const killed = Promise.withResolvers<undefined>();
   let ids = 0;
@@ -121,7 +124,10 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
   const call = <T>(what: string, apply: () => T | Promise<T>, failure: () => Error = unavailable): Promise<T> =>
     new Promise((resolve, reject) => {
       const end = endOf();
-      if (end !== 'answered') tell(() => `${name}: ${what} ${ends[end]}`);
+      if (end !== 'answered') {
+        badCalls.push({ what, atMs: time.nowMs() });
+        tell(() => `${name}: ${what} ${ends[end]}`);
+      }
       const answer = (tell: () => void) => void at(time.nowMs() + 1 + dice.below(10), tell);
       if (end === 'refused') return answer(() => reject(failure()));
       const toMs = end === 'late' ? dice.below(lateMs) : end === 'slow' ? dice.below(9_000) : 1 + dice.below(10);
@@ -148,6 +154,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
     isRunning: () => !isDead && time.nowMs() >= frozenUntilMs,
     killed: killed.promise,
     stops,
+    badCalls,
     timers: () => timers.size,
     kill() {
       isDead = true;

@@ -32,12 +32,19 @@ const wasForced = ({ stream, atMs }: Effect, { commands, plan }: Outcome): boole
 
 /** How many attempts a message may have used up by an instant: its runs, and each stop or long outage that may have come between a claim and its run. */
 function attemptsBy({ key, atMs }: Outcome['givenUp'][number], { runs, machines, plan }: Outcome): number {
-  const fromMs = plan.messages.find((sent) => sent.key === key)?.atMs ?? 0;
+  const { atMs: fromMs = 0, stream } = plan.messages.find((sent) => sent.key === key) ?? {};
   const stops = machines.flatMap((machine) => machine.stops).filter((stopMs) => stopMs - startMs >= fromMs && stopMs - startMs <= atMs);
   const outages = plan.disasters.filter(
     (one) => one.kind === 'outage' && one.atMs + one.forMs >= fromMs && one.forMs >= (plan.setup.leaseMs * 2) / 3,
   );
-  return runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length + stops.length + outages.length;
+  // An outage for one process: four of its calls to the stream's cursor fail within about a lease, so it can neither renew nor release its claim.
+  const cutOff = machines.filter(({ badCalls }) => {
+    const times = badCalls
+      .flatMap((call) => (call.what.includes('ptk-cursors/') && call.what.endsWith(`~${stream}`) ? [call.atMs - startMs] : []))
+      .filter((callMs) => callMs >= fromMs && callMs <= atMs);
+    return times.some((callMs, index) => (times[index + 3] ?? Number.POSITIVE_INFINITY) - callMs <= plan.setup.leaseMs * 1.5);
+  });
+  return runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length + stops.length + outages.length + cutOff.length;
 }
 
 /** These hold one document for each stream or consumer. */
