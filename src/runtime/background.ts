@@ -38,6 +38,8 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
       ...parts,
       ...(onPass && { onPass }),
       ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
+      // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
+      ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
       // `pubsub-toolkit relay` does not know how its publishers number.
       watchesCounters: config.numbering === 'compact' || !config.relays,
     });

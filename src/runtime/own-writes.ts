@@ -52,6 +52,8 @@ export function createOwnWrites() {
 
   return {
     entries,
+    hasStream: (stream: string) => lastOfStream.values.has(stream),
+    hasTopic: (topic: string) => topics.has(topic),
     hasMarks: () => marks.values.size > 0,
     hasMark: (id: string) => marks.values.has(id) || marks.hasForgotten(),
     /** The store, with its writes recorded here. */

@@ -1,8 +1,8 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
+import { headStartMs } from '../../src/shared/outbox/decide.ts';
 import { slowMs } from '../../src/shared/outbox/publishing.ts';
 import { type RelayPass, startRelay } from '../../src/shared/outbox/relay.ts';
-import type { RelayParts } from '../../src/shared/outbox/relay-turns.ts';
 import type { StreamStore } from '../../src/shared/outbox/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';
@@ -20,7 +20,7 @@ function setUp(time: 'real time' | 'manual time') {
   const system = time === 'real time' ? patientSystem : manual;
   const parts = sequencing(time === 'real time' ? databases : timed, system);
   const passes: RelayPass[] = [];
-  const running = (more: Partial<RelayParts> = {}) => {
+  const running = (more: Partial<Parameters<typeof startRelay>[0]> = {}) => {
     const { streams, publisher, leases } = parts;
     const relayed = { streams: streams(), publisher, leases, system, log: silentLog, options: { relayPollMs: 600_000 }, ...more };
     const relay = startRelay({ ...relayed, onPass: (pass) => passes.push(pass) });
@@ -98,6 +98,32 @@ describe('a running relay', () => {
     expect([watched.rests, publisher.numbers()]).toMatchObject([[{ isOver: false }], []]);
     await manual.time.advance(1);
     await expect.poll(() => publisher.numbers()).toEqual([1]);
+  });
+
+  test.each(['a stream', 'no stream'])('leaves a new entry of %s to its writer until it has used the topic', async (kind) => {
+    const { strict, db, outbox, streams, running, publisher } = setUp('manual time');
+    const write = (key: string) =>
+      kind === 'a stream'
+        ? strict.publish(draft(key))
+        : db.runTransaction((tx) => outbox().add(tx, { topic: 't', key, data: Buffer.of() }));
+    await write('k1');
+    const before = (await db.collection('ptk-outbox').get()).docs.map((entry) => entry.data());
+    const watched = withRests(streams());
+    running({ streams: watched.streams, own: { hasStream: () => false, hasTopic: () => false } });
+    await watched.resting();
+    expect((await db.collection('ptk-outbox').get()).docs.map((entry) => entry.data())).toEqual(before);
+    expect([(await db.collection('ptk-relays').get()).size, publisher.published]).toEqual([0, []]);
+    await manual.time.advance(headStartMs);
+    await expect.poll(() => manual.time.advance(100).then(() => publisher.published.length)).toBe(1);
+    await write('k2');
+    await withoutTimePassing(() => publisher.published.length).toBe(2);
+  });
+
+  test('publishes an entry at once if its own process writes to that topic', async () => {
+    const { strict, running, publisher } = setUp('manual time');
+    await strict.publish(draft('k1'));
+    running({ own: { hasStream: () => false, hasTopic: () => true } });
+    await withoutTimePassing(() => publisher.numbers()).toEqual([1]);
   });
 
   test('looks from time to time where the store wakes nobody', async () => {

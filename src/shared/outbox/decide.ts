@@ -246,6 +246,13 @@ export function planRelay(pending: readonly Entry[], nowMs: number): { kind: 'pu
   return { kind: 'wait', restMs: lowest.attempts > 0 ? lowest.nextAttemptAtMs - nowMs : 0 };
 }
 
+/** How long a relay leaves an entry to the process that wrote it. That process is normally woken within 100 ms. */
+export const headStartMs = 2_000;
+
+/** Whether an entry became due so recently that a relay which has never published to its topic leaves it to its writer. */
+export const isInHeadStart = (entry: Pick<Entry, 'nextAttemptAtMs'>, nowMs: number): boolean =>
+  Math.abs(nowMs - entry.nextAttemptAtMs) < headStartMs;
+
 /** 1 s, doubled each time, 5 min at most. */
 export const relayBackoffMs = (attempts: number): number => Math.min(1_000 * 2 ** (attempts - 1), 300_000);
 

@@ -7,6 +7,7 @@ import { type Options, readOptions } from '../core/options.ts';
 import type { Log, Publisher, RecordStore, System } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
 import { decideRelay, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
+import type { HeadStart } from './head-start.ts';
 import { outboxOptions } from './options.ts';
 import { giveNumberBack, halvesOf, isHopeless, type Marker, placeOf, publishRequest, requestsOf } from './publishing.ts';
 import type { PendingEntry, StreamStore } from './store.ts';
@@ -21,7 +22,7 @@ export type RelayParts = {
 };
 
 /** `denials`: the topics that this relay leaves alone. Without it every topic is tried, and the caller reports a denial. */
-type TurnParts = RelayParts & { readonly denials?: Denials };
+type TurnParts = RelayParts & { readonly denials?: Denials; readonly headStart?: HeadStart | undefined };
 
 /** What one turn of a stream did; `isLeft`: the turn was over before the stream's entries were; `error`: its last failure. */
 export type RelayTurn = { published: number; failed: number; dead: number; isLeft: boolean; error?: unknown };
@@ -42,7 +43,7 @@ const ownerlessMs = 600_000;
  *
  * @param parts with streams that are timed: without an answer a call would hold its stream for ever, since the lease is renewed meanwhile
  * @param isAsked for streams that somebody names: all that is pending is due, also what has just failed
- * @returns runs one turn of a stream; `undefined` while another relay holds the stream or its lowest entry backs off
+ * @returns runs one turn of a stream; `undefined` while another relay holds the stream, or its lowest entry backs off or is left to its writer
  */
 export function createStreamRelay(
   parts: TurnParts,
@@ -125,8 +126,11 @@ export function createStreamRelay(
 
   return async (stream, signal) => {
     // Taking the lease would hold up the relay that may publish the stream.
-    if (parts.denials?.hasAny() && isDenied((await streams.pending(stream, 1))[0]))
-      return { published: 0, failed: 0, dead: 0, isLeft: false };
+    if (parts.denials?.hasAny() || parts.headStart?.mayApplyTo(stream)) {
+      const [lowest] = await streams.pending(stream, 1);
+      if (isDenied(lowest)) return { published: 0, failed: 0, dead: 0, isLeft: false };
+      if (lowest && parts.headStart?.appliesTo(lowest.entry)) return undefined;
+    }
     const held = await claim(stream);
     if (!held) return undefined;
     const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
@@ -187,7 +191,7 @@ export function createUnorderedRelay(parts: TurnParts, mark: Marker): (signal?: 
   const { relayLeaseMs } = readOptions(outboxOptions, parts.options);
   const { clock } = system;
   const publishClaimed = createUnorderedPublisher(parts, mark);
-  const isAllowed = ({ entry }: PendingEntry) => !parts.denials?.has(entry.topic);
+  const isAllowed = ({ entry }: PendingEntry) => !parts.denials?.has(entry.topic) && !parts.headStart?.appliesTo(entry);
 
   return async (signal) => {
     const turn = { published: 0, failed: 0, dead: 0, isLeft: false };

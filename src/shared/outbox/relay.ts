@@ -5,6 +5,7 @@ import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import { atOnce, inTimeOf, requestRunMs, timed, within } from '../core/time.ts';
 import { createUnloading } from './carrying.ts';
+import { createHeadStart, type OwnOutbox } from './head-start.ts';
 import { outboxOptions } from './options.ts';
 import { createMarker, patientPublisher, slowMs } from './publishing.ts';
 import { createStreamRelay, createUnorderedRelay, type RelayParts, type RelayTurn } from './relay-turns.ts';
@@ -57,18 +58,24 @@ export type RunningRelay = RunningWork;
  * entry is due (`StreamStore.watch`), and at most for `relayPollMs`. It leaves the entries of a topic that it is denied to other relays.
  *
  * @param parts with `onPass`, which hears of each pass that did something; `idlePollMs`, the longest rest while nothing is due (by default
- *   `relayPollMs`); and `watchesCounters`, with which the store also wakes it for compact streams
+ *   `relayPollMs`); `watchesCounters`, with which the store also wakes it for compact streams; and `own`, what this process has written: with it, an
+ *   entry for a topic that this process has never used is left to its writer for 2 s
  * @example
  * const relay = startRelay({ streams, leases, publisher: pubsubPublisher(pubsub), system, log });
  * process.once('SIGTERM', () => void relay.stop());
  */
 export function startRelay(
-  parts: RelayParts & { readonly onPass?: (pass: RelayPass) => void; readonly idlePollMs?: number; readonly watchesCounters?: boolean },
+  parts: RelayParts & {
+    readonly onPass?: (pass: RelayPass) => void;
+    readonly idlePollMs?: number;
+    readonly watchesCounters?: boolean;
+    readonly own?: OwnOutbox;
+  },
 ): RunningRelay {
   const { streams, system, log, onPass } = parts;
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
   const { idlePollMs = relayPollMs, watchesCounters } = parts;
-  const { round, atWork, denials } = createRounds(parts);
+  const { round, atWork, denials } = createRounds(parts, parts.own);
   let hasUnfinished = false;
   const pollMs = () => {
     if (atWork.size > 0) return Math.min(relayPollMs, slowMs);
@@ -126,7 +133,7 @@ function watchWithCounters(streams: RelayParts['streams'], ...[fromMs, onNext, o
 }
 
 /** @returns `round` runs one round, in which each stream with due entries has one turn; `atWork`: turns that are not over */
-function createRounds(given: RelayParts) {
+function createRounds(given: RelayParts, own?: OwnOutbox) {
   checkParts('a relay', given, { streams: 'streams', leases: 'records', publisher: 'publisher', system: 'system', log: 'log' });
   const { log } = given;
   const system = inTimeOf(given.streams, given.system);
@@ -134,7 +141,9 @@ function createRounds(given: RelayParts) {
   const streams = timed(given.streams, system.clock, storeTimeoutMs);
   const mark = createMarker(streams, stubTtlSeconds * 1000);
   const denials = createDenials(system.clock);
-  const parts = { ...given, streams, system, denials, publisher: patientPublisher(given.publisher, system) };
+  const headStart = own && createHeadStart(own, system.clock);
+  const publisher = patientPublisher(headStart?.observing(given.publisher) ?? given.publisher, system);
+  const parts = { ...given, streams, system, denials, headStart, publisher };
   const relayStream = createStreamRelay(parts, mark);
   const relayUnordered = createUnorderedRelay(parts, mark);
   const unloadDue = createUnloading({ streams, clock: system.clock, log, handoffMs });
