@@ -124,6 +124,7 @@ function delaysOf<Transaction>({
         ...(id !== undefined && { id }),
       };
       return on(async (delays) => {
+        await parts.checkRelease();
         await resources.topic(topic);
         return dated(await delays.schedule({ ...draft, target: fullTopicName(topic, config.projectId) }, recurrence));
       });

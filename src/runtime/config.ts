@@ -67,6 +67,9 @@ export const presets = {
   },
 } as const satisfies Record<string, Preset>;
 
+/** The database that Terraform creates by default. */
+export const terraformDatabase = 'pubsub-toolkit';
+
 const all = Object.keys(table) as SettingName[];
 const location = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX'] as const;
 const command = [...location, 'PROBE_TIMEOUT_MS'] as const;
@@ -177,6 +180,13 @@ export function configOf(program: Program, environment: Environment, overrides: 
       mayCreateTasks: Boolean(emulators.tasks) || (!emulators.pubsub && !emulators.firestore && (queues.length > 0 || !preset.hasTimers)),
       /** App Engine removes its own headers from outside requests, so there they prove that a task is calling. */
       isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
+      /** Whether its release is deployed elsewhere on Google Cloud, and nobody has chosen this program's database. */
+      mayMissRelease:
+        !preset.isDeployedRelease &&
+        !emulators.pubsub &&
+        !environment.GAE_SERVICE &&
+        !environment.FIRESTORE_DATABASE &&
+        !overrides.firestore,
       /** Where the keys of tasks' tokens are, if not at Google. */
       certsUrl: (preset.isDeployedRelease || isLocal) && emulators.tasks ? `http://${emulators.tasks}/oauth2/v3/certs` : undefined,
     },

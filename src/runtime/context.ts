@@ -51,6 +51,7 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     emulator: ports.emulator,
     forwarding: createForwarding(),
     store,
+    readTerraformStore: ports.readTerraformStore,
     ownWrites,
     redis,
     /** The dedup records. @throws INVALID_SETTINGS */

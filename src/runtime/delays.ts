@@ -17,6 +17,7 @@ import { oidcVerifier } from '../shared/google/oidc.ts';
 import type { Config } from './config.ts';
 import type { Context } from './context.ts';
 import { deadLettersOf } from './dead-letters.ts';
+import { checkReleaseDatabase } from './release-database.ts';
 import { type ReleaseListener, type ReleaseServer, releaseListener, serveReleases } from './release-server.ts';
 import { createTaskCalls, type TaskCallsParts, type UnreadTaskCall } from './task-calls.ts';
 
@@ -95,6 +96,7 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
     const server = config.isLocal ? await serve(false) : undefined;
     return { transactional, answer, server, client: createDelays(parts) };
   });
+  const checkRelease = lazy(() => checkReleaseDatabase(context));
   let isClosed = false;
   const release: ReleaseListener = releaseListener(async (call: UnreadTaskCall) => {
     if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
@@ -113,7 +115,12 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
       return { ...createDelays(parts), status: createDelayStatus(parts), repair: createRepair(parts) };
     },
     client: async () => (await open()).client,
-    transactional: async () => (await open()).transactional,
+    /** Call it before a message is delayed. @throws INVALID_SETTINGS if the release would not find the message */
+    checkRelease,
+    async transactional() {
+      await checkRelease();
+      return (await open()).transactional;
+    },
     /** On an emulator a subscriber releases the delayed messages of publishers that have ended. Subscribing does not wait for that. */
     standBy(): void {
       if (!config.isLocal || !config.emulators.tasks || !config.relays) return;

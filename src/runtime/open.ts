@@ -14,7 +14,7 @@ import type { RedisClient } from '../shared/redis/client.ts';
 import { openRedis } from '../shared/redis/open.ts';
 import { checkRedis } from '../shared/redis/records.ts';
 import { redisStore } from '../shared/redis/store.ts';
-import type { Config } from './config.ts';
+import { type Config, terraformDatabase } from './config.ts';
 import type { Ports } from './ports.ts';
 import { createRuntime } from './runtime.ts';
 
@@ -69,6 +69,12 @@ export function openRuntime(config: Config, given: Given) {
     return opened;
   };
 
+  const readTerraformStore: NonNullable<Ports<unknown>['readTerraformStore']> = async (work) => {
+    const db = (await loadFirestore(true))({ ...databaseOf(config), databaseId: terraformDatabase });
+    // Closing waits for a read that has timed out.
+    return work(firestoreStore(db, system.clock, prefix)).finally(() => void closeFirestore(db).catch(() => {}));
+  };
+
   const ownRedis = async () => {
     const address = { url: settings.REDIS_URL, caFile: settings.REDIS_CA_FILE, isCluster: settings.REDIS_CLUSTER === 'on' };
     const { client, connect } = await openRedis(address, log);
@@ -85,7 +91,10 @@ export function openRuntime(config: Config, given: Given) {
   const tasks = cloudTaskQueues({ projectId, emulatorHost: emulators.tasks, system, ...(account && { publishing: { url, account } }) });
   const broker = pubsubBroker({ projectId, client: pubsub, rest: restIn && restOf('pubsub', restIn), system: machine });
   const close = async () => void (await Promise.all([tasks.close(), broker.close(), ...closers.map((closeClient) => closeClient())]));
-  return Object.assign(createRuntime(config, { store, lightStore, redis, broker, tasks, system, log, meter, emulator, close }), { pubsub });
+  return Object.assign(
+    createRuntime(config, { store, lightStore, readTerraformStore, redis, broker, tasks, system, log, meter, emulator, close }),
+    { pubsub },
+  );
 }
 
 /** @throws INVALID_SETTINGS */

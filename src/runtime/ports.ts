@@ -9,6 +9,8 @@ export type Ports<Transaction> = {
   readonly store: () => Promise<Store<Transaction>>;
   /** The store's dedup records by a route that starts faster; `undefined` where there is none. */
   readonly lightStore?: () => Promise<KeyStore | undefined>;
+  /** Opens the store in Terraform's default database for one piece of work. */
+  readonly readTerraformStore?: <T>(work: (store: Pick<Store<unknown>, 'releases'>) => Promise<T>) => Promise<T>;
   readonly redis?: (() => Promise<RedisStore>) | undefined;
   readonly broker: Broker;
   readonly tasks: TaskQueues;

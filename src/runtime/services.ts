@@ -12,6 +12,7 @@ import { createPush } from '../shared/transports/push.ts';
 import { checkedFifoSubscription, checkedSubscription } from '../shared/transports/subscription.ts';
 import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consumer.ts';
 import { type DeadLetterContext, deadLettersOf } from './dead-letters.ts';
+import { recordReleaseDatabase } from './release-database.ts';
 import type { Runtime } from './runtime.ts';
 import { doubtAbout } from './settings.ts';
 
@@ -77,7 +78,7 @@ export async function delayService<Transaction>(runtime: Runtime<Transaction>): 
 export async function releaseService<Transaction>(runtime: Runtime<Transaction>) {
   const { delays, broker, tasks, system, log, isReady } = runtime;
   // Cloud Tasks is loaded by the warm-up, or by the first recurrence or hop.
-  const [{ lateness: store }] = await Promise.all([delays.services(), broker.load()]);
+  const [{ lateness: store }] = await Promise.all([delays.services(), broker.load(), recordReleaseDatabase(runtime)]);
   const lateness = createLateness({ store, system, log });
   const warmUp = () => Promise.all([tasks.warmUp(), broker.warmUp()]);
   return { ...(await delays.taskCalls({ onPublished: lateness.add })), warmUp, isReady, flush: lateness.close };

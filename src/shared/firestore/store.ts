@@ -34,6 +34,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
     delays: firestoreDelayLedger(db, clock, prefix),
     delayTransactions: firestoreDelayTransactions(db, clock, prefix),
+    releases: firestoreRecordStore(db, clock, `${prefix}ptk-releases`),
     deadLetters: firestoreDeadLetterStore(db, clock, prefix),
     payloads: firestorePayloadStore(db, clock, prefix),
     lateness: firestoreLatenessStore(db, prefix),

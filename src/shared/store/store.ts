@@ -4,6 +4,7 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import type { KeepDuplicates } from '../dedup/duplicates.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
 import type { DelayLedger } from '../delay/ledger.ts';
+import type { ReleaseRecord } from '../delay/release-record.ts';
 import type { LatenessStore } from '../delay/status.ts';
 import type { DelayTransactions } from '../delay/transactional.ts';
 import type { ConsumerRecord } from '../fifo/consumers.ts';
@@ -39,6 +40,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly relayLeases: RecordStore<RelayLease>;
   readonly delays: DelayLedger;
   readonly delayTransactions: DelayTransactions<Transaction>;
+  readonly releases: RecordStore<ReleaseRecord>;
   readonly deadLetters: DeadLetterStore;
   readonly payloads: PayloadStore;
   readonly lateness: LatenessStore;
