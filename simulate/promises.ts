@@ -47,8 +47,8 @@ function attemptsBy({ key, atMs }: Outcome['givenUp'][number], { runs, machines,
   return runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length + stops.length + outages.length + cutOff.length;
 }
 
-/** These hold one document for each stream or consumer. */
-const lasting = ['ptk-streams', 'ptk-cursors', 'ptk-consumers'];
+/** These hold one document for each stream, consumer or queue. */
+const lasting = ['ptk-streams', 'ptk-cursors', 'ptk-consumers', 'ptk-releases'];
 
 const keysOf = (all: readonly { readonly key: string }[]): ReadonlySet<string> => new Set(all.map(({ key }) => key));
 const billsOf = ({ effects, bills }: Outcome): readonly Bill[] => [...effects, ...bills];
