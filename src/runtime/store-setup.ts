@@ -1,13 +1,22 @@
-import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import { errorCodeOf, ToolkitError, textOf } from '../shared/core/errors.ts';
 import type { Log, System } from '../shared/core/ports.ts';
 import { within } from '../shared/core/time.ts';
+import { codeOf, grpcCode } from '../shared/google/grpc.ts';
 import type { SetupFault, Store } from '../shared/store/store.ts';
 import type { Config } from './config.ts';
 
 const describe = (faults: readonly SetupFault[]): string => faults.map(({ what, command }) => `${what}: \`${command}\``).join('; ');
 
+/** A project without a database, an account without access, and a database in Datastore mode. */
+const absentCodes: readonly unknown[] = [grpcCode.notFound, grpcCode.permissionDenied, grpcCode.failedPrecondition];
+
 /** Finds out what the database lacks, such as an index, before background work fails on it. */
-export function createStoreSetup(config: Config, store: () => Promise<Pick<Store<unknown>, 'checkSetup'>>, system: System, log: Log) {
+export function createStoreSetup(
+  config: Config,
+  store: () => Promise<Pick<Store<unknown>, 'checkSetup' | 'ready'>>,
+  system: System,
+  log: Log,
+) {
   let stopsRelay: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
     within(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'the database', work);
@@ -30,6 +39,17 @@ export function createStoreSetup(config: Config, store: () => Promise<Pick<Store
      * A slow check goes on in the background.
      */
     check: (): Promise<void> => inTime(report()).catch(() => {}),
+    /** Whether there is a database that this program may use. It costs one read. @throws if the database does not answer */
+    async exists(): Promise<boolean> {
+      try {
+        await inTime((await store()).ready());
+        return true;
+      } catch (error) {
+        if (errorCodeOf(error) !== 'INVALID_SETTINGS' && !absentCodes.includes(codeOf(error))) throw error;
+        log.debug({ reason: textOf(error) }, 'there is no database, so no relay and no sweep runs');
+        return false;
+      }
+    },
     /** Asks again only while something is known to be missing. @throws NOT_FOUND if no relay could publish an outbox entry */
     async requireRelay(): Promise<void> {
       if (stopsRelay.length > 0) await inTime(look());

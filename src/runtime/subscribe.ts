@@ -4,6 +4,7 @@ import type { Message } from '../shared/core/message.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import { asPublished, startRetries } from '../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
+import { fifoOptions } from '../shared/fifo/options.ts';
 import { longestRetentionSeconds } from '../shared/google/safe-resources.ts';
 import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
@@ -12,6 +13,7 @@ import type { Context } from './context.ts';
 import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
 import { refusingEarly, waitingUntilDue } from './early-messages.ts';
 import { checkKeyPlace } from './key-place.ts';
+import { withLazyStreams } from './lazy-streams.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import { expiryOf, guardingRetention } from './retention.ts';
 import { storeTimeOf, streamRulesOf } from './subscription-streams.ts';
@@ -57,8 +59,8 @@ export async function subscribe<Transaction>(
   const fifo = rules && { ...rules, isExpiring: (message: Message) => isExpiring(message, true) };
   const { clock } = context.system;
   const dueSink = refusingEarly(clock, (message, given) => sink(asPublished(message), given));
-  const layers = waitingUntilDue(clock, await createConsumer(context, { ...consumer, dedup, fifo }, dueSink, deadLetters));
-  await startBackground();
+  const layersOf = (config: ConsumerConfig) => createConsumer(context, config, dueSink, deadLetters);
+  const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo }, layersOf, startBackground));
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
@@ -80,6 +82,25 @@ export async function subscribe<Transaction>(
     offerRetry: (id) => retries?.offer(id),
     close: async () => void (await Promise.all([periodic?.stop(), retries?.stop(), pull.close()])),
   };
+}
+
+/** Opens the database and starts the background work; later, if the program may have no database. */
+async function openLayers<Transaction>(
+  context: Context<Transaction>,
+  consumer: ConsumerConfig,
+  layersOf: (consumer: ConsumerConfig) => Promise<Consumer>,
+  startBackground: () => Promise<void>,
+): Promise<Consumer> {
+  const { hasDatabase, tuning } = context.config;
+  const open = async () => {
+    const layers = await layersOf(consumer);
+    await startBackground();
+    return layers;
+  };
+  if (hasDatabase || consumer.mode === 'inbox') return open();
+  // Invalid options must fail the call, and not the first message.
+  readOptions(fifoOptions, consumer.fifo?.options, tuning);
+  return withLazyStreams(context, await layersOf({ ...consumer, fifo: undefined }), open);
 }
 
 const defaults = { leaseMs: dedupOptions.leaseMs.default, ttlSeconds: dedupOptions.ttlSeconds.default };

@@ -6,7 +6,7 @@ import type { Context } from './context.ts';
 const idleSweepMs = 1_800_000;
 
 /** The result of a sweep that did not query the store. */
-const noSweep: Sweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
+export const noSweep: Sweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 
 /**
  * Skips the periodic sweeps of a consumer while a listener reports that it has no parked message. The listener is closed at the first one, because
@@ -38,6 +38,7 @@ export function skippingIdleSweeps<Transaction>(
       if (isIdle && clock.monotonicMs() < nextSweepAtMs) return noSweep;
       nextSweepAtMs = clock.monotonicMs() + idleSweepMs;
       const found = await sweepAll(stream, places);
+      if (found === noSweep) return found;
       const { cursors } = await store();
       if (!isStopped) stopWatch ??= cursors.watchParked?.(consumer, onParked, closeWatch);
       return found;

@@ -1,14 +1,15 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { createClient } from 'redis';
-import { describe, expect, inject, onTestFinished, test } from 'vitest';
+import { describe, expect, inject, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
+import { openToolkit } from '../../src/connect/open.ts';
 import { firestoreClient } from '../../src/shared/firestore/client.ts';
 import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
-const { emulator, connectedAnew } = connections();
+const { emulator, connected, connectedAnew } = connections();
 
 describe('parts that are given', () => {
   test('are used, and clients are left open', async () => {
@@ -43,6 +44,38 @@ describe('parts that are given', () => {
     expect((await ptk.firestore.collection('ptk-dedup').get()).size).toBe(store === 'redis' ? 0 : 2);
     await ptk.close();
     redis.destroy();
+  });
+
+  test('with Redis alone and no Firestore, messages are handled once and nothing is logged', async () => {
+    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const log = { debug: vi.fn(), info() {}, warn: vi.fn(), error: vi.fn() };
+    const ptk = await openToolkit({ projectId: newProjectId(), redis, log }, { PUBSUB_EMULATOR_HOST: emulator().pubsub.address });
+    onTestFinished(() => ptk.close().then(() => redis.destroy()));
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
+    await expect.poll(() => log.debug.mock.calls.map(([, text]) => text)).toContain('there is no database, so no relay and no sweep runs');
+    await ptk.publish('orders', { key: 'a', text: 'once' });
+    await until(1);
+    await ptk.publish('orders', [
+      { key: 'a', text: 'once' },
+      { key: 'b', text: 'next' },
+    ]);
+    await until(2);
+    await ptk.close();
+    expect([got, log.warn.mock.calls, log.error.mock.calls]).toEqual([['once', 'next'], [], []]);
+  });
+
+  test('with Redis alone, a subscriber finishes what was left in a database that exists', async () => {
+    const publisher = await connectedAnew({ relay: false });
+    await createSubscription(publisher, 'orders');
+    await publisher.firestore.runTransaction((transaction) => publisher.publish('orders', { text: 'left', stream: 's' }, { transaction }));
+    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const ptk = await connected({ redis });
+    onTestFinished(() => ptk.close().then(() => redis.destroy()));
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('orders', handle);
+    await until(1);
+    expect(got).toEqual(['left']);
   });
 
   test('are checked: an option that does not exist, and Redis without a client', async () => {

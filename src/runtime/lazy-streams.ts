@@ -1,0 +1,39 @@
+import { neverThrowing, type VerdictHandler } from '../shared/core/delivery.ts';
+import { lazy } from '../shared/core/lazy.ts';
+import { attribute } from '../shared/core/message.ts';
+import type { FifoHandler } from '../shared/fifo/fifo.ts';
+import type { Consumer } from './consumer.ts';
+import type { Context } from './context.ts';
+import { noSweep } from './sweeps.ts';
+
+/** How long the answer holds that there is no database. One may be created, or granted, at any time. */
+const absentMs = 600_000;
+
+const streamAttributes = [attribute.stream, attribute.sequence, attribute.epoch];
+
+/**
+ * A consumer for a program that may have no database. The layers that need a database are opened by the first message of a stream, or by a sweep
+ * that finds a database: an earlier process may have left parked messages or outbox entries there.
+ */
+export function withLazyStreams(
+  { log, system: { clock }, storeSetup }: Pick<Context, 'log' | 'system' | 'storeSetup'>,
+  unordered: VerdictHandler,
+  openOrdered: () => Promise<Consumer>,
+): Consumer {
+  const ordered = lazy(openOrdered);
+  const inOrder = neverThrowing(log, async (message, context) => (await ordered())(message, context));
+  const handle: VerdictHandler = (message, context) =>
+    (streamAttributes.some((name) => name in message.attributes) ? inOrder : unordered)(message, context);
+
+  let absentUntilMs = Number.NEGATIVE_INFINITY;
+  const hasDatabase = async (): Promise<boolean> => {
+    if (await ordered.opened()) return true;
+    if (clock.monotonicMs() < absentUntilMs) return false;
+    const exists = await storeSetup.exists();
+    if (!exists) absentUntilMs = clock.monotonicMs() + absentMs;
+    return exists;
+  };
+  const sweep: FifoHandler['sweep'] = async (stream, places) =>
+    (stream !== undefined || (await hasDatabase()) ? (await ordered()).sweep?.(stream, places) : undefined) ?? noSweep;
+  return Object.assign(handle, { sweep });
+}
