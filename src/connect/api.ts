@@ -45,7 +45,7 @@ export type ConnectOptions = {
   readonly release?: ReleaseTarget | undefined;
   /** Makes topics, subscriptions and queues that are not there; an emulator's are always made. */
   readonly create?: boolean | undefined;
-  /** `false`: no background work. What transactions and dead publishers left is published by other processes, or by `flush` and `close`. */
+  /** `false`: no background work. What transactions and dead publishers left is published by other processes, or by `flush`. */
   readonly relay?: boolean | undefined;
   /** `compact`: messages of streams take half the writes, where you use a key in one stream only (`docs/in-order.md`). */
   readonly numbering?: 'outbox' | 'compact' | undefined;
