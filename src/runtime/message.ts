@@ -14,6 +14,7 @@ export type Outgoing = {
   readonly text?: string | undefined;
   readonly data?: string | ArrayBufferView | ArrayBufferLike | undefined;
   readonly attributes?: Readonly<Record<string, string>> | undefined;
+  /** Pub/Sub's ordering key. Its messages reach the topic in the order of the calls, unless they are delayed. */
   readonly orderingKey?: string | undefined;
   /** Delays delivery: by `delayMs` from now, or until `deliverAt` (a `Date`, an RFC 3339 string, or ms since 1970). */
   readonly delayMs?: number | undefined;

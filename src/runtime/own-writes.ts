@@ -74,7 +74,8 @@ export function createOwnWrites() {
           },
           setWithin(transaction, id, entry) {
             topics.add(entry.topic);
-            unordered.set(id, true);
+            if (entry.stream === '') unordered.set(id, true);
+            else recordNumbered(entry.stream, [entry]);
             return streams.setWithin(transaction, id, entry);
           },
         },

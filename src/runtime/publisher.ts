@@ -9,6 +9,7 @@ import { halvesOf, isHopeless } from '../shared/outbox/publishing.ts';
 import { createSequencer } from '../shared/outbox/sequencer.ts';
 import type { Context } from './context.ts';
 import type { Outgoing, Published } from './message.ts';
+import { createOrderingKeys } from './ordering-keys.ts';
 import { type Prepared, prepared, refuseSameId } from './prepare.ts';
 import { checkTopicName } from './resources.ts';
 import { type Route, stepsOf } from './steps.ts';
@@ -42,7 +43,8 @@ export function createPublishing<Transaction>(
     await startRelay();
     return { store, sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode }) };
   });
-  const writer = createTransactionWriter(context, outbox, delays);
+  const orderingKeys = createOrderingKeys(context);
+  const writer = createTransactionWriter(context, { startRelay: outbox, delays, orderingKeys });
   const inOrder = createCallOrder();
   const limited = createLimiter(clock, transactionsAtOnce, transactionMs);
 
@@ -76,9 +78,13 @@ export function createPublishing<Transaction>(
 
   /** Opens what a route needs. */
   const routes: Record<Route, (group: readonly Prepared[], calledAtMs: number) => Promise<Run<Published>>> = {
-    atOnce: async (group) => () => group.map(({ unnumbered }) => publishAtOnce(unnumbered)),
+    async atOnce(group) {
+      await orderingKeys.publishEarlier(group);
+      return () => group.map(({ unnumbered }) => publishAtOnce(unnumbered));
+    },
     async numbered(group) {
       const { sequencer } = await outbox();
+      await orderingKeys.publishEarlier(group);
       return () => group.map(({ draft }) => sequencer.publish(draft).then(({ epoch: _, ...published }) => published));
     },
     later: async (group, calledAtMs) => () => {
@@ -93,15 +99,14 @@ export function createPublishing<Transaction>(
     const messages = given.map((one) => prepared(context, topic, one, Boolean(transaction)));
     if (transaction) return writer.publish(transaction, topic, messages);
     refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
+    for (const one of messages) orderingKeys.check(one, false);
     const calledAtMs = clock.monotonicMs();
     const checked = resources.topic(topic);
     const outcomes = new Map<Prepared, Outcome | undefined>();
     // Before the first await too: each step takes its place behind those of earlier calls.
-    const steps = stepsOf(messages).map(async ({ route, group, queues }) => {
+    const steps = stepsOf(messages).map(async ({ route, group, ...place }) => {
       const ready = checked.then(() => routes[route](group, calledAtMs));
-      const settled = await inOrder(ready, { queues, isPipelined: route !== 'later' }).catch((reason: unknown) =>
-        group.map((): Outcome => ({ status: 'rejected', reason })),
-      );
+      const settled = await inOrder(ready, place).catch((reason: unknown) => group.map((): Outcome => ({ status: 'rejected', reason })));
       group.forEach((one, index) => void outcomes.set(one, settled[index]));
     });
     await Promise.all([checked, ...steps]);

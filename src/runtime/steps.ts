@@ -5,7 +5,12 @@ import type { Prepared } from './prepare.ts';
 export type Route = 'atOnce' | 'numbered' | 'later';
 
 /** Messages of one call that take one route together. `queues` names what they must not overtake: streams, ordering keys and delay ids. */
-export type PublishStep = { readonly route: Route; readonly group: readonly Prepared[]; readonly queues: readonly unknown[] };
+export type PublishStep = {
+  readonly route: Route;
+  readonly group: readonly Prepared[];
+  readonly queues: readonly unknown[];
+  readonly pipeline: string | undefined;
+};
 
 /** A delayed message takes up to four writes, and a commit holds 500 writes in older clients and 10 MiB (`docs/facts.md` B.8). */
 const transactionMessages = 100;
@@ -15,12 +20,12 @@ const transactionBytes = 4_000_000;
 export function stepsOf(messages: readonly Prepared[]): PublishStep[] {
   // Even phases hold the messages that are not delayed, odd ones the delayed messages of all streams.
   const phases: Prepared[][] = [[], []];
-  const phaseOfStream = new Map<string, number>();
+  const phaseOfQueue = new Map<string, number>();
   for (const one of messages) {
-    const { stream } = one.unnumbered;
-    const last = phaseOfStream.get(stream) ?? 0;
+    const queues = queuesOf(one);
+    const last = Math.max(0, ...queues.map((name) => phaseOfQueue.get(name) ?? 0));
     const phase = (last % 2 === 1) === (one.delay !== undefined) ? last : last + 1;
-    if (stream !== '') phaseOfStream.set(stream, phase);
+    for (const name of queues) phaseOfQueue.set(name, phase);
     phases[phase] ??= [];
     phases[phase].push(one);
   }
@@ -28,17 +33,35 @@ export function stepsOf(messages: readonly Prepared[]): PublishStep[] {
   return phases.flatMap((phase, index) => (index % 2 === 0 ? immediateSteps(phase) : delayedSteps(phase, call)));
 }
 
-function queueOf({ unnumbered }: Prepared): string | undefined {
-  if (unnumbered.stream !== '') return `stream ${unnumbered.stream}`;
-  return unnumbered.message.orderingKey === undefined ? undefined : `ordering key ${placeOf(unnumbered)}`;
-}
+const streamQueueOf = ({ unnumbered: { stream } }: Prepared): string[] => (stream === '' ? [] : [`stream ${stream}`]);
 
-const immediateSteps = (messages: readonly Prepared[]): PublishStep[] =>
-  [...Map.groupBy(messages, queueOf)].map(([queue, group]) => ({
-    route: group[0]?.unnumbered.stream ? 'numbered' : 'atOnce',
-    group,
-    queues: queue === undefined ? [] : [queue],
-  }));
+/** The first is the message's pipeline. An ordering key does not order delayed messages. */
+const queuesOf = (one: Prepared): string[] =>
+  one.delay || one.unnumbered.message.orderingKey === undefined
+    ? streamQueueOf(one)
+    : [...streamQueueOf(one), `ordering key ${placeOf(one.unnumbered)}`];
+
+/** A message joins the last step of its pipeline, unless a later step has its ordering key. */
+function immediateSteps(messages: readonly Prepared[]): PublishStep[] {
+  const steps: { pipeline: string | undefined; group: Prepared[]; queues: Set<string> }[] = [];
+  const lastOfPipeline = new Map<string | undefined, number>();
+  const lastOfQueue = new Map<string, number>();
+  for (const one of messages) {
+    const queues = queuesOf(one);
+    const [pipeline] = queues;
+    const last = lastOfPipeline.get(pipeline);
+    const index = last !== undefined && queues.every((name) => (lastOfQueue.get(name) ?? 0) <= last) ? last : steps.length;
+    const step = steps[index] ?? { pipeline, group: [], queues: new Set() };
+    steps[index] = step;
+    step.group.push(one);
+    lastOfPipeline.set(pipeline, index);
+    for (const name of queues) {
+      step.queues.add(name);
+      lastOfQueue.set(name, index);
+    }
+  }
+  return steps.map((step) => ({ ...step, route: step.group[0]?.unnumbered.stream ? 'numbered' : 'atOnce', queues: [...step.queues] }));
+}
 
 function delayedSteps(messages: readonly Prepared[], call: symbol): PublishStep[] {
   const steps: PublishStep[] = [];
@@ -46,8 +69,8 @@ function delayedSteps(messages: readonly Prepared[], call: symbol): PublishStep[
     const next = messages.slice(from, from + transactionMessages);
     const count = fitting(next, ({ unnumbered }) => unnumbered.message, transactionBytes);
     const group = next.slice(0, count);
-    const streams = group.filter(({ unnumbered }) => unnumbered.stream !== '').map(queueOf);
-    steps.push({ route: 'later', group, queues: [call, ...streams, ...group.map(({ delay }) => `id ${delay?.id}`)] });
+    const queues = [call, ...group.flatMap(queuesOf), ...group.map(({ delay }) => `id ${delay?.id}`)];
+    steps.push({ route: 'later', group, queues, pipeline: undefined });
     from += count;
   }
   return steps;

@@ -7,22 +7,24 @@ import { numbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
 import type { Published } from './message.ts';
+import type { OrderingKeys } from './ordering-keys.ts';
 import { type Prepared, refuseSameId } from './prepare.ts';
 import { fittedTo, keyedBy } from './send.ts';
 
 /** Sees the ledger entries that a transaction is about to replace, and may refuse by throwing. */
 type CheckEntries = (entries: readonly LookedUp[]) => void;
 
-/**
- * Writes prepared messages into a transaction.
- * @param startRelay starts the relay, which publishes the outbox entries after the commit
- * @param delays called at the first delayed message
- */
-export function createTransactionWriter<Transaction>(
-  context: Context<Transaction>,
-  startRelay: () => Promise<unknown>,
-  delays: () => Promise<DelaysWithin<Transaction>>,
-) {
+type WriterParts<Transaction> = {
+  /** Starts the relay, which publishes the outbox entries after the commit. */
+  readonly startRelay: () => Promise<unknown>;
+  /** Called at the first delayed message. */
+  readonly delays: () => Promise<DelaysWithin<Transaction>>;
+  readonly orderingKeys: OrderingKeys;
+};
+
+/** Writes prepared messages into a transaction. */
+export function createTransactionWriter<Transaction>(context: Context<Transaction>, parts: WriterParts<Transaction>) {
+  const { startRelay, delays, orderingKeys } = parts;
   const { resources, system } = context;
 
   /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
@@ -42,8 +44,12 @@ export function createTransactionWriter<Transaction>(
       const request = { id: delay.id, dueAtMs: instantOf(delay.when, found.nowMs, delay.name), target, key };
       return { unnumbered, found, request, kept: keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs) };
     });
-    const inOutbox = planned.filter(({ unnumbered, request, kept }) => !request || (unnumbered.stream !== '' && !kept));
-    await collection.add(inOutbox.map(({ unnumbered }) => unnumbered));
+    const inOutbox = planned.flatMap(({ unnumbered, request, kept }) =>
+      !request || (unnumbered.stream !== '' && !kept) ? unnumbered : [],
+    );
+    const ordered = await orderingKeys.entriesOf(inOutbox);
+    collection.addOrdered(ordered.values());
+    await collection.add(inOutbox.filter((one) => !ordered.has(one)));
     checkOwn?.(looked);
     const entries = await collection.write();
     const published: Published[] = [];
@@ -70,6 +76,7 @@ export function createTransactionWriter<Transaction>(
   };
 
   const write = async (transaction: Transaction, topic: string, group: readonly Prepared[], sender?: string): Promise<Published[]> => {
+    for (const one of group) orderingKeys.check(one, true);
     await resources.topic(topic);
     await startRelay();
     // A delayed message without a stream does not pass through the outbox.

@@ -6,8 +6,8 @@ export type Run<T> = () => readonly Promise<T>[];
 type Step = {
   /** The step starts after all earlier steps that name one of these, such as a stream. */
   readonly queues: readonly unknown[];
-  /** The step hands its messages to something that keeps their order, so the step need not wait for the end of another such step. */
-  readonly isPipelined: boolean;
+  /** Names what takes the step's messages and keeps their order, so the step need not wait for the end of another step of that pipeline. */
+  readonly pipeline: string | undefined;
 };
 
 type Waiting = Step & {
@@ -15,7 +15,7 @@ type Waiting = Step & {
   start?: () => Promise<unknown>;
   reject(error: unknown): void;
 };
-type Queue = { readonly waiting: Waiting[]; running: number; isPipelined: boolean };
+type Queue = { readonly waiting: Waiting[]; running: number; pipeline: Step['pipeline'] };
 
 /**
  * Runs steps in the order in which they were added, however long each takes to get ready. When a message fails and a retry may succeed, the steps that
@@ -29,7 +29,7 @@ export function createCallOrder() {
   const mayStart = (step: Waiting): boolean =>
     step.queues.every((name) => {
       const queue = queues.get(name);
-      return queue?.waiting[0] === step && (queue.running === 0 || (queue.isPipelined && step.isPipelined));
+      return queue?.waiting[0] === step && (queue.running === 0 || (step.pipeline !== undefined && queue.pipeline === step.pipeline));
     });
 
   const start = async (step: Waiting): Promise<void> => {
@@ -37,7 +37,7 @@ export function createCallOrder() {
     for (const queue of held) {
       queue.waiting.shift();
       queue.running += 1;
-      queue.isPipelined = step.isPipelined;
+      queue.pipeline = step.pipeline;
     }
     await step.start?.();
     for (const queue of held) queue.running -= 1;
@@ -70,12 +70,12 @@ export function createCallOrder() {
     advance([...failed].flatMap((step) => step.queues));
   };
 
-  return <T>(ready: Promise<Run<T>>, { queues: names, isPipelined }: Step): Promise<PromiseSettledResult<T>[]> => {
+  return <T>(ready: Promise<Run<T>>, { queues: names, pipeline }: Step): Promise<PromiseSettledResult<T>[]> => {
     if (names.length === 0) return ready.then((run) => Promise.allSettled(run()));
     const { promise, resolve, reject } = Promise.withResolvers<PromiseSettledResult<T>[]>();
-    const step: Waiting = { queues: [...new Set(names)], isPipelined, reject };
+    const step: Waiting = { queues: [...new Set(names)], pipeline, reject };
     for (const name of step.queues) {
-      const queue = queues.get(name) ?? { waiting: [], running: 0, isPipelined };
+      const queue = queues.get(name) ?? { waiting: [], running: 0, pipeline };
       queues.set(name, queue);
       queue.waiting.push(step);
     }

@@ -1,5 +1,5 @@
 import { ToolkitError } from '../core/errors.ts';
-import { attribute, type OutgoingMessage } from '../core/message.ts';
+import { attribute, hash, type OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Revised, Stored, Version } from '../core/ports.ts';
 import { refuseUnreadable, unreadable } from '../core/records.ts';
@@ -159,6 +159,21 @@ export const unorderedEntry = ({ plain: _, ...unnumbered }: Unnumbered, nowMs: n
   epoch: 0,
   seq: 0,
   nextAttemptAtMs: nowMs,
+});
+
+/** The stream in which the outbox keeps the messages of an ordering key (**wire**, protocol 3.10); `undefined` without an ordering key. */
+export const orderingStreamOf = ({ topic, message: { orderingKey } }: Pick<Unnumbered, 'topic' | 'message'>): string | undefined =>
+  orderingKey === undefined ? undefined : `ptk-ordering-key~${hash(`${topic} ${orderingKey}`)}`;
+
+/**
+ * The entry of a message with an ordering key and no stream. The store's clock orders it: a counter would make all transactions of the key contend.
+ * @param last the entry that this process made before, under any ordering key
+ */
+export const orderedEntry = (unnumbered: Unnumbered, last: Pick<Entry, 'epoch' | 'seq'>, nowMs: number): Entry => ({
+  ...unorderedEntry(unnumbered, Math.floor(nowMs)),
+  stream: orderingStreamOf(unnumbered) ?? '',
+  epoch: Math.max(last.epoch, Math.round(nowMs * 1_000)),
+  seq: last.seq + 1,
 });
 
 /** Whether the stream fixes the message's topic: its number goes out, and no delay brings it to another topic first. */

@@ -32,6 +32,15 @@ const claimWaitMs = 5_000;
  *   @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic refused a message for good
  */
 export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: AbortSignal) => Promise<void> {
+  return createFlushes(given, own).all;
+}
+
+/** The same for the entries of one stream. */
+export function createStreamFlush(given: RelayParts, own: OwnEntries): (stream: string, signal: AbortSignal) => Promise<void> {
+  return createFlushes(given, own).one;
+}
+
+function createFlushes(given: RelayParts, own: OwnEntries) {
   const system = inTimeOf(given.streams, given.system);
   const { clock } = system;
   const { storeTimeoutMs, stubTtlSeconds, relayLeaseMs } = readOptions(outboxOptions, given.options);
@@ -90,7 +99,13 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: 
     }
   };
 
-  return async (signal) => {
+  const one = async (stream: string, signal: AbortSignal): Promise<void> => {
+    const failures = createFailures();
+    await flushStream(stream, signal, failures);
+    failures.throwFirst();
+  };
+
+  const all = async (signal: AbortSignal): Promise<void> => {
     const failures = createFailures();
     const mayContinue = () => !signal.aborted;
     const flush = async (stream: string) => {
@@ -103,6 +118,7 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: 
     await atOnce(streamsAtOnce, streams.dueStreams(clock.nowMs() + horizonMs), flush, mayContinue);
     failures.throwFirst();
   };
+  return { one, all };
 }
 
 const isAfter = (entry: Entry, last: Pick<Entry, 'epoch' | 'seq'>): boolean =>
@@ -117,7 +133,9 @@ function createFailures() {
     /** @returns whether the turn's stream can go on */
     add({ failed, dead, error }: RelayTurn): boolean {
       const reason = error instanceof Error ? error.message : 'see the log';
-      if (failed > 0) first ??= new ToolkitError('SERVICE_UNAVAILABLE', `a message stays in the outbox, for a relay: ${reason}`, error);
+      // An error that asks for a retry comes first: after REFUSED the caller may assume that the rest was published.
+      if (failed > 0 && first?.code !== 'SERVICE_UNAVAILABLE')
+        first = new ToolkitError('SERVICE_UNAVAILABLE', `a message stays in the outbox, for a relay: ${reason}`, error);
       else if (dead > 0) first ??= new ToolkitError('REFUSED', `a message of the outbox can never be published: ${reason}`, error);
       return failed === 0;
     },

@@ -16,7 +16,7 @@ import {
   type Unnumbered,
   unorderedEntry,
 } from './decide.ts';
-import { entryIdOf, type StreamStore, unorderedIdOf } from './store.ts';
+import { entryIdOf, orderedIdOf, type StreamStore, unorderedIdOf } from './store.ts';
 
 export type SequencedDraft = Draft & { readonly stream: string; readonly topic: string };
 /** With a stream: published after what was added to that stream before, and before what is added later. */
@@ -191,7 +191,8 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
   const writes = counterWritesOf(transaction);
   const byStream = new Map<string, Collected>();
   const entries = new Map<string, Entry>();
-  const unordered = new Map<string, Entry>();
+  /** By id, the entries that no counter numbers. */
+  const uncounted = new Map<string, Entry>();
   const looks: Promise<void>[] = [];
 
   const look = async (stream: string, group: readonly Unnumbered[]) => {
@@ -222,10 +223,15 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
       const looking: Promise<void>[] = [];
       for (const [stream, ones] of Map.groupBy(group, ({ stream }) => stream)) {
         if (stream !== '') looking.push(look(stream, ones));
-        else for (const one of ones) unordered.set(unorderedIdOf(one, sender), unorderedEntry(one, clock.nowMs()));
+        else for (const one of ones) uncounted.set(unorderedIdOf(one, sender), unorderedEntry(one, clock.nowMs()));
       }
       looks.push(...looking);
       await Promise.all(looking);
+    },
+
+    /** Adds the entries of ordering keys. */
+    addOrdered(ordered: Iterable<Entry>): void {
+      for (const entry of ordered) uncounted.set(orderedIdOf(entry), entry);
     },
 
     async write(): Promise<ReadonlyMap<string, Entry>> {
@@ -248,7 +254,7 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
       // All writes start in the tick of the checks, so a commit cannot split a call that was not awaited. All end before the caller can roll back.
       const results = await Promise.allSettled([
         ...changed.map(([stream, collected]) => append(stream, collected)),
-        ...[...unordered].map(async ([id, entry]) => streams.setWithin(transaction, id, entry)),
+        ...[...uncounted].map(async ([id, entry]) => streams.setWithin(transaction, id, entry)),
       ]);
       for (const result of results) if (result.status === 'rejected') throw result.reason;
       return entries;

@@ -10,6 +10,8 @@ export const entryIdOf = ({ stream, key }: Pick<Entry, 'stream' | 'key'>): strin
 /** Of a delayed message, whose key does not keep its number: the number goes back to the stream where the message is cancelled or replaced. */
 export const delayedIdOf = (entry: Pick<Entry, 'stream' | 'key' | 'epoch' | 'seq'>): string =>
   `${entryIdOf(entry)}~${entry.epoch}~${entry.seq}`;
+/** Of a message that only its ordering key orders: a key that is added again is published again. */
+export const orderedIdOf = delayedIdOf;
 /** The document id of an entry without a stream; of two senders each has its own entry under a key. */
 export const unorderedIdOf = ({ topic, key }: Pick<Entry, 'topic' | 'key'>, sender: string): string =>
   `~${hash(`${topic} ${sender}`)}~${hash(key)}`;
@@ -52,7 +54,10 @@ export interface StreamStore<Transaction = unknown> {
    * several streams may overlap, as may those of `lookWithin` and `setWithin`.
    */
   appendWithin(transaction: Transaction, stream: string, numbering: Numbering): void;
-  /** Writes an entry without a stream in the transaction, replacing any of the same id; due from the commit on. It may return a promise too. */
+  /**
+   * Writes an entry without a stream in the transaction, replacing any of the same id; due from the commit on. It may return a promise too.
+   * A store with `readClock` is also given entries of a stream that has no counter, which `pending` and `dueStreams` find like any other.
+   */
   setWithin(transaction: Transaction, id: string, entry: Entry): void;
   /** Writes marks without a condition but their own. The body goes unless it is to be kept, and the number stays for `keepMs`. */
   markPublished(marks: readonly Mark[], keepMs: number): Promise<void>;

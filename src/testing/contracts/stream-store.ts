@@ -222,6 +222,20 @@ export function streamStoreContract<Transaction>(
     assertStored(first(due).entry.message, message);
   });
 
+  test('a store with readClock finds the entries of a stream without a counter, in order', async () => {
+    const { streams, transact } = await open();
+    if (!streams.readClock) return;
+    const epoch = Math.round((await streams.readClock()) * 1_000);
+    await transact(async (transaction) => {
+      await streams.setWithin(transaction, 'first', { ...unorderedOf('b'), stream: 's', epoch: epoch + 1, seq: 1 });
+      await streams.setWithin(transaction, 'second', { ...unorderedOf('a'), stream: 's', epoch, seq: 2 });
+    });
+    assert.deepEqual(keysOf(await streams.pending('s', 10)), ['a', 'b']);
+    const due: string[] = [];
+    for await (const stream of streams.dueStreams(endOfTimeMs)) due.push(stream);
+    assert.deepEqual(due, ['s']);
+  });
+
   test('a filter for entries without a stream, where the store takes one, does not count what it refuses', async () => {
     const { streams } = await unordered(['a', 'b', 'c']);
     let isAsked = false;
