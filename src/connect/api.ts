@@ -99,7 +99,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
    * With a `transaction` they are published exactly if it commits. Each message then needs a key. A transaction takes any number of calls, before or
    * after its own reads and writes; sequence numbers follow the order of the calls.
    *
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE; NOT_FOUND for a topic or queue that is not there; SERVICE_UNAVAILABLE, STORE_UNAVAILABLE
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, KEY_CONFLICT; REFUSED for a message that breaks the topic's schema; NOT_FOUND for a topic or queue that is not there; SERVICE_UNAVAILABLE, STORE_UNAVAILABLE
    */
   publish(topic: string, message: Outgoing, how?: PublishWithin<Transaction>): Promise<Published>;
   publish(topic: string, messages: readonly Outgoing[], how?: PublishWithin<Transaction>): Promise<Published[]>;

@@ -1,4 +1,5 @@
 import { timed } from '../shared/core/time.ts';
+import { becameDeadLetter } from '../shared/delay/decide.ts';
 import { fifoOptions, type Gaps } from '../shared/fifo/options.ts';
 import type { Store } from '../shared/store/store.ts';
 import type { Context } from './context.ts';
@@ -12,6 +13,8 @@ export function gapsOf<Transaction>({ system }: Pick<Context, 'system'>, store: 
     const queries = timed(store.inspect.begin(), system.clock, fifoOptions.storeTimeoutMs.default);
     const delays = await queries.delaysOfKey(key, delaysPerKey);
     const found = delays.find(({ seqRef }) => seqRef?.stream === stream && seqRef.epoch === epoch && seqRef.sequence === seq);
+    // It will never come either, and a topic with a schema has refused its tombstone too.
+    if (found && becameDeadLetter(found)) return { ...found, state: 'cancelled' };
     if (found || (delays.length < delaysPerKey && !queries.summary().lacksIndex)) return found;
     // The record may exist, and still be pending.
     return { state: 'pending', dueAtMs, writtenAtMs: 0 };

@@ -1,5 +1,6 @@
 import { ToolkitError } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
+import { keyHashOf } from '../shared/core/message.ts';
 import { within } from '../shared/core/time.ts';
 import type { DelaysWithin, LookedUp } from '../shared/delay/transactional.ts';
 import { createBatches } from '../shared/outbox/batches.ts';
@@ -12,6 +13,7 @@ import type { Outgoing, Published } from './message.ts';
 import { createOrderingKeys } from './ordering-keys.ts';
 import { type Prepared, prepared, refuseSameId } from './prepare.ts';
 import { checkTopicName } from './resources.ts';
+import { createSchemaCheck } from './schemas.ts';
 import { type Route, stepsOf } from './steps.ts';
 import { createTransactionWriter } from './transaction-writer.ts';
 
@@ -44,7 +46,8 @@ export function createPublishing<Transaction>(
     return { store, sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode }) };
   });
   const orderingKeys = createOrderingKeys(context);
-  const writer = createTransactionWriter(context, { startRelay: outbox, delays, orderingKeys });
+  const checkSchema = createSchemaCheck(context);
+  const writer = createTransactionWriter(context, { startRelay: outbox, delays, orderingKeys, checkSchema });
   const inOrder = createCallOrder();
   const limited = createLimiter(clock, transactionsAtOnce, transactionMs);
 
@@ -76,6 +79,18 @@ export function createPublishing<Transaction>(
     }
   };
 
+  /** A message without a stream holds nothing up, and the schema may change before it is due. So it is accepted, with a warning. */
+  const refusalsOfDelayed = async (group: readonly Prepared[]) => {
+    const refusals = [...(await checkSchema(group.map(({ unnumbered }) => unnumbered)))];
+    for (const [{ topic, key, stream }] of refusals)
+      if (stream === '')
+        log.warn(
+          { topic, keyHash: keyHashOf(key) },
+          'a delayed message does not fit the schema of its topic; unless that changes, it becomes a dead letter when it is due',
+        );
+    return new Map(refusals.filter(([{ stream }]) => stream !== ''));
+  };
+
   /** Opens what a route needs. */
   const routes: Record<Route, (group: readonly Prepared[], calledAtMs: number) => Promise<Run<Published>>> = {
     async atOnce(group) {
@@ -87,9 +102,16 @@ export function createPublishing<Transaction>(
       await orderingKeys.publishEarlier(group);
       return () => group.map(({ draft }) => sequencer.publish(draft).then(({ epoch: _, ...published }) => published));
     },
-    later: async (group, calledAtMs) => () => {
-      const outcomes = publishLater(group, calledAtMs);
-      return group.map(async (_, index) => publishedOf((await outcomes)[index]));
+    async later(group, calledAtMs) {
+      const refusals = await refusalsOfDelayed(group);
+      const rest = group.filter(({ unnumbered }) => !refusals.has(unnumbered));
+      return () => {
+        const outcomes = rest.length === 0 ? [] : publishLater(rest, calledAtMs);
+        return group.map(async (one) => {
+          if (refusals.has(one.unnumbered)) throw refusals.get(one.unnumbered);
+          return publishedOf((await outcomes)[rest.indexOf(one)]);
+        });
+      };
     },
   };
 

@@ -1,6 +1,7 @@
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { grantCommand, textWithGrant } from '../shared/core/grants.ts';
 import { fullTopicName } from '../shared/core/message.ts';
+import { schemaSettingsOf } from '../shared/google/broker.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
 import { attemptLimitOf, safeQueue, safeSubscription } from '../shared/google/safe-resources.ts';
 import { factsOf, type SubscriptionFacts } from '../shared/transports/subscription.ts';
@@ -52,6 +53,7 @@ export function createResources(
   const createdSubscriptions = new Set<string>();
   let hasWarnedOfViewer = false;
   const topics = new Map<string, Promise<void>>();
+  const topicsWithSchema = new Set<string>();
 
   /** What the service answers; `missing`; or `denied` if this account may not ask. @throws SERVICE_UNAVAILABLE */
   const read = async <T>(name: string, ask: () => Promise<T>): Promise<T | 'missing' | 'denied'> => {
@@ -79,7 +81,9 @@ export function createResources(
     checkTopicName(given);
     const name = fullTopicName(given, projectId);
     const check = async () => {
-      if ((await read(`topic ${given}`, () => broker.getTopic(name))) !== 'missing') return;
+      const found = await read(`topic ${given}`, () => broker.getTopic(name));
+      if (schemaSettingsOf(found)) topicsWithSchema.add(name);
+      if (found !== 'missing') return;
       if (!mayCreate) throw missing(`topic ${given}`, `pubsub topics create ${shortName(name)}`);
       await created(`topic ${given}`, broker.createTopic(name));
     };
@@ -91,6 +95,9 @@ export function createResources(
 
   return {
     topic,
+
+    /** Whether a topic had a schema when it was looked up. */
+    hasSchema: (fullName: string): boolean => topicsWithSchema.has(fullName),
 
     /** Whether this runtime found the subscription missing, and created it. */
     hasCreated: (subscription: string): boolean => createdSubscriptions.has(subscription),

@@ -9,6 +9,7 @@ import type { Context } from './context.ts';
 import type { Published } from './message.ts';
 import type { OrderingKeys } from './ordering-keys.ts';
 import { type Prepared, refuseSameId } from './prepare.ts';
+import type { SchemaCheck } from './schemas.ts';
 import { fittedTo, keyedBy } from './send.ts';
 
 /** Sees the ledger entries that a transaction is about to replace, and may refuse by throwing. */
@@ -20,11 +21,12 @@ type WriterParts<Transaction> = {
   /** Called at the first delayed message. */
   readonly delays: () => Promise<DelaysWithin<Transaction>>;
   readonly orderingKeys: OrderingKeys;
+  readonly checkSchema: SchemaCheck;
 };
 
 /** Writes prepared messages into a transaction. */
 export function createTransactionWriter<Transaction>(context: Context<Transaction>, parts: WriterParts<Transaction>) {
-  const { startRelay, delays, orderingKeys } = parts;
+  const { startRelay, delays, orderingKeys, checkSchema } = parts;
   const { resources, system } = context;
 
   /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
@@ -78,6 +80,8 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
   const write = async (transaction: Transaction, topic: string, group: readonly Prepared[], sender?: string): Promise<Published[]> => {
     for (const one of group) orderingKeys.check(one, true);
     await resources.topic(topic);
+    const [refusal] = (await checkSchema(group.map(({ unnumbered }) => unnumbered))).values();
+    if (refusal) throw refusal;
     await startRelay();
     // A delayed message without a stream does not pass through the outbox.
     if (group.some(({ unnumbered, delay }) => unnumbered.stream !== '' || !delay)) await context.storeSetup.requireRelay();

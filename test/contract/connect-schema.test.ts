@@ -1,27 +1,105 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import type { ConnectOptions } from '../../src/connect/api.ts';
+import type { Outgoing } from '../../src/runtime/message.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { hangMs } from '../support/until.ts';
 
 const { connectedAnew } = connections();
 
-/** A topic that takes only numbers, and a subscriber whose sweeps close no gap within the test. */
-async function withSchema() {
-  const ptk = await connectedAnew();
-  await ptk.pubsub.createSchema('reading', 'AVRO', JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'value', type: 'int' }] }));
+const definitionOf = (...more: object[]) =>
+  JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'value', type: 'int' }, ...more] });
+const refused = { code: 'REFUSED' };
+const reading = (value: unknown, more?: Outgoing): Outgoing => ({ key: `k${value}`, stream: 's', json: { value }, ...more });
+
+/** A topic that takes only numbers, and a subscriber whose sweeps by default close no gap within the test. */
+async function withSchema(options?: ConnectOptions, fifo: object = { gapTimeoutMs: 3_600_000 }, pull = {}) {
+  const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
+  const ptk = await connectedAnew({ log, ...options });
+  await ptk.pubsub.createSchema('reading', 'AVRO', definitionOf());
   const schema = `projects/${ptk.projectId}/schemas/reading`;
   await ptk.pubsub.createTopic({ name: 'readings', schemaSettings: { schema, encoding: 'JSON' } });
   const { got, handle, until } = recorder();
-  await ptk.subscribe('readings', handle, { fifo: { gapTimeoutMs: 3_600_000 } });
-  const publish = (value: unknown) => ptk.publish('readings', { key: `k${value}`, stream: 's', json: { value } });
-  return { publish, until, values: () => got.map((text) => JSON.parse(text).value) };
+  await ptk.subscribe('readings', handle, { fifo, pull });
+  return {
+    ...{ ptk, schema, until },
+    publish: (value: unknown, more?: Outgoing) => ptk.publish('readings', reading(value, more)),
+    commit: (...messages: Outgoing[]) => ptk.firestore.runTransaction((transaction) => ptk.publish('readings', messages, { transaction })),
+    values: () => got.map((text) => JSON.parse(text).value),
+    warnings: (pattern: RegExp) => log.warn.mock.calls.filter(([, text]) => pattern.test(text)),
+  };
 }
 
-test('a message of a stream that breaks the schema fails its publish and holds nothing up, also as the first of its stream', async () => {
-  const { publish, until, values } = await withSchema();
-  await expect(publish('zero')).rejects.toMatchObject({ code: 'REFUSED' });
-  await publish(1);
+test.each(['outbox', 'compact'] as const)(
+  'a message of a stream that breaks the schema fails its publish and holds nothing up, also as the first of its stream: %s',
+  async (numbering) => {
+    const { publish, until, values } = await withSchema({ numbering });
+    await expect(publish('zero')).rejects.toMatchObject(refused);
+    await publish(1);
+    await until(1);
+    for (const value of ['two', 'three']) await expect(publish(value)).rejects.toMatchObject(refused);
+    await publish(4);
+    await until(2);
+    expect(values()).toEqual([1, 4]);
+  },
+);
+
+test.each([{ stream: undefined }, {}, { delayMs: 1 }])('in a transaction it fails its publish, and uses up no key: %j', async (more) => {
+  const { commit, until, values } = await withSchema();
+  await expect(commit(reading(1, more), reading('two', more))).rejects.toMatchObject(refused);
+  await commit(reading('two', { ...more, json: { value: 2 } }));
   await until(1);
-  for (const value of ['two', 'three']) await expect(publish(value)).rejects.toMatchObject({ code: 'REFUSED' });
-  await publish(4);
+  expect(values()).toEqual([2]);
+});
+
+test('a delayed message of a stream fails its publish before it has a sequence number; the rest of its list is published', async () => {
+  const { ptk, until, values } = await withSchema();
+  const list = [reading(1, { delayMs: 1 }), reading('two', { delayMs: 1 }), reading(3)];
+  await expect(ptk.publish('readings', list)).rejects.toMatchObject(refused);
   await until(2);
-  expect(values()).toEqual([1, 4]);
+  expect(values()).toEqual([1, 3]);
+});
+
+test('a delayed message without a stream is warned about, and is a dead letter when it is due', async () => {
+  const { ptk, publish, warnings } = await withSchema();
+  await publish('one', { stream: undefined, delayMs: 1 });
+  expect(warnings(/does not fit the schema/)).toHaveLength(1);
+  await expect.poll(() => ptk.deadLetters.count(), { timeout: hangMs }).toBe(1);
+});
+
+test('a message may fit any revision that the topic allows, also one that is newer than the last look-up', async () => {
+  const { ptk, schema: name, commit, until } = await withSchema();
+  await commit(reading(1));
+  const definition = definitionOf({ name: 'unit', type: 'string', default: '' });
+  await (await ptk.pubsub.getSchemaClient()).commitSchema({ name, schema: { name, type: 'AVRO', definition } });
+  await commit(reading(2, { json: { value: 2, unit: 'm' } }));
+  await commit(reading(3));
+  await until(3);
+});
+
+test('a schema that was taken off its topic refuses nothing', async () => {
+  const { ptk, commit, until } = await withSchema();
+  await commit(reading(1));
+  await ptk.pubsub.topic('readings').setMetadata({ schemaSettings: null });
+  await commit(reading('two'));
+  await until(2);
+});
+
+test('without the permission it warns once, and a delayed message that is refused when due does not stop its stream', async () => {
+  const quick = { holdMs: 1, gapTimeoutMs: 1_000, sweepAfterMs: 1_000 };
+  const { ptk, publish, until, values, warnings } = await withSchema({}, quick, { sweepEveryMs: 1_000 });
+  vi.spyOn(await ptk.pubsub.getSchemaClient(), 'validateMessage').mockRejectedValue(Object.assign(new Error('denied'), { code: 7 }));
+  await publish(1, { delayMs: 1 });
+  await publish('two', { delayMs: 1 });
+  await publish(3);
+  await until(2);
+  expect(values()).toEqual([1, 3]);
+  expect(warnings(/roles\/pubsub.viewer/)).toHaveLength(1);
+});
+
+test('a topic without a schema costs no call', async () => {
+  const ptk = await connectedAnew();
+  await ptk.publish('orders', { text: 'creates the topic' });
+  const spies = [vi.spyOn(ptk.pubsub, 'getSchemaClient'), vi.spyOn(ptk.pubsub, 'topic')];
+  await ptk.firestore.runTransaction((transaction) => ptk.publish('orders', reading(1), { transaction }));
+  for (const spy of spies) expect(spy).not.toHaveBeenCalled();
 });

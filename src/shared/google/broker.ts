@@ -16,11 +16,32 @@ export type NewPull = {
   readonly extraStream?: () => PulledSubscription;
 };
 
+export type SchemaSettings = {
+  readonly schema: string;
+  readonly encoding: string;
+  readonly firstRevisionId?: string;
+  readonly lastRevisionId?: string;
+};
+export type SchemaRevision = { readonly revisionId: string; readonly type: 'AVRO' | 'PROTOCOL_BUFFER'; readonly definition: string };
+
+/** From the response of `getTopic`; `undefined` for a topic without a schema. */
+export function schemaSettingsOf(response: unknown): SchemaSettings | undefined {
+  const settings: SchemaSettings | null | undefined = Object(response)[0]?.schemaSettings;
+  return settings?.schema ? settings : undefined;
+}
+
 /** Topics and subscriptions. Apart from `publisher`, calls fail with the gRPC status of the service. */
 export interface Broker {
   readonly publisher: Publisher;
   getTopic(name: string): Promise<unknown>;
   createTopic(name: string): Promise<unknown>;
+  /** Without it no message is checked against a schema before it is published. */
+  readonly schemas?: {
+    /** Newest first. */
+    revisions(schema: string): Promise<readonly SchemaRevision[]>;
+    /** Fails with INVALID_ARGUMENT for data that do not fit. */
+    validate(revision: SchemaRevision, encoding: string, data: Uint8Array): Promise<unknown>;
+  };
   subscription(name: string): ReadSubscription;
   createSubscription(topic: string, name: string, settings: SubscriptionSettings): Promise<unknown>;
   pull(name: string): Promise<NewPull>;
@@ -62,6 +83,16 @@ export function pubsubBroker({ projectId, client, rest, system }: PubsubBrokerPa
     publisher: rest ? restPublisher(rest, projectId, byClient) : byClient,
     getTopic: async (name) => (await client()).topic(name).getMetadata(),
     createTopic: async (name) => (await client()).createTopic(name),
+    schemas: {
+      async revisions(name) {
+        const [revisions] = await (await (await client()).getSchemaClient()).listSchemaRevisions({ name, view: 'FULL' });
+        return revisions as SchemaRevision[];
+      },
+      async validate({ type, definition }, encoding, message) {
+        const request = { parent: `projects/${projectId}`, schema: { type, definition }, encoding: encoding as 'JSON' | 'BINARY', message };
+        return (await (await client()).getSchemaClient()).validateMessage(request);
+      },
+    },
     subscription: (name) =>
       // A URL would change % and + in a name.
       rest && !/[%+]/.test(name)

@@ -286,3 +286,12 @@ export function keyConflictOf(first: Pick<Entry, 'fingerprint'> | undefined, mes
   const used = `key ${JSON.stringify(key.slice(0, 100))} is already used for other data in stream ${JSON.stringify(stream.slice(0, 100))}`;
   return new ToolkitError('KEY_CONFLICT', `${used}; this message was not published. Give it a key of its own, or retry with the same data`);
 }
+
+/** The revisions of a schema that a topic accepts, of a list with the newest first. A bound that was deleted excludes none, so that no sound message is refused. */
+export function allowedRevisions<Revision extends { readonly revisionId: string }>(
+  revisions: readonly Revision[],
+  { firstRevisionId, lastRevisionId }: { readonly firstRevisionId?: string; readonly lastRevisionId?: string },
+): Revision[] {
+  const indexOf = (id: string | undefined) => revisions.findIndex(({ revisionId }) => revisionId === id);
+  return revisions.slice(Math.max(indexOf(lastRevisionId), 0), indexOf(firstRevisionId) + 1 || undefined);
+}

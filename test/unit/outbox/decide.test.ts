@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decideRelay, type Entry, planNumbers, planRelay, relayBackoffMs } from '../../../src/shared/outbox/decide.ts';
+import { allowedRevisions, decideRelay, type Entry, planNumbers, planRelay, relayBackoffMs } from '../../../src/shared/outbox/decide.ts';
 import { tombstoneOfEntry } from '../../../src/shared/outbox/publishing.ts';
 
 const nowMs = 1_767_225_600_000;
@@ -163,4 +163,15 @@ test.each([
   [2_000, 300_000],
 ])('after attempt %d the relay waits %d ms', (attempts, delayMs) => {
   expect(relayBackoffMs(attempts)).toBe(delayMs);
+});
+
+test.each([
+  [{}, 'dcba'],
+  [{ firstRevisionId: '', lastRevisionId: 'c' }, 'cba'],
+  [{ firstRevisionId: 'b', lastRevisionId: 'c' }, 'cb'],
+  [{ firstRevisionId: 'd' }, 'd'],
+  [{ firstRevisionId: 'deleted', lastRevisionId: 'deleted' }, 'dcba'],
+])('a topic with %j allows the revisions %s', (range, ids) => {
+  const revisions = [...'dcba'].map((revisionId) => ({ revisionId }));
+  expect(allowedRevisions(revisions, range).map(({ revisionId }) => revisionId)).toEqual([...ids]);
 });
