@@ -1,5 +1,6 @@
 import { queueName, topicName } from '../runtime/settings.ts';
 import { invalid } from '../shared/core/errors.ts';
+import { typeNameOf } from '../shared/core/message-limits.ts';
 import { checkedOptions, checkValue, type Hints, is, type Shape, shapeOf } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
@@ -82,7 +83,10 @@ export function checkedConnect(given: ConnectOptions | undefined, call = 'connec
 export function checkedSubscribe(subscription: string, given: SubscribeOptions | undefined): SubscribeOptions {
   checkValue('subscribe', 'the subscription', subscription, name);
   const options = checkedOptions('subscribe', given, subscribeShape, { ...ofConnect, flowControl: 'Use concurrency' });
-  const { concurrency, pull } = options;
+  const { concurrency, pull, fifo } = options;
+  const lane = is.object({ divert: is.object({ publisher: is.any, topic }) });
+  if (typeof fifo?.onPoison === 'object')
+    checkedOptions('subscribe', { fifo: { onPoison: fifo.onPoison } }, { fifo: is.object({ onPoison: lane }) });
   if (concurrency !== undefined && (pull?.concurrency ?? concurrency) !== concurrency)
     throw invalid(`subscribe: concurrency is ${concurrency} and pull.concurrency is ${pull?.concurrency}; set only one of them`);
   return options;
@@ -102,6 +106,32 @@ export function ignoredVariables(environment: Environment, { concurrency, ...opt
   return ignored;
 }
 
+const isPlain = (value: unknown): value is object =>
+  typeNameOf(value) === 'Object' && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null;
+
+/** Says that options stand behind the last argument of a call. Other values may: `map` adds an index, and an event its name. */
+export function surplusIn(call: string, given: readonly unknown[], count: number): string | undefined {
+  const index = given.findIndex((value, at) => at >= count && isPlain(value) && Object.keys(value).length > 0);
+  if (index === -1) return undefined;
+  const takes = ['no arguments', 'one argument'][count] ?? `${count} arguments`;
+  return `${call} has no option ${Object.keys(Object(given[index]))[0]?.slice(0, 60)} in argument ${index + 1}; it takes ${takes}`;
+}
+
+/** The calls, each of which refuses options behind its last argument. @param counts how many arguments each takes */
+export function refusingSurplus<Calls extends object>(prefix: string, calls: Calls, counts: Readonly<Record<keyof Calls, number>>): Calls {
+  const refusing = Object.entries<number>(counts).map(([name, count]) => {
+    const call = (...given: unknown[]) => {
+      const surplus = surplusIn(`${prefix}${name}`, given, count);
+      if (surplus === undefined) return Reflect.apply(Reflect.get(calls, name) as () => unknown, calls, given);
+      // A list returns an iterable, and no promise that could reject.
+      if (name === 'list') throw invalid(surplus);
+      return Promise.reject(invalid(surplus));
+    };
+    return [name, call];
+  });
+  return Object.fromEntries(refusing);
+}
+
 /** The transaction in the third argument of `publish`. */
 export function transactionIn<Transaction>(how: { readonly transaction?: Transaction | undefined } | undefined): Transaction | undefined {
   if (typeof how === 'object' && how !== null) {
@@ -110,7 +140,11 @@ export function transactionIn<Transaction>(how: { readonly transaction?: Transac
     if (!('transaction' in how) && ['get', 'set', 'query'].some((method) => typeof Reflect.get(how, method) === 'function'))
       throw invalid('publish was given a transaction as its options; write publish(topic, message, { transaction })');
   }
-  const transaction = is.rule("the database's transaction object", (value) => typeof value === 'object' || value === false);
+  const isClientOrPromise = (value: object) => 'listCollections' in value || value instanceof Promise;
+  const transaction = is.rule(
+    "the database's transaction object",
+    (value) => value === false || (typeof value === 'object' && !isClientOrPromise(Object(value))),
+  );
   return checkedOptions('publish', how, { transaction }, { ...ofConnect, ...ofMessage }).transaction || undefined;
 }
 

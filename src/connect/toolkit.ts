@@ -6,7 +6,7 @@ import { defaultDelayId } from '../runtime/prepare.ts';
 import { shortName } from '../runtime/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { SubscriptionConfig } from '../runtime/subscribe.ts';
-import { failOwnCall, malformed } from '../shared/core/errors.ts';
+import { failOwnCall, invalid, malformed } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -20,6 +20,8 @@ import {
   checkedSubscribe,
   dueTimeIn,
   ignoredVariables,
+  refusingSurplus,
+  surplusIn,
   transactionIn,
 } from './options.ts';
 
@@ -41,15 +43,10 @@ export function toolkitOf<Transaction>(
 ): { toolkit: Toolkit<Transaction>; started: Promise<void> } {
   const { projectId, hasDatabase } = runtime.config;
   let closing: Promise<void> | undefined;
-  const toolkit: Toolkit<Transaction> = {
-    projectId,
-    pubsub: clients.pubsub,
-    get firestore() {
-      return clients.firestore();
-    },
+  const calls: Pick<Toolkit<Transaction>, 'publish' | 'subscribe' | 'flush'> = {
     publish: (async (topic: string, message: Outgoing | readonly Outgoing[], how?: { transaction?: Transaction }) => {
       const transaction = transactionIn(how);
-      const published = await runtime.publish(topic, Array.isArray(message) ? message : [message as Outgoing], transaction);
+      const published = await runtime.publish(topic, Array.isArray(message) ? [...message] : [message as Outgoing], transaction);
       return Array.isArray(message) ? published : published[0];
     }) as Toolkit<Transaction>['publish'],
     async subscribe(name: string, handle: TransactionHandler<Transaction>, given?: SubscribeOptions) {
@@ -61,12 +58,26 @@ export function toolkitOf<Transaction>(
       const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => handle(delivered(message), context as never));
       return runtime.subscribe(subscriptionOf(name, options), sink);
     },
-    delays: withOwnCallErrors(delaysOf(runtime)),
-    streams: streamsOf(runtime),
-    deadLetters: deadLetterCallsOf(runtime),
-    release: runtime.delays.release,
     flush: runtime.flush,
-    close: () => (closing ??= runtime.close().then(clients.close)),
+  };
+  const toolkit: Toolkit<Transaction> = {
+    projectId,
+    pubsub: clients.pubsub,
+    get firestore() {
+      return clients.firestore();
+    },
+    ...refusingSurplus('', calls, { publish: 3, subscribe: 3, flush: 0 }),
+    delays: refusingSurplus('delays.', withOwnCallErrors(delaysOf(runtime)), { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 }),
+    streams: refusingSurplus('streams.', streamsOf(runtime), { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 }),
+    deadLetters: refusingSurplus('deadLetters.', deadLetterCallsOf(runtime), { list: 1, count: 1, retry: 1, discard: 1 }),
+    release: runtime.delays.release,
+    close(...given: unknown[]) {
+      // A refusal would leave the connection open.
+      const surplus = surplusIn('close', given, 0);
+      if (surplus !== undefined) runtime.log.warn({}, surplus);
+      closing ??= runtime.close().then(clients.close);
+      return closing;
+    },
   };
   // What a dead process left is published as soon as another process starts; otherwise from its first call that needs the database.
   return { toolkit, started: hasDatabase ? runtime.whileOpen(runtime.startBackground) : Promise.resolve() };
@@ -111,16 +122,20 @@ function delaysOf<Transaction>({
       for await (const delayed of await on(async (delays) => delays.list(state))) yield dated(delayed);
     },
     async schedule(topic, message, when) {
+      // Copied before the first await, as in publish.
+      const copy = draftOf(message);
       const { id, stream, delayMs, deliverAt } = message;
       if (stream !== undefined) throw malformed('stream is set, and a number of a stream comes once; the recurrence would repeat it');
       if (delayMs !== undefined || deliverAt !== undefined)
         throw malformed('the recurrence says when the message comes, and delayMs or deliverAt too');
-      // Copied before the first await, as in publish.
-      const draft = forwarding.cleaned(draftOf(message), topic, message);
+      const draft = forwarding.cleaned(copy, topic, message);
       const key = draft.key ?? draft.attributes?.[attribute.key];
+      const schedule = checkedRecurrence(when);
+      if (id !== undefined && (schedule.id ?? id) !== id)
+        throw invalid('delays.schedule: the message and the recurrence have different ids; set only that of the message');
       const recurrence = {
         ...(key !== undefined && { id: defaultDelayId(topic, key) }),
-        ...checkedRecurrence(when),
+        ...schedule,
         ...(id !== undefined && { id }),
       };
       return on(async (delays) => {
@@ -151,7 +166,9 @@ function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Trans
     );
   };
   return {
-    async blocked() {
+    async blocked(...given: unknown[]) {
+      if (typeof given[0] === 'string')
+        throw invalid('streams.blocked takes no subscription; it lists the streams of all that this connection handles');
       const lists = [...subscriptions].map(async ({ name }) =>
         (await (await commandsOf(name)).blocked()).map((status) => ({ subscription: shortName(name), ...status })),
       );

@@ -8,6 +8,7 @@ import { newProjectId } from '../support/unique-names.ts';
 const { emulator, connectedAnew, waitingKeys, tasks } = connections();
 const account = 'tasks@shop.iam.gserviceaccount.com';
 const refusal = (text: string) => ({ code: 'INVALID_SETTINGS', message: expect.stringContaining(text) });
+const untyped = (call: (...given: never[]) => unknown, ...given: unknown[]) => call(...(given as never[])) as Promise<unknown>;
 const message = { key: 'k', text: 'a' };
 
 describe('connect refuses', () => {
@@ -61,6 +62,25 @@ describe('the toolkit refuses', () => {
     ['force is "false"', (ptk) => ptk.streams.skip('billing', 's', 1, { force: 'false' as never })],
     ['streams.reset was given 5 as its options', (ptk) => ptk.streams.reset('billing', 's', 5 as never)],
     ['the sequence number is "3"', (ptk) => ptk.streams.replay('billing', 's', '3' as never)],
+    ['publish has no option transaction in argument 4', (ptk) => untyped(ptk.publish, 'orders', message, {}, { transaction: {} })],
+    ['delays.cancel has no option transaction', (ptk) => untyped(ptk.delays.cancel, 'id', { transaction: {} })],
+    [
+      'delays.schedule has no option timeZone',
+      (ptk) => untyped(ptk.delays.schedule, 'orders', message, { cron: '@daily' }, { timeZone: 'UTC' }),
+    ],
+    ['deadLetters.discard has no option consumer', (ptk) => untyped(ptk.deadLetters.discard, {}, { consumer: 'billing' })],
+    ['delays.list has no option limit', async (ptk) => untyped(ptk.delays.list, 'pending', { limit: 1 })],
+    ['flush has no option timeoutMs', (ptk) => untyped(ptk.flush, { timeoutMs: 5 })],
+    ['streams.blocked takes no subscription', (ptk) => untyped(ptk.streams.blocked, 'billing')],
+    [
+      'the message and the recurrence have different ids',
+      (ptk) => untyped(ptk.delays.schedule, 'orders', { ...message, id: 'a' }, { everyMs: 1e6, id: 'b' }),
+    ],
+    ['publish: transaction is an instance of Firestore', (ptk) => publish({ transaction: ptk.firestore })(ptk)],
+    [
+      'no option fifo.onPoison.divert.subscription',
+      subscribe({ fifo: { onPoison: { divert: { publisher: {}, topic: 'slow', subscription: 'a' } } } }),
+    ],
     ['the stream is undefined', (ptk) => ptk.streams.status('s', undefined as never)],
   ])('a call with the text: %s', async (text, call) => {
     await expect(call(await connectedAnew())).rejects.toMatchObject(refusal(text));
@@ -73,6 +93,23 @@ describe('the toolkit refuses', () => {
     await expect(work).rejects.toMatchObject(refusal('write publish(topic, message, { transaction })'));
     expect(waitingKeys('orders')).toEqual([]);
   });
+});
+
+test('a missing message is malformed, in a list and in a recurrence', async () => {
+  const ptk = await connectedAnew();
+  const malformed = { code: 'MALFORMED_MESSAGE' };
+  await expect(ptk.publish('orders', new Array(1))).rejects.toMatchObject(malformed);
+  await expect(ptk.delays.schedule('orders', null as never, { everyMs: 1e6 })).rejects.toMatchObject(malformed);
+});
+
+test('a call may be a callback of map or of an event; close warns of options, and closes', async () => {
+  const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
+  const ptk = await connectedAnew({ log });
+  expect(await Promise.all(['id'].map(ptk.delays.get))).toEqual([undefined]);
+  await untyped(ptk.flush, 'SIGTERM', 15);
+  await untyped(ptk.close, { force: true });
+  expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([expect.stringContaining('close has no option force')]);
+  await expect(ptk.flush()).rejects.toThrow('closed');
 });
 
 test("a handler's context is valid as the options of publish, and null is the default", async () => {
