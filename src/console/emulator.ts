@@ -1,6 +1,7 @@
 import type { RequestListener } from 'node:http';
 import type { Time } from '../emulator/core/time.ts';
 import { type Emulator, type EmulatorOptions, type Routes, startEmulator as startWithRoutes } from '../emulator/server.ts';
+import { warnOfIgnored } from '../shared/core/ignored-members.ts';
 
 /**
  * Starts Pub/Sub, Firestore and Cloud Tasks in this process, on loopback unless `host` says otherwise.
@@ -8,6 +9,7 @@ import { type Emulator, type EmulatorOptions, type Routes, startEmulator as star
  * @throws Error that names a port in use, a data folder that cannot be used, or a fault rule, a host or a URL that is wrong
  */
 export function startEmulator<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}): Promise<Emulator<T>> {
+  warnOfIgnored('startEmulator', options);
   return startWithRoutes(options, consoleRoutes());
 }
 

@@ -1,6 +1,7 @@
 import type { DocumentReference, WriteBatch } from '@google-cloud/firestore';
 import { ack, deadLetter, type Verdict } from '../shared/core/delivery.ts';
 import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import { warnOfIgnored } from '../shared/core/ignored-members.ts';
 import type { System } from '../shared/core/ports.ts';
 import { jittered, pause, system as realSystem, within } from '../shared/core/time.ts';
 import { committed, refusal } from '../shared/firestore/records.ts';
@@ -47,8 +48,10 @@ const retryPauseMs = 100;
 export async function createOnce<Ref extends CreatableDocument>(
   ref: Ref,
   data: WrittenTo<Ref>,
-  { same, system = realSystem, storeTimeoutMs = 10_000 }: CreateOnceOptions<Ref> = {},
+  options: CreateOnceOptions<Ref> = {},
 ): Promise<Verdict> {
+  warnOfIgnored('createOnce', options);
+  const { same, system = realSystem, storeTimeoutMs = 10_000 } = options;
   const { clock } = system;
   const untilMs = clock.monotonicMs() + storeTimeoutMs;
   const bounded = <T>(what: string, work: Promise<T>) =>

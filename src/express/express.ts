@@ -3,6 +3,7 @@ import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:
 import { parseItem } from 'structured-headers';
 import type { Context } from '../shared/core/delivery.ts';
 import { type ErrorCode, errorCodeOf, ToolkitError, textOf } from '../shared/core/errors.ts';
+import { warnOfIgnored } from '../shared/core/ignored-members.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { type Answer, type HeldResponse, holdResponse, type Problem, problem, send, sendProblem, setHeaders } from './response.ts';
 
@@ -86,6 +87,7 @@ class NotKept extends Error {}
  * @throws INVALID_SETTINGS
  */
 export function idempotencyKey<R extends HttpRequest = HttpRequest>(parts: IdempotencyKeyParts<R>): Middleware<R> {
+  warnOfIgnored('idempotencyKey', parts);
   const { idempotent, log, scopeOf } = parts;
   const { maxBodyBytes, methods } = checked(parts);
 

@@ -1,7 +1,7 @@
 import { malformed } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
 import { bytesOf, checkedAttributes, typeNameOf } from '../shared/core/message-limits.ts';
-import { nearestName } from '../shared/core/option-checks.ts';
+import { nearestName } from '../shared/core/nearest-name.ts';
 import { type Draft, type Json, jsonTextOf } from '../shared/core/publishing.ts';
 
 /** A message to publish. Set exactly one of `json`, `text` and `data` as its body. */

@@ -1,4 +1,5 @@
 import { invalid } from './errors.ts';
+import { hasKnownMembers, warnOfIgnored } from './ignored-members.ts';
 
 /** What each part must have, and who makes such a one. */
 const kinds = {
@@ -24,11 +25,12 @@ type Kind = keyof typeof kinds | { readonly members: readonly string[]; readonly
 export const nameOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'an array' : typeof value);
 
 /**
- * What types tell in TypeScript, for who writes plain JavaScript: a missing part would fail message by message.
+ * What types tell in TypeScript, for who writes plain JavaScript: a missing part would fail message by message. Warns of members that the taker ignores.
  * @throws INVALID_SETTINGS naming the part, what was given and what makes one
  */
 export function checkParts(taker: string, parts: unknown, wanted: Readonly<Record<string, Kind>>): void {
   if (typeof parts !== 'object' || parts === null) throw invalid(`${taker} takes an object with its parts, and was given ${nameOf(parts)}`);
+  if (hasKnownMembers(taker)) warnOfIgnored(taker, parts);
   for (const [name, kind] of Object.entries(wanted)) {
     const part: unknown = Reflect.get(parts, name);
     const { members, from } = typeof kind === 'string' ? kinds[kind] : kind;

@@ -1,5 +1,6 @@
 import { invalid } from './errors.ts';
 import { nameOf } from './guards.ts';
+import { nearestName } from './nearest-name.ts';
 import type { OptionTable } from './options.ts';
 
 /** What one option may be. `must` completes "it must be …". */
@@ -106,28 +107,3 @@ const placesOf = (name: string, root: Shape): string[] => [
   ...(Object.hasOwn(root, name) ? [`the top level, { ${name} }`] : []),
   ...Object.entries(root).flatMap(([outer, { shape }]) => (shape && Object.hasOwn(shape, name) ? [`${outer}.${name}`] : [])),
 ];
-
-/** The known name that `name` is probably a misspelling or an abbreviation of. */
-export function nearestName(name: string, known: readonly string[]): string | undefined {
-  const plain = (text: string) => text.slice(0, 60).toLowerCase().replace(/[_-]/g, '');
-  const given = plain(name);
-  const scored = known.map((candidate) => {
-    const other = plain(candidate);
-    const distance = editDistance(given, other);
-    const overlaps = Math.min(given.length, other.length) >= 3 && (other.includes(given) || given.includes(other));
-    return { candidate, distance, isNear: overlaps || distance <= Math.floor((Math.max(given.length, other.length) + 1) / 3) };
-  });
-  return scored.filter(({ isNear }) => isNear).sort((one, other) => one.distance - other.distance)[0]?.candidate;
-}
-
-/** Levenshtein distance. */
-function editDistance(from: string, to: string): number {
-  let row = Array.from({ length: to.length + 1 }, (_, index) => index);
-  for (let i = 0; i < from.length; i += 1) {
-    const next = [i + 1];
-    for (let j = 0; j < to.length; j += 1)
-      next.push(Math.min((row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1, (row[j] ?? 0) + (from[i] === to[j] ? 0 : 1)));
-    row = next;
-  }
-  return row[to.length] ?? 0;
-}

@@ -1,6 +1,7 @@
 import { dueOf, instantOf } from './due.ts';
 import { errorCodeOf, malformed } from './errors.ts';
 import { checkParts } from './guards.ts';
+import { warnOfIgnored } from './ignored-members.ts';
 import { attribute, type OutgoingMessage } from './message.ts';
 import { bytesOf, checkedAttributes, checkedOrderingKey, refuseUnpublishable, typeNameOf } from './message-limits.ts';
 import type { Publisher, System } from './ports.ts';
@@ -37,6 +38,7 @@ const ownAttributes = 85;
  * await publisher.publish('orders', [message]);
  */
 export function stamped(draft: WithBody<Draft>, system: System): OutgoingMessage {
+  warnOfIgnored('a draft', draft);
   const nowMs = system.clock.nowMs();
   const message = drafted(draft, system, nowMs);
   const { [attribute.delayMs]: delay, [attribute.deliverAt]: deliverAt } = draft.attributes ?? {};

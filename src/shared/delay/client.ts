@@ -2,6 +2,7 @@ import { standardCron } from '../core/cron.ts';
 import { instantOf, type When } from '../core/due.ts';
 import { errorCodeOf, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
+import { warnOfIgnored } from '../core/ignored-members.ts';
 import { attribute, hash, sequenceRefOf } from '../core/message.ts';
 import { checkedText } from '../core/message-limits.ts';
 import { readOptions } from '../core/options.ts';
@@ -134,6 +135,7 @@ export function createDelays(parts: DelaysParts): Delays {
     cancel: (id) => cancel(id),
 
     async schedule(draft, schedule) {
+      warnOfIgnored('a schedule', schedule, log);
       const id = schedule.id ?? system.randomId();
       const key = ledgerKeyOf(id);
       const { target: named, ...own } = draft;

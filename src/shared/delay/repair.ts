@@ -1,4 +1,5 @@
 import { errorCodeOf, textOf } from '../core/errors.ts';
+import { warnOfIgnored } from '../core/ignored-members.ts';
 import { readOptions } from '../core/options.ts';
 import type { PayloadStore, QueueState } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
@@ -41,6 +42,7 @@ const graceMs = 60_000;
  * const { rearmed, failed } = await repair();
  */
 export function createRepair(parts: RepairParts): () => Promise<Repaired> {
+  warnOfIgnored('createRepair', parts);
   const { scheduler, queues, system } = parts;
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const entryParts = { ...parts, storeTimeoutMs };

@@ -1,4 +1,5 @@
 import { errorCodeOf, textOf } from '../core/errors.ts';
+import { warnOfIgnored } from '../core/ignored-members.ts';
 import { hash } from '../core/message.ts';
 import { latenessBoundsMs } from '../core/metrics.ts';
 import { readOptions } from '../core/options.ts';
@@ -89,7 +90,9 @@ const closeMs = 1_000;
  * const lateness = createLateness({ store, system, log });
  * const release = createRelease({ ...parts, onPublished: lateness.add });
  */
-export function createLateness({ store, system, log }: LatenessParts): Lateness {
+export function createLateness(parts: LatenessParts): Lateness {
+  warnOfIgnored('createLateness', parts);
+  const { store, system, log } = parts;
   const { clock } = system;
   const counter = system.randomId();
   const hours = new Map<number, Histogram>();
@@ -207,6 +210,7 @@ async function sampledTasks(ledger: DelayLedger, exists: Scheduler['exists'], no
  * const { ledger: { overdue } } = await status(24);
  */
 export function createDelayStatus(parts: DelayStatusParts): (hours: number) => Promise<DelayStatus> {
+  warnOfIgnored('createDelayStatus', parts);
   const { scheduler, queues, system } = parts;
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const ledger = timed(parts.ledger, system.clock, storeTimeoutMs);

@@ -1,6 +1,7 @@
 import type * as grpc from '@grpc/grpc-js';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { textWithGrant } from '../core/grants.ts';
+import { warnOfIgnored } from '../core/ignored-members.ts';
 import type { QueueState, Scheduler, System, Task, TaskName } from '../core/ports.ts';
 import { jittered, pause } from '../core/time.ts';
 import type { ReleaseTarget } from '../delay/tasks.ts';
@@ -41,7 +42,9 @@ const pubsubScope = 'https://www.googleapis.com/auth/pubsub';
 /**
  * Tasks of Cloud Tasks: `cloudTasksScheduler({ client, release: { service: 'release' }, system })`. The client is the caller's, who closes it.
  */
-export function cloudTasksScheduler({ client, release, publishing, system }: CloudTasksParts): Scheduler {
+export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
+  warnOfIgnored('cloudTasksScheduler', parts);
+  const { client, release, publishing, system } = parts;
   const json = { 'Content-Type': 'application/json' };
   const targetOf = ({ body, publishTo }: Task) => {
     const request = { httpMethod: 'POST' as const, headers: json, body };

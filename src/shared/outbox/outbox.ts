@@ -1,8 +1,9 @@
 import { malformed, ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
+import { warnOfIgnored } from '../core/ignored-members.ts';
 import { attribute, dataFingerprintOf, documentId, encodeName } from '../core/message.ts';
 import { checkedText, refuseUnpublishable, sizeOf } from '../core/message-limits.ts';
-import type { System } from '../core/ports.ts';
+import type { Log, System } from '../core/ports.ts';
 import { type Draft, drafted, type WithBody } from '../core/publishing.ts';
 import { inTimeOf } from '../core/time.ts';
 import { callsIn } from './calls.ts';
@@ -124,7 +125,7 @@ export type DraftParts = Pick<OutboxParts<unknown>, 'system' | 'keepBodies'> & {
 };
 
 /** `mostBytes`: the size limit of a message whose body is not stored in an outbox entry. */
-type DraftRules = DraftParts & { readonly mostBytes?: number };
+type DraftRules = DraftParts & { readonly mostBytes?: number; readonly log?: Log };
 
 /**
  * The draft of a message that goes out with its number.
@@ -149,10 +150,11 @@ export function plain({ stream, ...draft }: WithBody<OutboxDraft>, parts: DraftR
 
 function outgoing(
   { topic, ...draft }: WithBody<Draft & { readonly topic: string }>,
-  { system, keepBodies, mostBytes }: DraftRules,
+  { system, log, keepBodies, mostBytes }: DraftRules,
   more: Readonly<Record<string, string>> = {},
 ): Omit<Unnumbered, 'stream'> {
   if (checkedText(topic, 'topic') === '') throw malformed('the topic of the message is empty');
+  warnOfIgnored('a draft', draft, log);
   const message = drafted(draft, system);
   refuseUnpublishable({ attributes: more });
   refuseTooLarge({ ...message, attributes: { ...message.attributes, ...more } }, mostBytes);

@@ -1,4 +1,5 @@
 import { ToolkitError } from '../core/errors.ts';
+import { warnOfIgnored } from '../core/ignored-members.ts';
 import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DoneCache } from '../dedup/two-tier.ts';
@@ -52,6 +53,7 @@ return redis.call('PTTL',KEYS[1])..' '..policy`);
  * @throws INVALID_SETTINGS for anything but a connected client
  */
 export function redisRecordStore<R extends Revised>(client: RedisClient, prefix: string, options?: RedisStoreOptions): RecordStore<R> {
+  warnOfIgnored('redisRecordStore', options);
   const scripts = scriptsOn(client, 'redisRecordStore', options);
   return {
     async get(key) {

@@ -1,4 +1,5 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
+import { warnOfIgnored } from '../core/ignored-members.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log } from '../core/ports.ts';
 import type { ReadSubscription, SubscriptionMetadata } from '../core/pubsub-client.ts';
@@ -164,8 +165,10 @@ export type SubscriptionCheck = {
  */
 export async function checkedSubscription(
   subscription: ReadSubscription,
-  { options, log }: SubscriptionCheck,
+  check: SubscriptionCheck,
 ): Promise<SubscriptionFacts | undefined> {
+  warnOfIgnored('checkedSubscription', check);
+  const { options, log } = check;
   const settings = readOptions(dedupOptions, options);
   return await checked(subscription, log, 'dedup', (facts) => checkSubscription(facts, settings));
 }
@@ -179,7 +182,10 @@ export async function checkedSubscription(
 export const checkedFifoSubscription = (
   subscription: ReadSubscription,
   { log, ...rules }: FifoSubscriptionRules & { readonly log: Log },
-): Promise<SubscriptionFacts | undefined> => checked(subscription, log, 'fifo', (facts) => checkFifoSubscription(facts, rules));
+): Promise<SubscriptionFacts | undefined> => {
+  warnOfIgnored('checkedFifoSubscription', rules, log);
+  return checked(subscription, log, 'fifo', (facts) => checkFifoSubscription(facts, rules));
+};
 
 async function checked(
   subscription: ReadSubscription,

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { checkedOptions, is, nearestName } from '../../../src/shared/core/option-checks.ts';
+import { nearestName } from '../../../src/shared/core/nearest-name.ts';
+import { checkedOptions, is } from '../../../src/shared/core/option-checks.ts';
 
 const shape = {
   topic: is.string,

@@ -1,0 +1,92 @@
+import { nearestName } from './nearest-name.ts';
+import type { Log } from './ports.ts';
+
+// The low-level calls have always accepted members that they do not know, so they warn where `connect` refuses.
+
+const layer = ['consumer', 'system', 'log', 'meter', 'options'] as const;
+const keyRules = ['keyOf', 'fingerprintOf', 'formerFingerprintsOf'] as const;
+const effects = ['effects', 'reconcile'] as const;
+const fifo = [
+  ...layer,
+  ...(['store', 'deadLetters', 'blocksOnDeadLetter', 'isExpiring', 'early', 'bursts', 'onPoison', 'onNewEpoch', 'startAt'] as const),
+  ...(['gaps', 'backOffMs', 'owns', 'receives'] as const),
+] as const;
+const inboxFifo = [...fifo, ...keyRules, 'transactions', 'inbox', 'outbox', 'dedup'] as const;
+const delay = ['ledger', 'payloads', 'scheduler', 'queues', 'publisher', 'system', 'log', 'options', 'finalTopic'] as const;
+const relay = ['streams', 'leases', 'publisher', 'system', 'log', 'options'] as const;
+
+/** The members that each call reads. `test/unit/core/ignored-members.test.ts` holds them to the types. */
+export const knownMembers = {
+  createDedup: [...layer, ...effects, ...keyRules, 'store', 'onMissingKey', 'onOutage', 'shadow', 'replay', 'tombstones'],
+  createIdempotent: [...layer, ...effects, 'store'],
+  // `createInboxFifo` hands its parts on.
+  createInbox: [...inboxFifo, 'replay'],
+  createFifo: fifo,
+  createInboxFifo: [...inboxFifo, 'replay'],
+  createVersioned: [...layer, 'documents', 'documentOf', 'orderOf', 'keyOf'],
+  createOnce: ['same', 'system', 'storeTimeoutMs'],
+  twoTierRecordStore: ['fast', 'truth', 'system', 'log', 'fastTimeoutMs'],
+  redisRecordStore: ['clock', 'patienceMs'],
+  idempotencyKey: ['idempotent', 'log', 'scopeOf', 'maxBodyBytes', 'requiredOn'],
+  createPush: ['handle', 'deadLetters', 'log', 'strays', 'system', 'subscription'],
+  startPull: ['subscription', 'extraStream', 'handle', 'sweepsAtStart', 'deadLetters', 'system', 'log', 'meter', 'options'],
+  checkedSubscription: ['options', 'log'],
+  checkedFifoSubscription: ['early', 'leaseMs', 'log'],
+  createPublisher: ['publisher', 'topic', 'system'],
+  createOutbox: ['streams', 'system', 'keepBodies'],
+  createSequencer: [...relay, 'keepBodies', 'orderingKey', 'mode', 'topicOrder'],
+  'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters'],
+  createDelay: [...delay, 'targets', 'ledgerAll', 'store', 'handlerless', 'topicOf'],
+  createDelays: [...delay, 'targets', 'calendar'],
+  createRelease: [...delay, 'store', 'calendar', 'deadLetters', 'meter', 'onPublished'],
+  createRepair: ['ledger', 'scheduler', 'queues', 'system', 'options', 'payloads'],
+  createDelayStatus: ['ledger', 'queues', 'system', 'options', 'lateness', 'scheduler'],
+  createLateness: ['store', 'system', 'log'],
+  cloudTasksScheduler: ['client', 'release', 'publishing', 'system'],
+  startEmulator: ['time', 'faults', 'host', 'ports', 'appEngineUrl', 'dataDir', 'allowedHosts', 'pubsub', 'firestore', 'tasks'],
+  'a draft': ['data', 'json', 'attributes', 'orderingKey', 'key', 'deliverAtMs', 'delayMs'],
+  'a schedule': ['id', 'at', 'inMs', 'everyMs', 'cron', 'timeZone'],
+} as const;
+
+type Taker = keyof typeof knownMembers;
+
+export const hasKnownMembers = (taker: string): taker is Taker => Object.hasOwn(knownMembers, taker);
+
+/** Parts that programs put into one object and spread into several factories. */
+const sharedParts = new Set<string>([
+  ...layer,
+  ...delay,
+  ...relay,
+  ...['store', 'deadLetters', 'targets', 'calendar', 'lateness', 'release', 'onPublished'],
+]);
+
+/** Bounded, because the names in a draft may come from data. */
+const mostWarnings = 100;
+const warnedByLog = new WeakMap<object, Set<string>>();
+
+/**
+ * Warns once of each member that a call ignores, with the nearest known name.
+ * @param log by default the member `log`; without one the warning is Node's
+ */
+export function warnOfIgnored(taker: Taker, given: unknown, log: Pick<Log, 'warn'> | undefined = Object(given).log): void {
+  const known: readonly string[] = knownMembers[taker];
+  const isFactory = taker !== 'a draft' && taker !== 'a schedule';
+  for (const name of Object.keys(Object(given))) {
+    if (known.includes(name) || (isFactory && sharedParts.has(name)) || Reflect.get(Object(given), name) === undefined) continue;
+    const output = typeof log?.warn === 'function' ? log : nodeWarnings;
+    const warned = warnedByLog.get(output) ?? new Set();
+    warnedByLog.set(output, warned);
+    if (warned.has(`${taker} ${name}`) || warned.size >= mostWarnings) continue;
+    warned.add(`${taker} ${name}`);
+    output.warn({}, `${taker} has no ${JSON.stringify(name.slice(0, 60))}, so it is ignored. ${adviceOn(name, given, known)}`);
+  }
+}
+
+const nodeWarnings: Pick<Log, 'warn'> = { warn: (_, text) => process.emitWarning(text, { code: 'PTK_IGNORED_OPTION' }) };
+
+function adviceOn(name: string, given: unknown, known: readonly string[]): string {
+  const nearest = nearestName(name, known);
+  if (nearest !== undefined) return `Did you mean ${nearest}?`;
+  const isNumeric = typeof Reflect.get(Object(given), name) === 'number' && known.includes('options');
+  return isNumeric ? 'Numeric options belong in options' : `It has ${known.join(', ')}`;
+}
