@@ -1,6 +1,6 @@
 import { instantOf } from '../shared/core/due.ts';
 import { malformed } from '../shared/core/errors.ts';
-import { fittingKey, fullTopicName } from '../shared/core/message.ts';
+import { dataFingerprintOf, fittingKey, fullTopicName } from '../shared/core/message.ts';
 import { mostMessageBytes } from '../shared/core/message-limits.ts';
 import type { Unnumbered } from '../shared/outbox/decide.ts';
 import { keyed, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
@@ -38,7 +38,9 @@ export function prepared(
   const unnumbered = stream === undefined ? plain(draft, rules) : sequenced({ ...draft, stream }, rules);
   const keyedDraft = { ...draft, stream: stream ?? '', key: unnumbered.key };
   const delay = isDelayed(given) ? delayOf(given, topic, unnumbered.key) : undefined;
-  if (!delay) return { draft: keyedDraft, unnumbered, delay };
+  // Other data under the key must reach the subscriber, which reports the conflict. They would replace an entry without a fingerprint.
+  const digest = isInTransaction && stream === undefined && { fingerprint: dataFingerprintOf(unnumbered.message) };
+  if (!delay) return { draft: keyedDraft, unnumbered: { ...unnumbered, ...digest }, delay };
   // The ledger uses the store's clock. This due time is for a consumer that waits for the sequence number.
   const dueAtMs = instantOf(delay.when, system.clock.nowMs(), delay.name);
   return { draft: keyedDraft, unnumbered: { ...unnumbered, dueAtMs }, delay };

@@ -105,3 +105,13 @@ test('a read that fails beside a pending publish fails the transaction, and leav
   );
   await expect(running).rejects.toMatchObject({ code: 3 });
 });
+
+test('other data under a key that still waits in the outbox are reported as a conflict, and replace nothing', async () => {
+  const ptk = await connectedAnew({ relay: false });
+  await ptk.subscribe('payments', () => {});
+  const payments = [100, 999, 100].map((json) => ({ key: 'payment-1', json }));
+  await ptk.firestore.runTransaction((transaction) => ptk.publish('payments', payments, { transaction }));
+  expect((await ptk.firestore.collection('ptk-outbox').get()).size).toBe(2);
+  await ptk.flush();
+  await expect.poll(() => ptk.deadLetters.count({ reason: 'conflict' }), { timeout: 60_000 }).toBe(1);
+});

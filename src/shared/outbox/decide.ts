@@ -44,7 +44,7 @@ export type Entry = {
   readonly message: OutgoingMessage | null;
   /** The entry says so, and no setting of a relay: who publishes decides. */
   readonly keepBody?: boolean;
-  /** Digest of the message's data, which outlives the body. Absent without a stream, and where 0.2.0 or earlier wrote the entry last. */
+  /** Digest of the message's data, which outlives the body. May be absent without a stream, and where 0.2.0 or earlier wrote the entry last. */
   readonly fingerprint?: string;
   readonly nextAttemptAtMs: number;
   readonly attempts: number;

@@ -12,9 +12,9 @@ export const delayedIdOf = (entry: Pick<Entry, 'stream' | 'key' | 'epoch' | 'seq
   `${entryIdOf(entry)}~${entry.epoch}~${entry.seq}`;
 /** Of a message that only its ordering key orders: a key that is added again is published again. */
 export const orderedIdOf = delayedIdOf;
-/** The document id of an entry without a stream; of two senders each has its own entry under a key. */
-export const unorderedIdOf = ({ topic, key }: Pick<Entry, 'topic' | 'key'>, sender: string): string =>
-  `~${hash(`${topic} ${sender}`)}~${hash(key)}`;
+/** The document id of an entry without a stream; of two senders each has its own entry under a key. With a fingerprint other data replace nothing. */
+export const unorderedIdOf = ({ topic, key, fingerprint }: Pick<Entry, 'topic' | 'key' | 'fingerprint'>, sender: string): string =>
+  `~${hash(`${topic} ${sender}`)}~${hash(key)}${fingerprint === undefined ? '' : `~${hash(fingerprint)}`}`;
 
 /** Says that an entry's message is in its topic, under the message id given. With a version it holds only if the entry has not changed since. */
 export type Mark = { readonly entry: Entry; readonly id: string; readonly messageId: string; readonly version?: Version };
