@@ -35,7 +35,7 @@ export const knownMembers = {
   createPublisher: ['publisher', 'topic', 'system'],
   createOutbox: ['streams', 'system', 'keepBodies'],
   createSequencer: [...relay, 'keepBodies', 'orderingKey', 'mode', 'topicOrder'],
-  'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters'],
+  'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters', 'own'],
   createDelay: [...delay, 'targets', 'ledgerAll', 'store', 'handlerless', 'topicOf'],
   createDelays: [...delay, 'targets', 'calendar'],
   createRelease: [...delay, 'store', 'calendar', 'deadLetters', 'meter', 'onPublished'],
