@@ -25,13 +25,10 @@ const at = (seq: number, changes: Partial<Place> = {}): Place => ({ consumer: 'c
 const message = testMessage({ messageId: 'm', data: Buffer.from([0, 255, 128]), attributes: { 'ptk-key': 'k', at: 'noon' } });
 const parked = (place: Place, parkedAtMs = 1_000) => parkedFor(place, message, 'early', parkedAtMs, 60_000);
 
-/** The client loads its listener's code at the first use, and the second copy in this process would get the first copy's. */
-const withoutWatch = ({ watchParked: _, ...store }: FifoStore): FifoStore => store;
-
 describe.each<[string, () => FifoStore]>([
   ['memory', () => memoryFifoStore(system.clock)],
   ['Firestore', () => firestoreFifoStore(databases.open().client(), system.clock)],
-  ['Firestore, by a second copy of its client', () => withoutWatch(firestoreFifoStore(second.db, system.clock, `second-${++opened}-`))],
+  ['Firestore, by a second copy of its client', () => firestoreFifoStore(second.db, system.clock, `second-${++opened}-`)],
 ])('FifoStore in %s', (_, open) => fifoStoreContract({ test }, open));
 
 describe('ptk-parked in Firestore', () => {

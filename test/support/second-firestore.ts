@@ -1,4 +1,4 @@
-import { createRequire } from 'node:module';
+import { createRequire, Module } from 'node:module';
 import type * as firestore from '@google-cloud/firestore';
 import { afterAll } from 'vitest';
 import type { Time } from '../../src/emulator/core/time.ts';
@@ -21,12 +21,29 @@ export function secondFirestore(databases: Databases<Time>, projectId: string): 
   return { copy, db };
 }
 
+const cached = () => Object.entries(require.cache).filter(([path]) => path.includes('/@google-cloud/firestore/'));
+
+/** The package loads some modules at their first use, such as the listener. Those must be this copy's too, as they are in a folder of its own. */
 function secondCopy(): typeof firestore {
-  const first = Object.entries(require.cache).filter(([path]) => path.includes('/@google-cloud/firestore/'));
-  for (const [path] of first) delete require.cache[path];
-  try {
-    return require('@google-cloud/firestore');
-  } finally {
-    for (const [path, module] of first) require.cache[path] = module;
-  }
+  let own: ReturnType<typeof cached> = [];
+  let isLoading = false;
+  const swap = (modules: typeof own): typeof own => {
+    const before = cached();
+    for (const [path] of before) delete require.cache[path];
+    for (const [path, module] of modules) require.cache[path] = module;
+    return before;
+  };
+  const inOwnCache = <T>(load: () => T): T => {
+    if (isLoading) return load();
+    const first = swap(own);
+    isLoading = true;
+    try {
+      return load();
+    } finally {
+      isLoading = false;
+      own = swap(first);
+      for (const [, module] of own) if (module) module.require = (id) => inOwnCache(() => Module.prototype.require.call(module, id));
+    }
+  };
+  return inOwnCache(() => require('@google-cloud/firestore'));
 }
