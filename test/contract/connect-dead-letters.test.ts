@@ -228,6 +228,37 @@ describe('a retry', () => {
     expect(seen).toEqual([1, 1, 1]);
   });
 
+  describe('of a deleted subscription', () => {
+    const options = { consumer: 'billing' };
+
+    test.each(['before', 'after'])('is run by the one that replaces it, which first subscribed %s the deletion', async (when) => {
+      const { ptk, subscribed } = await withLetters(['a'], options);
+      await subscribed.close();
+      await createSubscription(ptk, 'payments-2', 'orders');
+      const { got, handle, until } = recorder();
+      if (when === 'before') await ptk.subscribe('payments-2', handle, options);
+      await ptk.pubsub.subscription('payments').delete();
+      if (when === 'after') await ptk.subscribe('payments-2', handle, options);
+      expect(await (await connected()).deadLetters.retry({})).toBe(1);
+      await until(1);
+      expect(got).toEqual(['a']);
+    });
+
+    test('is not given to a subscription of another topic, nor to another one while its own exists', async () => {
+      const { ptk, subscribed } = await withLetters(['a'], options);
+      await subscribed.close();
+      const owners = async () => (await listed(ptk, { state: 'retrying' })).map(({ subscription }) => subscription);
+      await createSubscription(ptk, 'sibling', 'orders');
+      await createSubscription(ptk, 'refunds');
+      for (const name of ['sibling', 'refunds']) await (await ptk.subscribe(name, () => {}, options)).close();
+      await ptk.deadLetters.retry({});
+      expect(await owners()).toEqual(['payments']);
+      for (const name of ['payments', 'sibling']) await ptk.pubsub.subscription(name).delete();
+      await ptk.deadLetters.retry({ state: 'retrying' });
+      expect(await owners()).toEqual(['payments']);
+    });
+  });
+
   test('that fails is a dead letter again, and can be retried again', async () => {
     const { ptk, state } = await withLetters(['a']);
     state.isMended = false;

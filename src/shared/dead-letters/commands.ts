@@ -36,6 +36,8 @@ export type StoredDeadLetter<M = Message> = {
 
 export type CommandParts = DeadLetterParts & {
   readonly republish: Republish;
+  /** The short name of the subscription that runs a retry: the letter's own, or the one that has replaced it. */
+  readonly subscriptionFor: (letter: DeadLetterRecord) => Promise<string>;
   /** Called for each retry that was requested. */
   readonly onRequested: (owner: RetryOwner, id: string) => void;
 };
@@ -96,12 +98,21 @@ export function createDeadLetterCommands(parts: CommandParts) {
     }
   };
 
-  const retry = async (seen: ListedDeadLetter): Promise<boolean> => {
-    await extendBody(payloads, seen.record);
-    if (seen.record.consumer === '') return republish(seen);
-    const isRequested = (await change(seen, retryRequested)) !== undefined;
-    if (isRequested) parts.onRequested(seen.record, seen.id);
-    return isRequested;
+  /** One call of `retry`, which asks once for each subscription who runs its retries. */
+  const retrying = () => {
+    const runners = new Map<string, Promise<string>>();
+    return async (seen: ListedDeadLetter): Promise<boolean> => {
+      const { consumer, message } = seen.record;
+      await extendBody(payloads, seen.record);
+      if (consumer === '') return republish(seen);
+      const source = JSON.stringify([consumer, seen.record.subscription, message?.source]);
+      const runner = runners.get(source) ?? parts.subscriptionFor(seen.record);
+      runners.set(source, runner);
+      const subscription = await runner;
+      const isRequested = (await change(seen, (current) => ({ ...retryRequested(current), subscription }))) !== undefined;
+      if (isRequested) parts.onRequested({ consumer, subscription }, seen.id);
+      return isRequested;
+    };
   };
 
   const discard = async (seen: ListedDeadLetter) => (await change(seen, ({ record }) => closed(record))) !== undefined;
@@ -124,7 +135,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
     },
     count: async (selection: Selection): Promise<number> =>
       selection.id === undefined ? store.count(selection.query) : Number(!(await selected(selection).next()).done),
-    retry: (selection: Selection) => forEach(selection, retry, 'retry requested by an operator'),
+    retry: (selection: Selection) => forEach(selection, retrying(), 'retry requested by an operator'),
     discard: (selection: Selection) => forEach(selection, discard, 'message discarded by an operator'),
   };
 }

@@ -12,7 +12,25 @@ export type Subscribed = {
   readonly existedMs: number;
   /** When the consumer first subscribed to it. */
   readonly beganMs: number;
+  /** The full names of deleted subscriptions of the same consumer and topic, latest last. It runs the retries of their dead letters. */
+  readonly replaces?: readonly string[];
 };
 
 /** The subscriptions of a consumer (**wire**). It is rewritten while their backlog from before `beganMs` is being delivered. */
 export type ConsumerRecord = Revised & { readonly v?: 1; readonly subscriptions: readonly Subscribed[] };
+
+const mostReplaced = 100;
+
+const isOfTopic = (one: Subscribed, { topic }: Subscribed): boolean => topic !== '' && one.topic === topic;
+
+/** A subscription that also stands for those of its topic that were deleted. */
+export function replacing(one: Subscribed, deleted: readonly Subscribed[]): Subscribed {
+  const names = deleted.filter((other) => isOfTopic(other, one)).flatMap(({ name, replaces = [] }) => [...replaces, name]);
+  return names.length === 0 ? one : { ...one, replaces: [...new Set([...(one.replaces ?? []), ...names])].slice(-mostReplaced) };
+}
+
+/** The subscriptions that may take the place of the one with this full name if that is deleted, latest first. */
+export function successorsOf(listed: readonly Subscribed[], name: string): readonly Subscribed[] {
+  const own = listed.find((one) => one.name === name);
+  return listed.filter((one) => one !== own && (own ? isOfTopic(one, own) : one.replaces?.includes(name))).reverse();
+}

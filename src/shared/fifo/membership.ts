@@ -4,7 +4,7 @@ import { lazy } from '../core/lazy.ts';
 import { encodeName } from '../core/message.ts';
 import type { Log } from '../core/ports.ts';
 import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../core/records.ts';
-import type { ConsumerRecord, Subscribed } from './consumers.ts';
+import { type ConsumerRecord, replacing, type Subscribed } from './consumers.ts';
 
 export type MembershipParts = StoreParts<ConsumerRecord> & {
   readonly consumer: string;
@@ -51,14 +51,16 @@ export function createMembership(parts: MembershipParts) {
     update(async (listed) => {
       const others = listed.filter((one) => !isOwn(one));
       const deleted = await Promise.all(others.map(({ name }) => parts.isDeleted(name)));
-      const kept = others.filter((_, index) => !deleted[index]);
+      const gone = others.filter((_, index) => deleted[index]);
+      const kept = others.filter((one) => !gone.includes(one)).map((one) => replacing(one, gone));
       const before = listed.find(isOwn);
       const { topic, filter, absentMs } = subscription;
       // Topic and filter never change, so a difference means that the subscription was created again.
       const isSame = before && absentMs <= before.absentMs && (topic === '' || (before.topic === topic && before.filter === filter));
-      if (isSame) return kept.length === others.length ? undefined : [...kept, before];
+      if (isSame) return gone.length === 0 ? undefined : [...kept, replacing(before, gone)];
       const beganMs = await parts.readClock();
-      return [...kept, { ...subscription, beganMs, existedMs: beganMs }];
+      const replaces = before?.topic === topic ? before.replaces : undefined;
+      return [...kept, replacing({ ...subscription, beganMs, existedMs: beganMs, ...(replaces && { replaces }) }, gone)];
     }),
   );
 
