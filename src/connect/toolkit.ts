@@ -146,7 +146,7 @@ function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Trans
     const sweep = here?.sweep;
     return streamCommands(
       here?.consumer ?? shortName(subscription),
-      sweep && { sweep: (stream) => sweep(stream) },
+      { options: here?.fifoOptions ?? {}, ...(sweep && { sweep: (stream) => sweep(stream) }) },
       here?.name ?? subscription,
     );
   };

@@ -1,10 +1,12 @@
 import { textOf } from '../shared/core/errors.ts';
 import { documentId, hash, type KeyOf, keyOrIdOf, type Message } from '../shared/core/message.ts';
 import { forwarded } from '../shared/core/onward.ts';
+import { readOptions } from '../shared/core/options.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
 import { findStoredCopy } from '../shared/dead-letters/redriven.ts';
 import { consumerScope } from '../shared/dedup/run.ts';
 import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../shared/fifo/commands.ts';
+import { fifoOptions } from '../shared/fifo/options.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../shared/redrive/parse.ts';
 import { type RedriveCounts, type RedriveParts, redrive } from '../shared/redrive/redrive.ts';
 import type { Selection } from '../shared/redrive/scan.ts';
@@ -45,6 +47,7 @@ export function createOperations<Transaction>(context: Context<Transaction>) {
         log,
         deadLetters: loggingDeadLetters(deadLettersFor(consumer, subscription), log),
         ...more,
+        options: { ...readOptions({ gapTimeoutMs: fifoOptions.gapTimeoutMs }, {}, context.config.tuning), ...more?.options },
       }),
 
     /** Publishes a parked message to its topic again: its consumer runs it at once, and other consumers see a duplicate. */

@@ -8,7 +8,7 @@ import { fifoOptions } from '../shared/fifo/options.ts';
 import { longestRetentionSeconds } from '../shared/google/safe-resources.ts';
 import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
-import { type Consumer, type ConsumerConfig, createConsumer, type Sink } from './consumer.ts';
+import { type Consumer, type ConsumerConfig, createConsumer, type FifoConfig, type Sink } from './consumer.ts';
 import type { Context } from './context.ts';
 import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
 import { refusingEarly, waitingUntilDue } from './early-messages.ts';
@@ -30,6 +30,7 @@ export type SubscriptionConfig = {
 export type RunningSubscription = Pick<Consumer, 'sweep'> & {
   readonly name: string;
   readonly consumer: string;
+  readonly fifoOptions: FifoConfig['options'];
   /** Starts the retry of one of its dead letters. */
   offerRetry(id: string): void;
   close(): Promise<void>;
@@ -70,14 +71,14 @@ export async function subscribe<Transaction>(
   const deliver = deadLetters.refuses ? keepingDeadLetters(context, guarded) : guarded;
   const handle = Object.assign<VerdictHandler, object>((...delivery) => deliver(...delivery), periodic ? { sweep: periodic.sweep } : {});
   const client = await broker.pull(name);
-  if (closing.aborted) return { name, consumer: consumer.name, offerRetry() {}, async close() {} };
+  const described = { name, consumer: consumer.name, fifoOptions: consumer.fifo?.options };
+  if (closing.aborted) return { ...described, offerRetry() {}, async close() {} };
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
   const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options, sweepsAtStart: true });
   const owner = { consumer: consumer.name, subscription: shortName(name) };
   const retries = retryParts && startRetries({ ...retryParts, owner, handle: layers, places: pull.places, leaseMs, maxRunMs });
   return {
-    name,
-    consumer: consumer.name,
+    ...described,
     ...sweeping,
     offerRetry: (id) => retries?.offer(id),
     close: async () => void (await Promise.all([periodic?.stop(), retries?.stop(), pull.close()])),

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
+import { parkedFor } from '../../src/shared/fifo/store.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
@@ -82,6 +83,20 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
   expect(await fifo.sweep()).toMatchObject({ run: 2 });
   expect(runs).toEqual(['1', '2', '3']);
   expect(await told('blocked')).toEqual([0, 'no stream stands still']);
+});
+
+test('blocked lists a stream whose next number has been missing for FIFO_GAP_TIMEOUT_MS', async () => {
+  const place = { consumer: 'gaps', stream: 's', epoch: 100, seq: 2 };
+  await firestoreFifoStore(db, system.clock).park(parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 600_000, 60_000));
+  const listed = async (FIFO_GAP_TIMEOUT_MS: string) => {
+    const lines: string[] = [];
+    await runCli(['fifo', 'blocked'], { ...emulator.env, ...environment, CONSUMER: 'gaps', FIFO_GAP_TIMEOUT_MS }, (line) =>
+      lines.push(line),
+    );
+    return lines;
+  };
+  expect(await listed('3600000')).toEqual(['no stream stands still']);
+  expect(await listed('60000')).toEqual([expect.stringMatching(/^s: unknown/)]);
 });
 
 test.each([
