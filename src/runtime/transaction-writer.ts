@@ -1,10 +1,12 @@
 import { instantOf } from '../shared/core/due.ts';
 import { errorCodeOf, failOwnCall } from '../shared/core/errors.ts';
+import type { SequenceRef } from '../shared/core/message.ts';
 import { keptSequenceOf } from '../shared/delay/decide.ts';
 import type { DelaysWithin, LookedUp, WrittenEntry } from '../shared/delay/transactional.ts';
 import { callsIn } from '../shared/outbox/calls.ts';
-import { numbered } from '../shared/outbox/decide.ts';
+import { type Entry, keptAttributesOf, numbered, type Unnumbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
+import { delayedIdOf } from '../shared/outbox/store.ts';
 import type { Context } from './context.ts';
 import type { Published } from './message.ts';
 import { type Prepared, refuseSameId } from './prepare.ts';
@@ -12,6 +14,18 @@ import { fittedTo, keyedBy } from './send.ts';
 
 /** Sees the ledger entries that a transaction is about to replace, and may refuse by throwing. */
 type CheckEntries = (entries: readonly LookedUp[]) => void;
+
+/** The entry of a delayed message holds no message, and a subscription with a filter needs its attributes to pass over it. */
+function withAttributes(unnumbered: Unnumbered): Unnumbered & Pick<Entry, 'attributes'> {
+  const attributes = unnumbered.dueAtMs === undefined ? undefined : keptAttributesOf(unnumbered);
+  return attributes ? { ...unnumbered, attributes } : unnumbered;
+}
+
+/** The entry of a delayed message that keeps the sequence number of the one that it replaces, whose attributes may differ. */
+const keptEntryOf = (unnumbered: Unnumbered, { epoch, sequence: seq }: SequenceRef, nowMs: number): Entry => ({
+  ...withAttributes(unnumbered),
+  ...{ v: 1, state: 'published', epoch, seq, message: null, messageId: null, attempts: 0, nextAttemptAtMs: nowMs },
+});
 
 /**
  * Writes prepared messages into a transaction.
@@ -43,7 +57,7 @@ export function createTransactionWriter<Transaction>(
       return { unnumbered, found, request, kept: keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs) };
     });
     const inOutbox = planned.filter(({ unnumbered, request, kept }) => !request || (unnumbered.stream !== '' && !kept));
-    await collection.add(inOutbox.map(({ unnumbered }) => unnumbered));
+    await collection.add(inOutbox.map(({ unnumbered }) => withAttributes(unnumbered)));
     checkOwn?.(looked);
     const entries = await collection.write();
     const published: Published[] = [];
@@ -55,6 +69,10 @@ export function createTransactionWriter<Transaction>(
       if (!later || !request) {
         published.push(one);
         continue;
+      }
+      if (kept) {
+        const keptEntry = keptEntryOf(unnumbered, kept, found.nowMs);
+        await streams.setWithin(transaction, delayedIdOf(keptEntry), keptEntry);
       }
       const message = place ? numbered(unnumbered, place, kept?.originMs ?? found.nowMs) : unnumbered.message;
       written.push(await later.write(transaction, found, { ...request, message }, checkOwn !== undefined));

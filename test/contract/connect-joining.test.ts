@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
+import type { Outgoing } from '../../src/runtime/message.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const { backlog, connectedAnew, emulator, waitingKeys } = connections({ time: manualTime() });
@@ -53,12 +54,33 @@ describe('a subscription that is added later', () => {
     expect(got).toEqual(['delayed', 'a']);
   });
 
+  test('joins a compact stream that was published to a moment ago, without time passing', async () => {
+    const ptk = await connectedAnew({ numbering: 'compact' });
+    await publish(ptk, 'old');
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, { topic: 'orders', fifo: { holdMs: 30_000 } });
+    await publish(ptk, 'a');
+    await until(1);
+    expect(got).toEqual(['a']);
+  });
+
   test('with a startAt waits for that sequence number', async () => {
     const ptk = await connectedAnew();
     await publish(ptk, 'old');
     await ptk.subscribe('late', () => {}, { ...options, fifo: { holdMs: 0, startAt: 1 } });
     await publish(ptk, 'a');
     await expect.poll(() => statusOf(ptk)).toMatchObject({ state: 'unknown', parked: 1 });
+  });
+
+  test('is listed as blocked after its own gapTimeoutMs', async () => {
+    const ptk = await connectedAnew();
+    await publish(ptk, 'old');
+    await ptk.subscribe('late', () => {}, { ...options, fifo: { holdMs: 0, startAt: 1, gapTimeoutMs: minute } });
+    await publish(ptk, 'a');
+    await expect.poll(() => statusOf(ptk)).toMatchObject({ parked: 1 });
+    expect(await ptk.streams.blocked()).toEqual([]);
+    await emulator().time.advance(minute);
+    expect(await ptk.streams.blocked()).toMatchObject([{ stream: 's' }]);
   });
 
   describe('and was created before its first subscribe', () => {
@@ -107,6 +129,63 @@ describe('a subscription with a filter', () => {
     await publish(ptk, 'viewed1', 'paid1', 'viewed2', 'viewed3', 'paid2', 'paid3', 'viewed4', 'paid4');
     await until(4);
     expect(got).toEqual(['paid1', 'paid2', 'paid3', 'paid4']);
+  });
+
+  test.each<[string, (ptk: Toolkit, message: Outgoing) => Promise<unknown>]>([
+    ['that still waits', async () => {}],
+    ['that was released', () => emulator().time.advance(2 * minute)],
+    ['that was cancelled', (ptk) => ptk.delays.cancel('delayed')],
+    ['whose data was replaced', (ptk, message) => ptk.publish('orders', { ...message, text: 'other' })],
+  ])('passes over an excluded delayed message %s', async (_, then) => {
+    const ptk = await filteredBy('attributes.type = "paid"');
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, options);
+    await emulator().time.advance(minute);
+    const message = { ...messageOf('viewed'), id: 'delayed', delayMs: minute };
+    await ptk.publish('orders', message);
+    await then(ptk, message);
+    await publish(ptk, 'paid');
+    await until(1);
+    expect(got).toEqual(['paid']);
+  });
+
+  test.each([
+    ['viewed', 'paid', ['delayed', 'paid']],
+    ['paid', 'viewed', ['paid']],
+  ])('goes by the latest attributes of a delayed message: %s, then %s', async (first, then, handled) => {
+    const ptk = await filteredBy('attributes.type = "paid"');
+    for (const type of [first, then]) await ptk.publish('orders', { ...messageOf('delayed'), attributes: { type }, delayMs: minute });
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, options);
+    await publish(ptk, 'paid');
+    await expect.poll(() => backlog('late')).toBe(0);
+    await emulator().time.advance(minute);
+    await until(handled.length);
+    expect(got).toEqual(handled);
+  });
+
+  test('passes over numbers whose outbox entries have expired', async () => {
+    const ptk = await filteredBy('attributes.type = "paid"');
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, options);
+    await emulator().time.advance(minute);
+    await publish(ptk, 'paid1', 'viewed1', 'viewed2');
+    await until(1);
+    await expect.poll(() => backlog('late')).toBe(0);
+    await emulator().time.advance(9 * 1_440 * minute);
+    await ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-outbox'));
+    await publish(ptk, 'viewed3', 'paid2');
+    await until(2);
+    expect(got).toEqual(['paid1', 'paid2']);
+  });
+
+  test('on the key passes over the other keys', async () => {
+    const ptk = await filteredBy('hasPrefix(attributes."ptk-key", "paid")');
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, options);
+    await publish(ptk, 'viewed', 'paid');
+    await until(1);
+    expect(got).toEqual(['paid']);
   });
 
   test('gets the tombstone of a cancelled message that it would have got', async () => {

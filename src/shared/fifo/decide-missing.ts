@@ -14,12 +14,16 @@ export type Reach = {
   readonly topic: string;
   /** One for each subscription. */
   readonly filters: readonly Filter[];
+  /** Whether every subscription has a filter. */
+  readonly isFiltered: boolean;
   /** Whether messages from before the subscription are passed over. */
   readonly joins: boolean;
   /** Nothing that was published by this instant can arrive: the subscription did not exist, or no longer retains it. */
   readonly horizonMs: number;
   /** The subscription existed at this instant. */
   readonly existedMs: number;
+  /** Whether `subscribe` created it just before `existedMs`, so that it has no backlog from earlier. */
+  readonly isCreated: boolean;
   /** When a message of the stream was published that the consumer has handled. */
   readonly handledMs: number | undefined;
   readonly nowMs: number;
@@ -28,7 +32,14 @@ export type Reach = {
   readonly quietMs: number;
   /** For how long the stream has waited. */
   readonly waitingMs: number;
+  /** For how long messages have been delivered to this process. */
+  readonly receivingMs: number;
 };
+
+/** How long a new subscription waits for a message that was published while it was being created. */
+export const creationWaitMs = 3_000;
+/** Such a message is marked as published within this time; a later mark is that of a relay or a release. */
+const creationLagMs = 10_000;
 
 /** How much earlier than its entry says a message may have been published, or a compact one later. */
 const markLagMs = 2 * outboxOptions.handoffMs.default;
@@ -63,16 +74,26 @@ export function decideMissing({ entry, createdAtMs, writtenAtMs }: DatedEntry, d
  * @param hasLaterEntry whether a later number of the stream has one
  */
 export function decideWithoutEntry(epoch: number, hasLaterEntry: boolean, reach: Reach): Fate {
-  if (!reach.joins || epoch + 1 > reach.existedMs) return 'expected';
   const expiredMs = reach.nowMs - entryKeepMs;
-  return hasLaterEntry && epoch < expiredMs && expiredMs < reach.horizonMs ? 'unreachable' : decideUndated(reach);
+  const hasExpired = hasLaterEntry && epoch < expiredMs;
+  const isBeyondRetention = hasExpired && expiredMs < reach.horizonMs;
+  // Its attributes are gone. A message that the filter takes would have been delivered in all that time, or before its successor.
+  if (hasExpired && reach.isFiltered) return isBeyondRetention || reach.waitingMs >= reach.gapTimeoutMs ? 'unreachable' : 'undecided';
+  if (!reach.joins || epoch + 1 > reach.existedMs) return 'expected';
+  return isBeyondRetention ? 'unreachable' : decideUndated(reach);
 }
 
 function decidePublished(writtenAtMs: number, latestMs: number, reach: Reach): Fate {
   const { handledMs = Number.POSITIVE_INFINITY, existedMs, horizonMs, nowMs, quietMs, gapTimeoutMs } = reach;
   if (writtenAtMs >= handledMs || writtenAtMs > existedMs + markLagMs) return 'expected';
-  if (latestMs <= horizonMs) return 'unreachable';
+  if (latestMs <= horizonMs || isLostInCreation(writtenAtMs, reach)) return 'unreachable';
   return Math.min(quietMs, nowMs - writtenAtMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
+}
+
+/** Whether a message that was published around the creation of the subscription has had its time to arrive. */
+function isLostInCreation(writtenAtMs: number, { isCreated, existedMs, nowMs, receivingMs, waitingMs }: Reach): boolean {
+  if (!isCreated || writtenAtMs > existedMs + creationLagMs) return false;
+  return Math.max(receivingMs, waitingMs) >= creationWaitMs && (writtenAtMs <= existedMs || nowMs - writtenAtMs >= creationWaitMs);
 }
 
 function decideUndated({ handledMs, quietMs, waitingMs, gapTimeoutMs }: Reach): Fate {
@@ -87,7 +108,8 @@ const isOfTopic = (entry: Entry, { topic }: Pick<Reach, 'topic'>): boolean =>
 export function isFilteredOut(entry: Entry, reach: Pick<Reach, 'topic' | 'filters'>): boolean {
   if (!isOfTopic(entry, reach)) return false;
   const kept = keptAttributesOf(entry);
-  const place = { [attribute.stream]: entry.stream, [attribute.epoch]: String(entry.epoch), [attribute.sequence]: String(entry.seq) };
+  const { key, stream, epoch, seq } = entry;
+  const place = { [attribute.key]: key, [attribute.stream]: stream, [attribute.epoch]: String(epoch), [attribute.sequence]: String(seq) };
   // A delay removes its own attributes on the way.
   const isKnown = (name: string) => Object.hasOwn(place, name) || (kept !== undefined && isKeptAttribute(name) && !name.startsWith('ptk-'));
   return reach.filters.every((filter) => filter({ values: { ...kept, ...place }, isKnown }) === false);

@@ -24,6 +24,7 @@ export function createMembership(parts: MembershipParts) {
   const isOwn = ({ name }: Subscribed) => name === subscription.name;
   let own: Subscribed | undefined;
   let earliestMs = Number.POSITIVE_INFINITY;
+  let firstDeliveryAtMs: number | undefined;
   /** Deliveries from the backlog that are being handled, and when the last one ended: by the wall clock, which manual time moves. */
   const backlog = { running: 0, endedAtMs: clock.nowMs(), reportedAtMs: Number.NEGATIVE_INFINITY };
 
@@ -76,6 +77,8 @@ export function createMembership(parts: MembershipParts) {
     register,
     /** An instant at which the subscription existed, without a read; `undefined` until it is registered. */
     existedMs: (): number | undefined => own && Math.min(own.existedMs, earliestMs),
+    /** The time since the first delivery to this process. */
+    receivingMs: (): number => (firstDeliveryAtMs === undefined ? 0 : clock.monotonicMs() - firstDeliveryAtMs),
 
     /** The consumer's subscriptions of this topic, and for how long no process has seen their backlog. @throws STORE_UNAVAILABLE */
     async read(): Promise<{ readonly subscriptions: readonly Subscribed[]; readonly quietMs: number; readonly nowMs: number }> {
@@ -96,6 +99,7 @@ export function createMembership(parts: MembershipParts) {
     watching:
       (handle: VerdictHandler, everyMs: number): VerdictHandler =>
       (message, context) => {
+        firstDeliveryAtMs ??= clock.monotonicMs();
         // A publish time is rounded down to the millisecond.
         const publishedMs = (message.publishTimeMs ?? Number.POSITIVE_INFINITY) + 1;
         earliestMs = Math.min(earliestMs, publishedMs);

@@ -4,7 +4,7 @@ import { settledPut } from '../core/records.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, passedOver } from './cursor.ts';
 import { heldMs } from './decide.ts';
-import { decideMissing, decideWithoutEntry, type Fate, isFilteredOut, type Reach } from './decide-missing.ts';
+import { creationWaitMs, decideMissing, decideWithoutEntry, type Fate, isFilteredOut, type Reach } from './decide-missing.ts';
 import { parseFilter } from './filter.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
 import type { Place } from './store.ts';
@@ -13,6 +13,8 @@ import type { Place } from './store.ts';
 const pages = [2, 8, 32, 128, 500, 500, 500];
 /** A delivery that waits checks its cursor several times a second, and the outbox at most this often. */
 const lookUpEveryMs = 5_000;
+/** The same in the first seconds of deliveries, so that a new subscription joins a stream before its messages are parked. */
+const firstLookUpsEveryMs = creationWaitMs / 3;
 const rememberedStreams = 2_000;
 
 /** Passes over the sequence numbers that a subscription can never receive: those that its filter excludes, and those from before it existed (protocol 4.13). */
@@ -45,6 +47,9 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
     return {
       ...(mayJoin(cursor, existedMs) ? await evidenceOf(place, cursor) : { joins: false, handledMs: undefined }),
       ...{ existedMs, quietMs, nowMs, waitingMs, gapTimeoutMs },
+      receivingMs: membership.receivingMs(),
+      isCreated: earliest('absentMs') > 0,
+      isFiltered: areAllKnown && subscriptions.every(({ filter }) => filter !== ''),
       topic: subscriptions[0]?.topic ?? '',
       filters: subscriptions.map(({ filter }) => (areAllKnown && parseFilter(filter)) || (() => undefined)),
       horizonMs: Math.max(earliest('absentMs'), nowMs - subscription.retentionMs),
@@ -115,8 +120,8 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
       // Deliveries that see the same cursor share one look-up.
       const head = `${epoch} ${cursor.last} ${current?.version}`;
       const before = lookUps.get(stream);
-      if (waitingMs === undefined && before?.head === head && clock.monotonicMs() - before.atMs < lookUpEveryMs)
-        return await before.outcome;
+      const everyMs = membership.receivingMs() < lookUpEveryMs + creationWaitMs ? firstLookUpsEveryMs : lookUpEveryMs;
+      if (waitingMs === undefined && before?.head === head && clock.monotonicMs() - before.atMs < everyMs) return await before.outcome;
       const outcome = pass(place, cursor, current, waitingMs ?? 0).catch((error: unknown) => {
         log.warn({ stream, seq: cursor.last + 1, reason: textOf(error) }, 'missing number not looked up');
         return 'expected' as const;

@@ -11,9 +11,12 @@ const began = 100 * day;
 const reach: Reach = {
   ...{ topic: 'projects/p/topics/t', filters: [() => true], joins: true, handledMs: undefined, gapTimeoutMs: 5 * minute },
   ...{ horizonMs: began - 7 * day, existedMs: began, nowMs: began + minute, quietMs: minute, waitingMs: minute },
+  ...{ isFiltered: false, isCreated: false, receivingMs: 0 },
 };
 const settled = { nowMs: began + 10 * minute, quietMs: 10 * minute, waitingMs: 10 * minute };
 const created = { horizonMs: began - 1_000 };
+/** `subscribe` created it, and has had deliveries for so long. */
+const fresh = (receivingMs: number) => ({ ...created, isCreated: true, nowMs: began + receivingMs, quietMs: 0, waitingMs: 0, receivingMs });
 const filtered = (...filters: string[]) => ({ joins: false, filters: filters.map((filter) => parseFilter(filter) as Filter) });
 
 type Missing = Partial<Entry> & { readonly createdAtMs?: number; readonly writtenAtMs?: number; readonly delay?: DelayState };
@@ -48,6 +51,11 @@ test.each<[string, Missing, Partial<Reach>, string]>([
   ['still in the outbox', { state: 'pending' }, { ...created, ...settled }, 'expected'],
   ['published late by a relay', { writtenAtMs: began + 2 * minute }, { ...created, ...settled }, 'expected'],
   ['of a compact stream, numbered just before the subscription was created', { messageId: null }, created, 'undecided'],
+  ['published while the subscription was created', { createdAtMs: began - 10 }, fresh(2_000), 'undecided'],
+  ['published while the subscription was created, 3 s later', { createdAtMs: began - 10 }, fresh(3_000), 'unreachable'],
+  ['marked as published just after the creation', { writtenAtMs: began + 500 }, fresh(3_000), 'undecided'],
+  ['marked as published just after the creation, 3 s later', { writtenAtMs: began + 500 }, fresh(3_500), 'unreachable'],
+  ['published by a relay after the creation', { writtenAtMs: began + 30_000 }, fresh(minute), 'undecided'],
   ['published after one that was handled', {}, { ...settled, handledMs: began - day }, 'expected'],
   ['of a consumer with a startAt', {}, { ...created, joins: false }, 'expected'],
   ['delayed, overdue and not released', delayed('pending'), { ...created, ...settled }, 'expected'],
@@ -72,6 +80,17 @@ test.each<[string, Missing, Partial<Reach>, string]>([
 test.each<[string, number, boolean, Partial<Reach>, string]>([
   ['that has expired', began - 30 * day, true, {}, 'unreachable'],
   ['that has expired, under a longer retention', began - 30 * day, true, { horizonMs: began - 31 * day }, 'undecided'],
+  ['that has expired, under a filter', began - 30 * day, true, { joins: false, isFiltered: true }, 'unreachable'],
+  ['that has expired, under a filter and a longer retention', 0, true, { isFiltered: true, horizonMs: 0 }, 'undecided'],
+  [
+    'under a filter and a longer retention, after the wait',
+    0,
+    true,
+    { ...settled, joins: false, isFiltered: true, horizonMs: 0 },
+    'unreachable',
+  ],
+  ['that cannot have expired, under a filter', began - day, true, { ...settled, joins: false, isFiltered: true }, 'expected'],
+  ['in direct mode, under a filter', began - 30 * day, false, { ...settled, joins: false, isFiltered: true }, 'expected'],
   ['in direct mode', began - 30 * day, false, created, 'undecided'],
   ['in direct mode, after the wait', began - 30 * day, false, settled, 'unreachable'],
   ['in a stream that began after the subscription', began + 1, false, settled, 'expected'],
