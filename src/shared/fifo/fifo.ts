@@ -132,6 +132,22 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
     return first;
   };
 
+  /**
+   * Parks a message that Pub/Sub may delete before it delivers it again; a sweep runs it, or removes it if its number is done. As a dead letter it
+   * would leave a gap in its stream.
+   * @returns whether it is parked
+   */
+  const parkExpiring = async ({ place, message }: LocalDelivery): Promise<boolean> => {
+    deliveries.parks(place);
+    try {
+      const there = await store.park(parkedFor(place, message, 'busy', clock.nowMs(), sweepAfterMs));
+      return !there || !isReused(arrivalOf(there, place), arrivalOf(message, place));
+    } catch (error) {
+      if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+      return false;
+    }
+  };
+
   return (runOf, alone) => {
     const drain = createDrain(layer, take, runOf(layer));
 
@@ -183,7 +199,9 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
       const { stream, epoch, sequence: seq } = ref;
       const delivery = deliveries.enter({ consumer, stream, epoch, seq }, message, context);
       try {
-        return await inTurn(delivery);
+        const verdict = await inTurn(delivery);
+        const mayBeDeleted = verdict.kind === 'nack' && early === 'park' && parts.isExpiring?.(message);
+        return mayBeDeleted && (await parkExpiring(delivery)) ? ack('parked') : verdict;
       } finally {
         delivery.leave();
       }

@@ -80,7 +80,7 @@ export type FifoParts = LayerParts & {
   readonly deadLetters: DeadLetters;
   /** For a consumer that has no place for dead letters: such a message is treated as if it had used up its attempts. */
   readonly blocksOnDeadLetter?: boolean;
-  /** Whether the subscription may delete a failed message before its next delivery; that failure then uses up its attempts. */
+  /** Whether the subscription may delete a failed message before its next delivery; that failure then uses up its attempts, and any other nack parks it. */
   readonly isExpiring?: (message: Message) => boolean;
   /** An early message that no longer waits in this process, or came while its stream was held: stored and acked until its turn (default), or given back. */
   readonly early?: 'park' | 'nack';

@@ -40,6 +40,17 @@ describe('the attempts of a message in a stream', () => {
     expect([handle.runs, parked()]).toEqual([[1, 1, 2, 3], []]);
   });
 
+  test('wait in the park when the retention of the subscription is about to end', async () => {
+    const { system, process, handle, worker, parked } = setUp(1);
+    await worker(numbered(1), context());
+    const late = process({ backOffMs: retryBackOffMs, isExpiring: () => true })(handle);
+    expect(await late(numbered(1), context())).toMatchObject({ kind: 'ack', reason: 'parked' });
+    await late(numbered(2), context());
+    await system.time.advance(1_000);
+    await late.sweep('s');
+    expect([handle.runs, parked()]).toEqual([[1, 1, 2], []]);
+  });
+
   test('wait in the park once the back-off is long, and run at once after resume', async () => {
     const { system, handle, worker, commands } = setUp(5);
     for (let attempt = 0; attempt < 5; attempt++) {
