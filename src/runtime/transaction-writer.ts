@@ -1,10 +1,12 @@
 import { instantOf } from '../shared/core/due.ts';
 import { errorCodeOf, failOwnCall } from '../shared/core/errors.ts';
+import type { SequenceRef } from '../shared/core/message.ts';
 import { keptSequenceOf } from '../shared/delay/decide.ts';
 import type { DelaysWithin, LookedUp, WrittenEntry } from '../shared/delay/transactional.ts';
 import { callsIn } from '../shared/outbox/calls.ts';
-import { numbered } from '../shared/outbox/decide.ts';
+import { type Entry, keptAttributesOf, numbered, type Unnumbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
+import { delayedIdOf } from '../shared/outbox/store.ts';
 import type { Context } from './context.ts';
 import type { Published } from './message.ts';
 import type { OrderingKeys } from './ordering-keys.ts';
@@ -14,6 +16,13 @@ import { fittedTo, keyedBy } from './send.ts';
 
 /** Sees the ledger entries that a transaction is about to replace, and may refuse by throwing. */
 type CheckEntries = (entries: readonly LookedUp[]) => void;
+
+/** The entry of a delayed message that keeps the sequence number of the one that it replaces, whose attributes may differ. */
+const keptEntryOf = (unnumbered: Unnumbered, { epoch, sequence: seq }: SequenceRef, nowMs: number): Entry => ({
+  ...unnumbered,
+  ...{ v: 1, state: 'published', epoch, seq, message: null, messageId: null, attempts: 0, nextAttemptAtMs: nowMs },
+  attributes: keptAttributesOf(unnumbered) ?? {},
+});
 
 type WriterParts<Transaction> = {
   /** Starts the relay, which publishes the outbox entries after the commit. */
@@ -63,6 +72,10 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
       if (!later || !request) {
         published.push(one);
         continue;
+      }
+      if (kept) {
+        const keptEntry = keptEntryOf(unnumbered, kept, found.nowMs);
+        await streams.setWithin(transaction, delayedIdOf(keptEntry), keptEntry);
       }
       const message = place ? numbered(unnumbered, place, kept?.originMs ?? found.nowMs) : unnumbered.message;
       written.push(await later.write(transaction, found, { ...request, message }, checkOwn !== undefined));

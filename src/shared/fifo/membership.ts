@@ -4,7 +4,7 @@ import { lazy } from '../core/lazy.ts';
 import { encodeName } from '../core/message.ts';
 import type { Log } from '../core/ports.ts';
 import { refuseUnreadable, type StoreParts, settledGet, settledPut } from '../core/records.ts';
-import type { ConsumerRecord, Subscribed } from './consumers.ts';
+import { type ConsumerRecord, replacing, type Subscribed } from './consumers.ts';
 
 export type MembershipParts = StoreParts<ConsumerRecord> & {
   readonly consumer: string;
@@ -24,6 +24,7 @@ export function createMembership(parts: MembershipParts) {
   const isOwn = ({ name }: Subscribed) => name === subscription.name;
   let own: Subscribed | undefined;
   let earliestMs = Number.POSITIVE_INFINITY;
+  let firstDeliveryAtMs: number | undefined;
   /** Deliveries from the backlog that are being handled, and when the last one ended: by the wall clock, which manual time moves. */
   const backlog = { running: 0, endedAtMs: clock.nowMs(), reportedAtMs: Number.NEGATIVE_INFINITY };
 
@@ -51,14 +52,16 @@ export function createMembership(parts: MembershipParts) {
     update(async (listed) => {
       const others = listed.filter((one) => !isOwn(one));
       const deleted = await Promise.all(others.map(({ name }) => parts.isDeleted(name)));
-      const kept = others.filter((_, index) => !deleted[index]);
+      const gone = others.filter((_, index) => deleted[index]);
+      const kept = others.filter((one) => !gone.includes(one)).map((one) => replacing(one, gone));
       const before = listed.find(isOwn);
       const { topic, filter, absentMs } = subscription;
       // Topic and filter never change, so a difference means that the subscription was created again.
       const isSame = before && absentMs <= before.absentMs && (topic === '' || (before.topic === topic && before.filter === filter));
-      if (isSame) return kept.length === others.length ? undefined : [...kept, before];
+      if (isSame) return gone.length === 0 ? undefined : [...kept, replacing(before, gone)];
       const beganMs = await parts.readClock();
-      return [...kept, { ...subscription, beganMs, existedMs: beganMs }];
+      const replaces = before?.topic === topic ? before.replaces : undefined;
+      return [...kept, replacing({ ...subscription, beganMs, existedMs: beganMs, ...(replaces && { replaces }) }, gone)];
     }),
   );
 
@@ -74,6 +77,8 @@ export function createMembership(parts: MembershipParts) {
     register,
     /** An instant at which the subscription existed, without a read; `undefined` until it is registered. */
     existedMs: (): number | undefined => own && Math.min(own.existedMs, earliestMs),
+    /** The time since the first delivery to this process. */
+    receivingMs: (): number => (firstDeliveryAtMs === undefined ? 0 : clock.monotonicMs() - firstDeliveryAtMs),
 
     /** The consumer's subscriptions of this topic, and for how long no process has seen their backlog. @throws STORE_UNAVAILABLE */
     async read(): Promise<{ readonly subscriptions: readonly Subscribed[]; readonly quietMs: number; readonly nowMs: number }> {
@@ -94,6 +99,7 @@ export function createMembership(parts: MembershipParts) {
     watching:
       (handle: VerdictHandler, everyMs: number): VerdictHandler =>
       (message, context) => {
+        firstDeliveryAtMs ??= clock.monotonicMs();
         // A publish time is rounded down to the millisecond.
         const publishedMs = (message.publishTimeMs ?? Number.POSITIVE_INFINITY) + 1;
         earliestMs = Math.min(earliestMs, publishedMs);
