@@ -41,6 +41,10 @@ export type Subscription = {
   /** A delivery that is neither answered nor extended within this time is repeated. */
   readonly ackDeadlineMs: number;
   readonly filter?: (attributes: OutgoingMessage['attributes']) => boolean;
+  /** The filter as a subscriber reads it. */
+  readonly filterText?: string;
+  /** Pub/Sub counts deliveries only under a dead-letter policy. */
+  readonly hidesAttempts?: boolean;
 };
 
 /** After so many deliveries a nacked message has a longer back-off. */
@@ -57,9 +61,20 @@ export type Broker = {
   seek(subscription: string): void;
   keyOf(stream: string, seq: number): string;
   waiting(): number;
+  /** Whether a machine receives the messages of any subscription. */
+  deliversTo(machine: Machine): boolean;
+  /** Everything that was published, in that order. */
+  readonly log: readonly Published[];
 };
 
-type Published = { readonly topic: string; readonly outgoing: OutgoingMessage; readonly messageId: string; readonly publishTimeMs: number };
+export type Published = {
+  readonly topic: string;
+  readonly outgoing: OutgoingMessage;
+  readonly messageId: string;
+  readonly publishTimeMs: number;
+  /** The subscriptions that got it. */
+  readonly takenBy: Set<string>;
+};
 
 /** Topics and subscriptions that deliver at least once, in any order. */
 export function createBroker({ time, dice, trouble, isDown, onAck, tell }: BrokerParts): Broker {
@@ -68,12 +83,13 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   let attached: { readonly subscription: string; readonly receiver: Receiver }[] = [];
   let waiting = 0;
 
-  const take = (subscription: Subscription, { topic, outgoing, messageId, publishTimeMs }: Published) => {
+  const take = (subscription: Subscription, { topic, outgoing, messageId, publishTimeMs, takenBy }: Published) => {
     if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false) return;
     const key = outgoing.attributes[attribute.key] ?? '';
     let isOver = false;
     let attempts = 0;
     waiting += 1;
+    takenBy.add(subscription.name);
     const deliver = (afterMs: number) =>
       void time.at(time.nowMs() + afterMs, () => {
         if (isOver) return;
@@ -82,7 +98,12 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
         if (!receiver) return deliver(1_000);
         const { machine, extendsForMs = 0 } = receiver;
         attempts += 1;
-        const about = { deliveryAttempt: attempts, subscription: subscription.name, messageId, publishTimeMs };
+        const about = {
+          deliveryAttempt: subscription.hidesAttempts ? undefined : attempts,
+          subscription: subscription.name,
+          messageId,
+          publishTimeMs,
+        };
         const message: Message = { ...about, data: outgoing.data, attributes: { ...outgoing.attributes }, orderingKey: '' };
         const extendedUntilMs = time.nowMs() + extendsForMs;
         let isExpired = false;
@@ -121,7 +142,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     publisher: {
       publish: async (topic, messages) =>
         messages.map((outgoing) => {
-          const published = { topic, outgoing, messageId: String(log.length + 1), publishTimeMs: time.nowMs() };
+          const published = { topic, outgoing, messageId: String(log.length + 1), publishTimeMs: time.nowMs(), takenBy: new Set<string>() };
           log.push(published);
           for (const subscription of subscriptions) take(subscription, published);
           return published.messageId;
@@ -141,6 +162,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
       if (!found) throw Object.assign(new Error(`5 NOT_FOUND: ${name}`), { code: 5 });
       return {
         topic: found.topic,
+        filter: found.filterText ?? '',
         ackDeadlineSeconds: found.ackDeadlineMs / 1_000,
         retryPolicy: { minimumBackoff: { nanos: 100e6 }, maximumBackoff: { seconds: longestBackOffMs / 1_000 } },
         pushConfig: found.isPush ? { pushEndpoint: 'https://function.invalid' } : {},
@@ -154,5 +176,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
       };
     },
     waiting: () => waiting,
+    deliversTo: (machine) => attached.some(({ receiver }) => receiver.machine === machine),
+    log,
   };
 }

@@ -1,5 +1,6 @@
 import type { Outgoing } from '../src/runtime/message.ts';
 import { createPublisher } from '../src/shared/core/publishing.ts';
+import { untilDone } from './asking.ts';
 import { type Act, minute, type Sent, startMs } from './plan.ts';
 import type { Program } from './process.ts';
 import { topics } from './shop.ts';
@@ -13,17 +14,9 @@ export function startCallers(world: World): void {
   for (const act of plan.acts) time.at(startMs + act.atMs, () => void change(world, act));
 }
 
-/** Asks a process to do something. Where that fails, or gives no answer for a minute, the caller asks again, until it is done. */
-async function untilDone<T>({ diceOf, programs, time }: World, name: string, work: (program: Program) => Promise<T>): Promise<T> {
-  const dice = diceOf(name);
-  for (;;) {
-    const alive = programs.filter(({ machine }) => machine.isAlive());
-    const program = alive[dice.below(alive.length)];
-    const [end] = (program && (await Promise.race([Promise.allSettled([work(program)]), time.pause(minute)]))) ?? [];
-    if (end?.status === 'fulfilled') return end.value;
-    await time.pause(1_000 + dice.below(2_000));
-  }
-}
+/** Asks any process of the shop, until it is done. */
+const untilAnyHas = <T>(world: World, name: string, work: (program: Program) => Promise<T>): Promise<T> =>
+  untilDone(world, name, () => world.programs, work);
 
 async function publish(world: World, sent: Sent): Promise<void> {
   const { plan, seen, services, tell } = world;
@@ -31,7 +24,7 @@ async function publish(world: World, sent: Sent): Promise<void> {
   const text = `order ${key}`;
   const due = dueMs === undefined ? {} : { deliverAt: new Date(startMs + dueMs) };
   let tries = 0;
-  await untilDone(world, `publisher of ${key}`, async ({ machine, toolkit, publish: publishDirectly }) => {
+  await untilAnyHas(world, `publisher of ${key}`, async ({ machine, toolkit, publish: publishDirectly }) => {
     const { system } = machine;
     const { firestore } = toolkit;
     tries += 1;
@@ -67,7 +60,7 @@ async function change(world: World, act: Act): Promise<void> {
   const { key, kind, toMs } = act;
   while (!seen.accepted.has(key)) await time.pause(minute);
   const id = `orders/${key}`;
-  const outcome = await untilDone(world, `operator of ${key}`, async ({ toolkit: { delays } }) =>
+  const outcome = await untilAnyHas(world, `operator of ${key}`, async ({ toolkit: { delays } }) =>
     kind === 'cancel' ? delays.cancel(id) : delays.reschedule(id, startMs + toMs),
   );
   seen.told.push({ ...act, answer: outcome });

@@ -57,14 +57,15 @@ export type Documents = {
   /** All of the writes, or an error and none. */
   commit(writes: readonly Write[]): Instant[];
   readonly now: () => Instant;
-  onCommit(listener: () => void): () => void;
+  /** Calls the listener after each commit that writes to a collection. */
+  onCommit(collection: string, listener: () => void): () => void;
   /** Collections with the documents in them. */
   readonly collections: ReadonlyMap<string, ReadonlyMap<string, Kept>>;
 };
 
 export function createDocuments(nowMs: () => number): Documents {
   const collections = new Map<string, Map<string, Kept>>();
-  const listeners = new Set<() => void>();
+  const listeners = new Map<() => void, string>();
   let lastUs = 0;
   const now = () => Instant.of(Math.max(nowMs() * 1_000, lastUs));
   const get = (collection: string, id: string) => collections.get(collection)?.get(id);
@@ -119,11 +120,11 @@ export function createDocuments(nowMs: () => number): Documents {
       lastUs = Math.max(nowMs() * 1_000, lastUs + 1);
       const at = Instant.of(lastUs);
       const times = writes.map((write) => apply(write, at));
-      for (const listener of listeners) listener();
+      for (const [listener, collection] of listeners) if (writes.some(({ ref }) => ref.parent === collection)) listener();
       return times;
     },
-    onCommit(listener) {
-      listeners.add(listener);
+    onCommit(collection, listener) {
+      listeners.set(listener, collection);
       return () => void listeners.delete(listener);
     },
   };
@@ -258,7 +259,7 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
           last = seen;
           here(() => onNext(answer));
         };
-        const end = documents.onCommit(look);
+        const end = documents.onCommit(asked.collection, look);
         look();
         return end;
       },

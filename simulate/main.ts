@@ -5,6 +5,7 @@ import { Worker } from 'node:worker_threads';
 import { type Protection, protections } from './protections.ts';
 import { unpackReleased } from './released.ts';
 import recorded from './seeds.json' with { type: 'json' };
+import { type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
 import type { Done, Job, Tested } from './worker.ts';
 
 const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--without PROTECTION]
@@ -13,6 +14,7 @@ Runs the toolkit's own code in virtual time through disasters, and checks what i
 
   --seeds N             so many runs, from seed 1 on; 1000 by default. Then each protection is taken out, and must be missed
   --from S              the first seed of those runs, in place of 1
+  --scenario NAME       of those runs and protections only the ones of ${scenarioNames.join(' or ')}
   --minutes M           runs that nobody has made before, for so long
   --seed S              one run, told as a story; one that breaks a promise is shortened first
   --record              writes to simulate/seeds.json which run missed each protection: that run is tried first from then on
@@ -24,12 +26,17 @@ const mostSeeds = 2_000;
 /** A thread is slow until V8 has compiled what it runs. */
 const seedsAtOnce = 2_500;
 
+const recordedSeeds: Readonly<Record<string, number>> = recorded;
+
 const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, index) => from + index);
+
+const seedsOf = (scenario: ScenarioName | undefined, seeds: number[]): number[] =>
+  seeds.filter((seed) => scenario === undefined || scenarioNameOf(seed) === scenario);
 
 /** A change of the toolkit or the simulator may make another run of a recorded seed; then the search begins at 1. */
 function searchFor(without: Protection, count: number): Job {
-  const seed = (recorded as Readonly<Record<string, number>>)[without.name] ?? 1;
-  return { without, seeds: [...new Set([Math.min(seed, count), ...range(1, count)])] };
+  const seed = recordedSeeds[without.name] ?? 1;
+  return { without, seeds: seedsOf(without.scenario ?? 'shop', [...new Set([Math.min(seed, count), ...range(1, count)])]) };
 }
 
 const run = (job: Job): Promise<Done> =>
@@ -66,6 +73,7 @@ async function main(): Promise<number> {
       seed: text,
       without: text,
       threads: text,
+      scenario: text,
       record: { type: 'boolean' },
       help: { type: 'boolean' },
     },
@@ -79,6 +87,9 @@ async function main(): Promise<number> {
     console.error(`there is no protection "${values.without}"; there are:\n${protections.map(({ name }) => `  ${name}`).join('\n')}`);
     return 2;
   }
+  const scenario = scenarioNames.find((name) => name === values.scenario);
+  if (values.scenario !== undefined && !scenario)
+    throw new Error(`--scenario is ${values.scenario}; it must be ${scenarioNames.join(' or ')}`);
   const missing = unpackReleased();
   if (missing) console.log(`No run mixes versions: ${missing}`);
   const taken = without ? { without } : {};
@@ -89,13 +100,14 @@ async function main(): Promise<number> {
     return broken[0] ? tell({ ...taken, seeds: [broken[0].seed], tells: true }) : 0;
   }
   const threads = whole('threads', values.threads ?? String(availableParallelism()));
-  return proof(
-    whole('seeds', values.seeds ?? '1000'),
-    whole('from', values.from ?? '1'),
+  return proof({
+    seeds: whole('seeds', values.seeds ?? '1000'),
+    firstSeed: whole('from', values.from ?? '1'),
+    minutes: values.minutes === undefined ? undefined : whole('minutes', values.minutes),
+    records: values.record === true,
     threads,
-    values.minutes === undefined ? undefined : whole('minutes', values.minutes),
-    values.record === true,
-  );
+    scenario,
+  });
 }
 
 async function tell(job: Job): Promise<number> {
@@ -105,18 +117,41 @@ async function tell(job: Job): Promise<number> {
   return broken.length > 0 ? 1 : 0;
 }
 
-async function proof(seeds: number, firstSeed: number, threads: number, minutes: number | undefined, records: boolean): Promise<number> {
+type Proof = {
+  readonly seeds: number;
+  readonly firstSeed: number;
+  readonly threads: number;
+  readonly minutes: number | undefined;
+  readonly scenario: ScenarioName | undefined;
+  readonly records: boolean;
+};
+
+function add(sums: Map<string, Tested>, counts: Readonly<Record<string, Tested>>): void {
+  for (const [name, more] of Object.entries(counts)) {
+    const { runs = 0, times = 0 } = sums.get(name) ?? {};
+    sums.set(name, { runs: runs + more.runs, times: times + more.times });
+  }
+}
+
+function print(heading: string, sums: ReadonlyMap<string, Tested>): void {
+  if (sums.size > 0) console.log(heading);
+  for (const [name, { runs, times }] of sums) console.log(`${String(runs).padStart(8)}  ${String(times).padStart(15)}  ${name}`);
+}
+
+async function proof({ seeds, firstSeed, threads, minutes, scenario, records }: Proof): Promise<number> {
   const sum = { seeds: 0, messages: 0, kills: 0, faults: 0, promises: 0, broken: 0, planted: 0, found: 0 };
   const tests = new Map<string, Tested>();
-  const missedBy = new Map<string, number | undefined>(protections.map(({ name }) => [name, undefined]));
+  const situations = new Map<string, Tested>();
+  const missedBy = new Map<string, number | undefined>(protections.map(({ name }) => [name, recordedSeeds[name]]));
+  const planted = protections.filter((one) => scenario === undefined || (one.scenario ?? 'shop') === scenario);
   const untilMs = performance.now() + (minutes ?? 0) * 60_000;
   function* jobs(): Generator<Job> {
     // By the clock, so that no two such runs are the same.
     const first = minutes === undefined ? firstSeed : Date.now();
     const isLeft = (from: number) => (minutes === undefined ? from < first + seeds : performance.now() < untilMs);
     for (let from = first; isLeft(from); from += seedsAtOnce)
-      yield { seeds: range(from, minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce) };
-    if (minutes === undefined) for (const without of protections) yield searchFor(without, mostSeeds);
+      yield { seeds: seedsOf(scenario, range(from, minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce)) };
+    if (minutes === undefined) for (const without of planted) yield searchFor(without, mostSeeds);
   }
   let firstBroken: number | undefined;
   await all(jobs(), threads, (done, { without }) => {
@@ -128,10 +163,8 @@ async function proof(seeds: number, firstSeed: number, threads: number, minutes:
       return;
     }
     for (const name of ['seeds', 'messages', 'kills', 'faults'] as const) sum[name] += done[name];
-    for (const [row, more] of Object.entries(done.tests)) {
-      const { runs = 0, times = 0 } = tests.get(row) ?? {};
-      tests.set(row, { runs: runs + more.runs, times: times + more.times });
-    }
+    add(tests, done.tests);
+    add(situations, done.situations);
     for (const { seed, row, what } of done.broken) {
       sum.broken += 1;
       firstBroken ??= seed;
@@ -141,8 +174,8 @@ async function proof(seeds: number, firstSeed: number, threads: number, minutes:
   if (firstBroken !== undefined) console.log(`npm run simulate -- --seed ${firstBroken} tells why`);
   if (records && sum.planted > 0)
     writeFileSync(new URL('./seeds.json', import.meta.url), `${JSON.stringify(Object.fromEntries(missedBy), null, 2)}\n`);
-  console.log('    runs  put to the test  promise');
-  for (const [row, { runs, times }] of tests) console.log(`${String(runs).padStart(8)}  ${String(times).padStart(15)}  ${row}`);
+  print('    runs            times  situation', situations);
+  print('    runs  put to the test  promise', tests);
   sum.promises = [...tests.values()].reduce((all, { times }) => all + times, 0);
   console.log(JSON.stringify({ simulate: sum }));
   return sum.broken > 0 || sum.found < sum.planted ? 1 : 0;

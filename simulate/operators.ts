@@ -105,7 +105,7 @@ async function giveCommands(world: World): Promise<void> {
 /** A `reset --to` that its stream has overtaken sets the stream back. It then waits for numbers that are acked, which a seek brings again. */
 function seekWhenSetBack({ services, cursorOf, seek }: World, stream: string): void {
   let before = cursorOf(stream);
-  services.documents.onCommit(() => {
+  services.documents.onCommit('ptk-cursors', () => {
     const now = cursorOf(stream);
     if (before && now?.round === before.round && now.last < before.last) seek(subscriptions.billing);
     before = now;

@@ -86,11 +86,23 @@ export type HandlerTrouble = {
   readonly failover: number;
 };
 
-/** Everything that is to happen in a run, so that a run can be repeated and shortened. */
-export type Plan = {
+/** What goes wrong in a run of any scenario. */
+export type Troubles = {
+  readonly seed: number;
+  /** For so long things go wrong. */
+  readonly troubledMs: number;
+  readonly broker: BrokerTrouble;
+  readonly calls: CallTrouble;
+  /** One for each process that runs at a time: how far its clock is ahead. */
+  readonly skewsMs: readonly number[];
+  /** What would go wrong by chance, and does not. */
+  readonly spared: readonly string[];
+};
+
+/** Everything that is to happen in a run of the shop, so that a run can be repeated and shortened. */
+export type Plan = Troubles & {
   /** For so long from the start no task is dispatched. */
   readonly queuePausedMs?: number;
-  readonly seed: number;
   readonly setup: Setup;
   readonly messages: readonly Sent[];
   readonly acts: readonly Act[];
@@ -99,15 +111,7 @@ export type Plan = {
   /** From when on an operator sends dead letters again, for each one that does. */
   readonly redrivesAtMs: readonly number[];
   readonly disasters: readonly Disaster[];
-  /** For so long things go wrong. */
-  readonly troubledMs: number;
-  readonly broker: BrokerTrouble;
-  readonly calls: CallTrouble;
   readonly handler: HandlerTrouble;
-  /** One for each process that runs at a time: how far its clock is ahead. */
-  readonly skewsMs: readonly number[];
-  /** What would go wrong by chance, and does not. */
-  readonly spared: readonly string[];
 };
 
 /** When each run begins. */

@@ -17,7 +17,9 @@ export type Services = {
   readonly broker: Broker;
   /** The broker's publisher, with the dead-letter topic added. */
   readonly publisher: Publisher;
-  readonly queue: Queue;
+  readonly queue: Pick<Queue, 'schedulerFor'>;
+  /** Absent for an account that may create no subscription. */
+  readonly createSubscription?: (name: string) => void;
 };
 
 /** A machine with its clients. */
@@ -33,11 +35,12 @@ export type Host = {
 const verdictLines = new Set(['acked', 'not acked', 'dead letter']);
 
 const nothingToLoad = async () => {};
-const notPermitted = () => Promise.reject(new Error('the shop may not create resources'));
+const notPermitted = () => Promise.reject(new Error('this account may not create resources'));
 
 /** The ports of a runtime. Each call to a service goes through the machine, where it may be refused, lost or late. */
 export function hostOf(machine: Machine, services: Services, output: Log): Host {
   const { system, call, here } = machine;
+  const { createSubscription } = services;
   const firestore = documentsClient(services.documents, { call, here, pause: (ms) => pause(system.clock, ms) });
   const inRedis = <Port extends object>(port: Port) => machine.reach(port, 'STORE_UNAVAILABLE');
   const lookUp = (name: string) => call(`a look-up of ${name}`, () => ({ name }));
@@ -67,12 +70,13 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
       }),
       pull: async (name) => ({ subscription: streamingPull(services.broker, name, machine, reasonFor), system }),
       createTopic: notPermitted,
-      createSubscription: notPermitted,
+      createSubscription: (_, name) =>
+        createSubscription ? call(`the creation of ${name}`, () => createSubscription(name)) : notPermitted(),
       load: nothingToLoad,
       warmUp: nothingToLoad,
     },
     tasks: {
-      schedulerFor: () => machine.reach(services.queue.scheduler, 'SERVICE_UNAVAILABLE'),
+      schedulerFor: (release) => machine.reach(services.queue.schedulerFor(release, machine.name), 'SERVICE_UNAVAILABLE'),
       getQueue: lookUp,
       createQueue: notPermitted,
       load: nothingToLoad,

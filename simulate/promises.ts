@@ -1,30 +1,8 @@
+import { each, type SimulatedPromise } from './checks.ts';
 import { lateMs } from './machine.ts';
 import { type Bill, bookOf, type Effect, type Outcome } from './outcome.ts';
-import { minute, type Plan, startMs } from './plan.ts';
-
-/** A promise of `docs/guarantees.md`, by the first words of its row. */
-export type SimulatedPromise = {
-  readonly row: string;
-  /** How often a run put it to the test, and where it was broken. */
-  readonly check: (outcome: Outcome) => { readonly tests: number; readonly broken: readonly string[] };
-};
-
-/** For so long, and a lease, a process that goes on tries to write down that a message is done. */
-const recordedMs = 15_000;
-
-/** Whether its process was stopped, or the store was away for longer than a lease, before it could write down what it did. */
-function mayRepeat({ beganAtMs, atMs, machine }: Effect, plan: Plan): boolean {
-  const { leaseMs } = plan.setup;
-  const untilMs = atMs + leaseMs + recordedMs;
-  const isStopped = (fromMs: number) => machine.stops.some((stopMs) => stopMs - startMs >= fromMs && stopMs - startMs < untilMs);
-  const awayMs = outageMs(plan, beganAtMs, untilMs);
-  // A lease is renewed when a third of it is over. A freeze before the effect may have used up the rest.
-  return isStopped(atMs) || awayMs >= (leaseMs * 2) / 3 || (awayMs > 0 && isStopped(beganAtMs));
-}
-
-/** How long the outages that touch a span of time last together. */
-const outageMs = ({ disasters }: Plan, fromMs: number, untilMs: number): number =>
-  disasters.reduce((sum, { kind, atMs, forMs }) => sum + (kind === 'outage' && atMs <= untilMs && atMs + forMs >= fromMs ? forMs : 0), 0);
+import { minute, startMs } from './plan.ts';
+import { mayRepeat } from './repeats.ts';
 
 /** Whether an operator may have taken the stream by force from the run of this effect, which hears of that when it renews its lease. */
 const wasForced = ({ stream, atMs }: Effect, { commands, plan }: Outcome): boolean =>
@@ -55,15 +33,10 @@ const billsOf = ({ effects, bills }: Outcome): readonly Bill[] => [...effects, .
 const hasEnded = (outcome: Outcome) => keysOf([...billsOf(outcome), ...outcome.deadLetters]);
 /** A replay has a message run again: in each round it is one of its own. */
 const byMessage = <T extends Bill>(all: readonly T[]): T[][] => [...Map.groupBy(all, ({ key, round }) => `${key} ${round}`).values()];
-/** Each of them is one test; `fault` says what is wrong with it. */
-const each = <T>(all: readonly T[], fault: (one: T) => string | false) => ({
-  tests: all.length,
-  broken: all.flatMap((one) => fault(one) || []),
-});
 const cancelledIn = ({ told }: Outcome): ReadonlySet<string> =>
   new Set(told.flatMap(({ kind, key, answer }) => (kind === 'cancel' && answer === 'cancelled' ? [key] : [])));
 
-export const promises: readonly SimulatedPromise[] = [
+export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'No message is lost',
     check(outcome) {

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import type { ScenarioName } from './seeds.ts';
 
 /** A line of the toolkit that keeps a promise, and what stands there without it. */
 export type Protection = {
@@ -11,6 +12,8 @@ export type Protection = {
   /** Once in the file. */
   readonly line: string;
   readonly without: string;
+  /** Whose runs miss it; by default the shop's. */
+  readonly scenario?: ScenarioName;
 };
 
 export const protections: readonly Protection[] = [

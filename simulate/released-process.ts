@@ -24,7 +24,7 @@ export function startReleasedProgram({ host, services, setup, isRelay, handle }:
   const { clock } = system;
   // Each version recognises only errors of its own class.
   const publisher = machine.reach(services.publisher, 'SERVICE_UNAVAILABLE', old.ToolkitError);
-  const scheduler = machine.reach(services.queue.scheduler, 'SERVICE_UNAVAILABLE', old.ToolkitError);
+  const scheduler = machine.reach(services.queue.schedulerFor({}, machine.name), 'SERVICE_UNAVAILABLE', old.ToolkitError);
   const inRedis = <Port extends object>(port: Port) => machine.reach(port, 'STORE_UNAVAILABLE', old.ToolkitError);
   const records = old.firestoreRecordStore<DedupRecord>(db, clock, 'ptk-dedup');
   const store = {

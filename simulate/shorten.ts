@@ -1,9 +1,9 @@
-import type { Plan } from './plan.ts';
+import type { Troubles } from './plan.ts';
 
 type Ran = { readonly isBroken: boolean; readonly misfortunes: readonly string[] };
 
-const lists = ['messages', 'disasters', 'acts', 'commands', 'redrivesAtMs'] as const;
-const sizeOf = (plan: Plan): number => lists.reduce((size, name) => size + plan[name].length, 0);
+/** What may be left out of a plan: items of these lists, and all processes but so many. */
+export type Cuts<List extends string> = { readonly lists: readonly List[]; readonly leastPlaces: number };
 
 /** Of a list half, then quarters, … then single items are left out. */
 function* cutsOf(length: number): Generator<(index: number) => boolean> {
@@ -18,7 +18,12 @@ const tries = 12;
  * The fewest messages, processes, commands, disasters and misfortunes with which a run still breaks the same promise.
  * @param run tells whether it is broken, and what went wrong by chance
  */
-export async function shortened(plan: Plan, run: (plan: Plan) => Promise<Ran>): Promise<Plan> {
+export async function shortened<List extends string, Plan extends Troubles & Record<List, readonly unknown[]>>(
+  plan: Plan,
+  { lists, leastPlaces }: Cuts<List>,
+  run: (plan: Plan) => Promise<Ran>,
+): Promise<Plan> {
+  const sizeOf = (one: Plan): number => lists.reduce((size, name) => size + one[name].length, 0);
   let shortest = plan;
   const isTaken = async (candidate: Plan, chances: number): Promise<boolean> => {
     for (let chance = 0; chance < chances; chance++) {
@@ -36,7 +41,7 @@ export async function shortened(plan: Plan, run: (plan: Plan) => Promise<Ran>): 
         if (shortest[name].some((_, index) => !stays(index)))
           await isTaken({ ...shortest, [name]: (shortest[name] as readonly unknown[]).filter((_, index) => stays(index)) }, tries);
   }
-  while (shortest.skewsMs.length > 1) if (!(await isTaken({ ...shortest, skewsMs: shortest.skewsMs.slice(0, -1) }, tries))) break;
+  while (shortest.skewsMs.length > leastPlaces) if (!(await isTaken({ ...shortest, skewsMs: shortest.skewsMs.slice(0, -1) }, tries))) break;
   await isTaken({ ...shortest, skewsMs: shortest.skewsMs.map(() => 0) }, 1);
   const { misfortunes } = await run(shortest);
   for (const stays of cutsOf(misfortunes.length))

@@ -1,5 +1,6 @@
 import type { TaskAnswer, TaskCall } from '../src/runtime/task-calls.ts';
 import type { Scheduler, Task, TaskName } from '../src/shared/core/ports.ts';
+import type { ReleaseTarget } from '../src/shared/delay/tasks.ts';
 import type { BrokerTrouble } from './broker.ts';
 import type { Dice } from './chance.ts';
 import type { Machine } from './machine.ts';
@@ -12,7 +13,8 @@ export type QueueParts = {
   readonly pausedUntilMs?: number;
   readonly time: VirtualTime;
   readonly dice: Dice;
-  readonly releasers: () => readonly Releaser[];
+  /** The processes that a task for this release may reach. */
+  readonly releasers: (release: ReleaseTarget) => readonly Releaser[];
   /** Tasks come twice and late as often as messages do. */
   readonly trouble: () => BrokerTrouble;
 };
@@ -21,18 +23,27 @@ export type QueueParts = {
 const deadlineMs = 600_000;
 const longestPauseMs = 60_000;
 
-export type Queue = { readonly scheduler: Scheduler; waiting(): number };
+export type CreatedTask = Task & { readonly release: ReleaseTarget; readonly creator: string };
+
+export type Queue = {
+  /** @param creator the name of the machine that calls */
+  schedulerFor(release: ReleaseTarget, creator: string): Scheduler;
+  waiting(): number;
+  /** Every task that there was. */
+  readonly created: readonly CreatedTask[];
+};
 
 /** Queues that dispatch each task at least once, at its time or later, and keep its name taken for ever. */
 export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble }: QueueParts): Queue {
   const waiting = new Map<string, Task>();
   const names = new Set<string>();
+  const created: CreatedTask[] = [];
   const nameOf = ({ queue, id }: TaskName) => `${queue}/${id}`;
 
-  const dispatch = (task: Task, retries: number, atMs: number): void =>
+  const dispatch = (task: CreatedTask, retries: number, atMs: number): void =>
     void time.at(Math.max(atMs, pausedUntilMs), () => {
       if (!waiting.has(nameOf(task))) return;
-      const alive = releasers().filter(({ machine }) => machine.isAlive());
+      const alive = releasers(task.release).filter(({ machine }) => machine.isAlive());
       const releaser = alive[dice.below(alive.length)];
       if (!releaser) return dispatch(task, retries, time.nowMs() + 1_000);
       const again = () => dispatch(task, retries + 1, time.nowMs() + Math.min(1_000 * 2 ** retries, longestPauseMs));
@@ -53,11 +64,14 @@ export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble 
 
   return {
     waiting: () => waiting.size,
-    scheduler: {
-      async schedule(task) {
+    created,
+    schedulerFor: (release, creator) => ({
+      async schedule(given) {
+        const task = { ...given, release, creator };
         const name = nameOf(task);
         if (names.has(name)) return task.onTaken?.();
         names.add(name);
+        created.push(task);
         waiting.set(name, task);
         dispatch(task, 0, task.scheduledForMs + (dice.strikes('dispatched late', trouble().detour) ? dice.below(longestPauseMs) : 0));
         if (dice.strikes('dispatched twice', trouble().duplicate)) dispatch(task, 0, task.scheduledForMs + dice.below(100));
@@ -65,6 +79,6 @@ export function createQueue({ pausedUntilMs = 0, time, dice, releasers, trouble 
       remove: async (name) => void waiting.delete(nameOf(name)),
       exists: async (name) => waiting.has(nameOf(name)),
       stateOf: async () => 'running',
-    },
+    }),
   };
 }

@@ -13,6 +13,8 @@ export type Done = {
   readonly faults: number;
   /** In how many runs each promise was put to the test, and how often. */
   readonly tests: Readonly<Record<string, Tested>>;
+  /** The same for each situation that a scenario is there to bring about. */
+  readonly situations: Readonly<Record<string, Tested>>;
   readonly broken: readonly Broken[];
   readonly story: readonly string[];
 };
@@ -23,40 +25,29 @@ enableCompileCache();
 if (without) takeOut(without);
 // Thousands of errors are made on purpose, and nobody reads where.
 Error.stackTraceLimit = 0;
-const [{ planOf }, { promises }, { simulate }, { shortened }] = await Promise.all([
-  import('./plan.ts'),
-  import('./promises.ts'),
-  import('./world.ts'),
-  import('./shorten.ts'),
-]);
+const { scenarioOf } = await import('./scenarios.ts');
 
 const done = { seeds: 0, messages: 0, kills: 0, faults: 0 };
 const tests: Record<string, Tested> = {};
+const situations: Record<string, Tested> = {};
 const broken: Broken[] = [];
 let story: readonly string[] = [];
+const count = (counts: Record<string, Tested>, name: string, more: number) => {
+  const { runs = 0, times = 0 } = counts[name] ?? {};
+  counts[name] = { runs: runs + Math.sign(more), times: times + more };
+};
 for (const seed of seeds) {
   if (without && broken.length > 0) break;
-  const outcome = await simulate(planOf(seed), tells);
+  const report = await scenarioOf(seed).run(seed, tells);
   done.seeds += 1;
-  done.messages += outcome.accepted.size;
-  done.kills += outcome.machines.filter((machine) => !machine.isAlive()).length;
-  done.faults += outcome.misfortunes.length + outcome.plan.disasters.length;
-  for (const { row, check } of promises) {
-    const found = check(outcome);
-    const { runs = 0, times = 0 } = tests[row] ?? {};
-    tests[row] = { runs: runs + Math.sign(found.tests), times: times + found.tests };
-    for (const what of found.broken) broken.push({ seed, row, what });
+  for (const name of ['messages', 'kills', 'faults'] as const) done[name] += report[name];
+  for (const found of report.checks) {
+    count(tests, found.row, found.tests);
+    for (const what of found.broken) broken.push({ seed, row: found.row, what });
   }
-  story = outcome.story;
+  for (const [name, times] of Object.entries(report.situations)) count(situations, name, times);
+  ({ story } = report);
 }
 const [first] = broken;
-if (tells && first) {
-  const promise = promises.find(({ row }) => row === first.row);
-  const run = async (plan: Parameters<typeof simulate>[0]) => {
-    const outcome = await simulate(plan);
-    return { isBroken: promise !== undefined && promise.check(outcome).broken.length > 0, misfortunes: outcome.misfortunes };
-  };
-  const shortest = await simulate(await shortened(planOf(first.seed), run), true);
-  story = [`set up with ${JSON.stringify(shortest.plan.setup)}`, ...shortest.story, ...(promise?.check(shortest).broken ?? [])];
-}
-parentPort?.postMessage({ ...done, tests, broken, story } satisfies Done);
+if (tells && first) story = await scenarioOf(first.seed).shortestStory(first.seed, first.row);
+parentPort?.postMessage({ ...done, tests, situations, broken, story } satisfies Done);

@@ -7,37 +7,29 @@ import type { Counter, Entry } from '../src/shared/outbox/decide.ts';
 import { billingOn } from './billing.ts';
 import { createBroker } from './broker.ts';
 import { startCallers } from './callers.ts';
-import { createDice, type Dice } from './chance.ts';
-import { createDocuments } from './documents.ts';
 import { createLetters, type Letters } from './letters.ts';
-import { createMachine, type Machine } from './machine.ts';
+import type { Machine } from './machine.ts';
 import { startOperators } from './operators.ts';
 import { type Bill, nothingSeen, type Outcome, type Seen } from './outcome.ts';
 import { type Disaster, minute, type Plan, startMs } from './plan.ts';
 import { startSchedule } from './platform.ts';
 import { type Host, hostOf, type Services } from './ports.ts';
 import { type Program, startProgram } from './process.ts';
-import { createRedis } from './redis.ts';
 import { released } from './released.ts';
 import { startReleasedProgram } from './released-process.ts';
 import { billingSubscriptions, consumer, maxExtensionMs, projectId, subscriptions, topics } from './shop.ts';
+import { createStage, type Stage } from './stage.ts';
 import { createQueue } from './tasks.ts';
-import { type VirtualTime, virtualTime } from './time.ts';
 
-/** What the handlers, callers and operators of one run share. */
-export type World = {
+/** What the handlers, callers and operators of one run of the shop share. */
+export type World = Stage & {
   readonly plan: Plan;
-  readonly time: VirtualTime;
   readonly seen: Seen;
   readonly services: Services;
   readonly letters: Letters;
   /** The latest process of each place. */
   readonly programs: readonly Program[];
-  sinceMs(): number;
-  isTroubled(): boolean;
-  diceOf(name: string): Dice;
   startHost(name: string, skewMs: number): Host;
-  tell(text: () => string): void;
   strike(disaster: Omit<Disaster, 'atMs'>): void;
   seek(subscription: string): void;
   /** Looks into Firestore, without a call. */
@@ -48,8 +40,6 @@ export type World = {
 
 /** What is not over by then stands still. */
 const longestMs = 300 * minute;
-const calm = { refused: 0, lost: 0, late: 0, slow: 0, frozen: 0 };
-const calmBroker = { duplicate: 0, detour: 0, lostAck: 0 };
 /** Where a failover of Redis goes back to. */
 const forgottenMs = 1_000;
 /** A stream that has made no way for so many calm minutes must have been told: they cover the gap's time-out, wrong clocks, and the next look. */
@@ -63,24 +53,11 @@ const relayTimers = 5;
 
 /** The toolkit's own code in as many processes as production has, on one virtual clock, through a plan of disasters. */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
-  const time = virtualTime(startMs);
-  const sinceMs = () => time.nowMs() - startMs;
-  const isTroubled = () => sinceMs() < plan.troubledMs;
-  const misfortunes = { spared: new Set(plan.spared), struck: [] };
-  const diceOf = (name: string): Dice => createDice(plan.seed, name, misfortunes);
-  const story: string[] = [];
-  const tell = (text: () => string) => {
-    if (isTold) story.push(`${(sinceMs() / 1_000).toFixed(3).padStart(9)} s  ${text()}`);
-  };
+  const stage = createStage(plan, isTold);
+  const { time, sinceMs, diceOf, tell, isDown, documents, all, redis, deliveryTrouble: trouble } = stage;
   const seen = nothingSeen();
   const programs: Program[] = [];
-  let downUntilMs = 0;
-  const isDown = () => time.nowMs() < downUntilMs;
 
-  const documents = createDocuments(time.nowMs);
-  const all = <T>(collection: string) => [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T);
-  const redis = createRedis(time.nowMs);
-  const trouble = () => (isTroubled() ? plan.broker : calmBroker);
   const broker = createBroker({
     ...{ time, dice: diceOf('broker'), tell, trouble, isDown },
     // An ack for which no reason was logged must pass the check too.
@@ -105,7 +82,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const queue = createQueue({ pausedUntilMs: startMs + (plan.queuePausedMs ?? 0), time, dice: diceOf('queue'), trouble, releasers });
   const services = { documents, redis, broker, publisher, queue };
   const world: World = {
-    ...{ plan, time, seen, services, letters, programs, sinceMs, isTroubled, diceOf, startHost, tell, strike },
+    ...{ ...stage, plan, seen, services, letters, programs, startHost, strike },
     ...{ seek: broker.seek, keyOf: broker.keyOf },
     cursorOf: (stream) => documents.get('ptk-cursors', cursorKeyOf(consumer, stream))?.fields as Cursor | undefined,
   };
@@ -153,7 +130,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   streams.delete('');
   const own = [...documents.collections.keys()].filter((collection) => collection.startsWith('ptk-'));
   return {
-    ...{ ...seen, plan, story, misfortunes: misfortunes.struck, left: left(), bills: all<Bill>('bills') },
+    ...{ ...seen, plan, story: stage.story, misfortunes: stage.misfortunes, left: left(), bills: all<Bill>('bills') },
     books: new Map([...(documents.collections.get('books') ?? [])].map(([book, { fields }]) => [book, fields.numbers as number[]])),
     numbers: new Map([...streams].map(([stream, entries]) => [stream, entries.map(({ seq }) => seq)])),
     stored: own.flatMap((collection) =>
@@ -170,8 +147,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   }
 
   function startHost(name: string, skewMs: number): Host {
-    const trouble = () => (isTroubled() ? plan.calls : calm);
-    const machine = createMachine({ name, time, dice: diceOf(name), skewMs, trouble, isDown, tell });
+    const machine = stage.startMachine(name, skewMs);
     return hostOf(machine, services, logOf(machine));
   }
 
@@ -207,8 +183,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   function strike({ kind, place, forMs }: Omit<Disaster, 'atMs'>): void {
     const machine = programs[place]?.machine;
     if (kind === 'outage') {
-      tell(() => `no service answers for ${forMs} ms`);
-      downUntilMs = Math.max(downUntilMs, time.nowMs() + forMs);
+      stage.beginOutage(forMs);
     } else if (kind === 'failover') {
       tell(() => `Redis fails over, and forgets the last ${forgottenMs} ms`);
       seen.failovers.push(sinceMs());

@@ -1,0 +1,88 @@
+import type { Checked, SimulatedPromise } from './checks.ts';
+import type { Machine } from './machine.ts';
+import { planOf, type Troubles } from './plan.ts';
+import { promises } from './promises.ts';
+import { type ScenarioName, scenarioNameOf } from './seeds.ts';
+import { type Cuts, shortened } from './shorten.ts';
+import { planOf as teamsPlanOf } from './teams/plan.ts';
+import { promises as teamsPromises } from './teams/promises.ts';
+import { situations } from './teams/situations.ts';
+import { simulate as simulateTeams } from './teams/world.ts';
+import { simulate } from './world.ts';
+
+/** What one run showed. */
+export type Report = {
+  readonly messages: number;
+  readonly kills: number;
+  readonly faults: number;
+  readonly checks: readonly (Checked & { readonly row: string })[];
+  /** How often each situation came about. */
+  readonly situations: Readonly<Record<string, number>>;
+  readonly story: readonly string[];
+};
+
+export type Scenario = {
+  /** The promises that it checks. */
+  readonly rows: readonly string[];
+  run(seed: number, isTold?: boolean): Promise<Report>;
+  /** The story of the shortest run that breaks a promise as this seed does. */
+  shortestStory(seed: number, row: string): Promise<readonly string[]>;
+};
+
+type AnyPlan = Troubles & { readonly setup: object; readonly disasters: readonly unknown[] };
+type AnyOutcome = {
+  readonly accepted: { readonly size: number };
+  readonly machines: readonly Machine[];
+  readonly misfortunes: readonly string[];
+  readonly story: readonly string[];
+};
+
+type Parts<List extends string, Plan, Outcome> = Cuts<List> & {
+  readonly planOf: (seed: number) => Plan;
+  readonly simulate: (plan: Plan, isTold: boolean) => Promise<Outcome>;
+  readonly promises: readonly SimulatedPromise<Outcome>[];
+  readonly situations?: Readonly<Record<string, (outcome: Outcome) => number>>;
+};
+
+function scenario<List extends string, Plan extends AnyPlan & Record<List, readonly unknown[]>, Outcome extends AnyOutcome>(
+  parts: Parts<List, Plan, Outcome>,
+): Scenario {
+  return {
+    rows: parts.promises.map(({ row }) => row),
+    async run(seed, isTold = false) {
+      const plan = parts.planOf(seed);
+      const outcome = await parts.simulate(plan, isTold);
+      return {
+        messages: outcome.accepted.size,
+        kills: outcome.machines.filter((machine) => !machine.isAlive()).length,
+        faults: outcome.misfortunes.length + plan.disasters.length,
+        checks: parts.promises.map(({ row, check }) => ({ row, ...check(outcome) })),
+        situations: Object.fromEntries(Object.entries(parts.situations ?? {}).map(([name, count]) => [name, count(outcome)])),
+        story: outcome.story,
+      };
+    },
+    async shortestStory(seed, row) {
+      const brokenIn = (outcome: Outcome) => parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
+      const plan = await shortened(parts.planOf(seed), parts, async (tried) => {
+        const outcome = await parts.simulate(tried, false);
+        return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
+      });
+      const outcome = await parts.simulate(plan, true);
+      return [`set up with ${JSON.stringify(plan.setup)}`, ...outcome.story, ...brokenIn(outcome)];
+    },
+  };
+}
+
+export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
+  shop: scenario({ planOf, simulate, promises, lists: ['messages', 'disasters', 'acts', 'commands', 'redrivesAtMs'], leastPlaces: 1 }),
+  teams: scenario({
+    planOf: teamsPlanOf,
+    simulate: simulateTeams,
+    promises: teamsPromises,
+    situations,
+    lists: ['publishings', 'disasters'],
+    leastPlaces: 2,
+  }),
+};
+
+export const scenarioOf = (seed: number): Scenario => scenarios[scenarioNameOf(seed)];

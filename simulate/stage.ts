@@ -1,0 +1,44 @@
+import type { BrokerTrouble } from './broker.ts';
+import { createDice, type Dice } from './chance.ts';
+import { createDocuments } from './documents.ts';
+import { createMachine, type Machine } from './machine.ts';
+import { startMs, type Troubles } from './plan.ts';
+import { createRedis } from './redis.ts';
+import { virtualTime } from './time.ts';
+
+export const calmCalls = { refused: 0, lost: 0, late: 0, slow: 0, frozen: 0 };
+export const calmBroker = { duplicate: 0, detour: 0, lostAck: 0 };
+
+export type Stage = ReturnType<typeof createStage>;
+
+/** What a run of any scenario has: its time, chance and story, the databases, and machines whose calls go wrong as planned. */
+export function createStage(plan: Troubles, isTold: boolean) {
+  const time = virtualTime(startMs);
+  const sinceMs = () => time.nowMs() - startMs;
+  const isTroubled = () => sinceMs() < plan.troubledMs;
+  const misfortunes = { spared: new Set(plan.spared), struck: [] as string[] };
+  const diceOf = (name: string): Dice => createDice(plan.seed, name, misfortunes);
+  const story: string[] = [];
+  const tell = (text: () => string): void => {
+    if (isTold) story.push(`${(sinceMs() / 1_000).toFixed(3).padStart(9)} s  ${text()}`);
+  };
+  let downUntilMs = 0;
+  const isDown = () => time.nowMs() < downUntilMs;
+  const documents = createDocuments(time.nowMs);
+  const callTrouble = () => (isTroubled() ? plan.calls : calmCalls);
+
+  return {
+    ...{ time, sinceMs, isTroubled, diceOf, story, tell, isDown, documents },
+    misfortunes: misfortunes.struck,
+    redis: createRedis(time.nowMs),
+    /** Looks into Firestore, without a call. */
+    all: <T>(collection: string): T[] => [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
+    deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
+    startMachine: (name: string, skewMs: number): Machine =>
+      createMachine({ name, time, dice: diceOf(name), skewMs, trouble: callTrouble, isDown, tell }),
+    beginOutage(forMs: number): void {
+      tell(() => `no service answers for ${forMs} ms`);
+      downUntilMs = Math.max(downUntilMs, time.nowMs() + forMs);
+    },
+  };
+}

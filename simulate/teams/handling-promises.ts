@@ -1,0 +1,166 @@
+import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
+import { mayRepeat } from '../repeats.ts';
+import { byDelivery, firstPublicationOf, type Letter, lettersOf, nameOf, type Outcome, type Run } from './outcome.ts';
+import { isCalm, type Plan } from './plan.ts';
+import { repliesIn } from './publishing-promises.ts';
+
+type Delivery = Pick<Run, 'id' | 'subscriber'>;
+
+/** Each message that a subscription got, once. */
+export const deliveriesIn = ({ plan, publications }: Outcome): Delivery[] =>
+  plan.setup.subscribers.flatMap((subscriber) =>
+    [...new Set(publications.flatMap(({ id, takenBy }) => (takenBy.includes(subscriber.name) ? [id] : [])))].map((id) => ({
+      id,
+      subscriber,
+    })),
+  );
+
+const isOf =
+  ({ id, subscriber }: Delivery) =>
+  (run: Run) =>
+    run.id === id && run.subscriber === subscriber;
+
+const hasEnded = (outcome: Outcome, delivery: Delivery): boolean =>
+  outcome.effects.some(isOf(delivery)) || lettersOf(outcome, delivery).some(({ action }) => action === 'discard');
+
+/** No copy of a message comes that could run beside a retry, or become a dead letter again. */
+const hasNoCopies = (plan: Plan): boolean => isCalm(plan) && plan.broker.duplicate === 0 && plan.broker.lostAck === 0;
+
+/** Whether a message could be handled, and must not have become a dead letter for this reason. */
+function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): boolean {
+  const { plan, unblockings, subscribedAtMs, publications } = outcome;
+  const { late, consumer } = plan.setup.subscribers.find(({ name }) => name === subscription) ?? {};
+  if (reason === 'attempts') return false;
+  const copies = publications.filter((one) => one.id === id);
+  const isSkipped = unblockings.some(
+    (one) => one.kind === 'skip' && one.consumer === consumer && copies.some(({ stream, seq }) => stream === one.stream && seq === one.seq),
+  );
+  if (reason === 'skipped' && isSkipped) return false;
+  const isFromBefore = late !== undefined && (copies[0]?.atMs ?? 0) <= (subscribedAtMs.get(subscription) ?? 0);
+  return !(isFromBefore && (reason === 'skipped' || reason === 'beforeStart'));
+}
+
+/** The failed runs of a stream's message, each with the next run and with how many have failed since the stream was last resumed. */
+export function attemptsIn({ runs, unblockings }: Outcome): { readonly failed: Run; readonly next: Run; readonly failures: number }[] {
+  return byDelivery(runs.filter(({ stream, retry }) => stream !== undefined && retry === 0)).flatMap((same) => {
+    let failures = 0;
+    return pairsOf(same).flatMap(([failed, next]) => {
+      // A command takes effect some time after it is given.
+      const isCommanded = unblockings.some(({ stream, seq, atMs }) => stream === next.stream && seq === next.seq && atMs <= next.beganAtMs);
+      if (failed.end !== 'failed' || failed.seq !== next.seq || isCommanded) return [];
+      failures += 1;
+      return [{ failed, next, failures }];
+    });
+  });
+}
+
+/** What must hold of the runs of handlers, and of dead letters. */
+export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'No message is lost',
+    check: (outcome) =>
+      together(
+        each(
+          [...outcome.accepted.values(), ...repliesIn(outcome)],
+          ({ id }) => !firstPublicationOf(outcome, id) && `${id} never reached its topic`,
+        ),
+        each(deliveriesIn(outcome), (delivery) => !hasEnded(outcome, delivery) && `${nameOf(delivery)} was neither handled nor discarded`),
+      ),
+  },
+  {
+    row: 'The handler of a finished message has run once',
+    check: ({ effects, plan }) =>
+      each(byDelivery(effects.filter(({ subscriber }) => !subscriber.transaction)), (same) => {
+        const [repeated] = pairsOf(same).find(([before]) => isCalm(plan) || !mayRepeat(before, plan)) ?? [];
+        return repeated !== undefined && `${nameOf(repeated)} was handled ${same.length} times`;
+      }),
+  },
+  {
+    row: 'With `transaction: true` effect and record commit together, once',
+    check: ({ effects }) =>
+      each(
+        byDelivery(effects.filter(({ subscriber }) => subscriber.transaction)),
+        ({ 1: again, length }) => again !== undefined && `${nameOf(again)} was handled ${length} times`,
+      ),
+  },
+  {
+    row: 'Messages of a stream are handled in the order of their numbers',
+    check(outcome) {
+      // The retry of a dead letter runs outside the order, and so may a repeated run.
+      const inOrder = byDelivery(outcome.effects).flatMap(([first]) =>
+        first?.stream !== undefined && lettersOf(outcome, first).length === 0 ? [first] : [],
+      );
+      const streams = Map.groupBy(inOrder, ({ subscriber, stream }) => `${subscriber.name} ${stream}`);
+      return each(
+        [...streams.values()].flatMap(pairsOf),
+        ([before, run]) =>
+          run.seq <= before.seq && `${nameOf(run)}, number ${run.seq} of ${run.stream}, was handled after number ${before.seq}`,
+      );
+    },
+  },
+  {
+    row: 'A handler gets only the messages of its own subscription',
+    check(outcome) {
+      const delivered = new Set(deliveriesIn(outcome).map(nameOf));
+      return each(outcome.runs, (run) => !delivered.has(nameOf(run)) && `${nameOf(run)} ran, and is no message of that subscription`);
+    },
+  },
+  {
+    row: 'With `connect`, a subscription that is added later or has a filter passes over the numbers that it cannot receive',
+    check: ({ plan, parked }) =>
+      each(
+        plan.setup.subscribers.filter(({ late, region }) => late || region),
+        ({ name, consumer }) => parked.some((one) => one.consumer === consumer) && `a stream of ${name} stands still`,
+      ),
+  },
+  {
+    row: "With `connect`, the attempts of a stream's message are spaced by a back-off",
+    check: (outcome) =>
+      each(attemptsIn(outcome), ({ failed, next, failures }) => {
+        // A failure that the store did not take is not counted.
+        const leastMs = 1_000 * 2 ** (isCalm(outcome.plan) ? failures - 1 : 0);
+        const afterMs = next.beganAtMs - failed.beganAtMs;
+        return afterMs < leastMs && `${nameOf(next)} ran again ${afterMs} ms after its failure ${failures}`;
+      }),
+  },
+  {
+    row: 'A message that can never be handled becomes a dead letter with its reason',
+    check: (outcome) =>
+      each(
+        outcome.letters,
+        (one) => isUnfounded(outcome, one) && `${one.id} could be handled in ${one.subscription}, and is a dead letter (${one.reason})`,
+      ),
+  },
+  {
+    row: '`connect` stores a dead letter before it acks the message',
+    check(outcome) {
+      const buried = deliveriesIn(outcome).filter((delivery) => lettersOf(outcome, delivery).length > 0);
+      return each(buried, (delivery) => {
+        const name = nameOf(delivery);
+        if (!hasEnded(outcome, delivery)) return `${name} was a dead letter, and no retry had it handled`;
+        if (!hasNoCopies(outcome.plan)) return false;
+        const letters = lettersOf(outcome, delivery);
+        const sinceMs = letters[0]?.atMs ?? 0;
+        const asked = letters.filter(({ action, isConfirmed }) => action === 'retry' && isConfirmed).length;
+        // A transaction that loses against another one runs its handler again, and `close` interrupts a run.
+        const failed = outcome.runs.filter((run) => isOf(delivery)(run) && run.end === 'failed');
+        const ran = [...failed, ...outcome.effects.filter(isOf(delivery))].filter(({ beganAtMs }) => beganAtMs >= sinceMs).length;
+        if (ran > asked) return `${name} ran ${ran} times for ${asked} retries`;
+        const isOwnReply = !outcome.accepted.has(delivery.id);
+        return (
+          !isOwnReply &&
+          outcome.publications.some(({ id, atMs }) => id === delivery.id && atMs >= sinceMs) &&
+          `the retry of ${name} published it again`
+        );
+      });
+    },
+  },
+  {
+    row: 'After `close()` a process pulls nothing and runs no handler',
+    check: ({ closed }) =>
+      each(closed, ({ machine, running, stillPulls }) => {
+        if (stillPulls) return `${machine.name} still pulls after close`;
+        return running.length > 0 && `${machine.name} ran ${running.join(', ')} after close`;
+      }),
+  },
+];

@@ -1,0 +1,227 @@
+import { createDice, type Dice } from '../chance.ts';
+import { type HandlerTrouble, minute, type Troubles } from '../plan.ts';
+import { calmBroker, calmCalls } from '../stage.ts';
+import type { ServiceName, TopicName } from './names.ts';
+
+export type Region = 'eu' | 'us';
+
+/** The first runs of a message in one subscription fail. */
+export type Flaw = {
+  readonly subscription: string;
+  readonly runs: number;
+  /** `publishes`: the handler lets the error of a `publish` of its own escape. */
+  readonly how: 'throws' | 'publishes';
+};
+
+/** A message. Its body is its id; instants are counted from the beginning of the run. */
+export type Item = {
+  readonly id: string;
+  readonly topic: TopicName;
+  /** An attribute, for filters. */
+  readonly region: Region;
+  readonly stream?: string;
+  /** For a publisher's message; `delayMs` is for a handler's. */
+  readonly dueMs?: number;
+  readonly delayMs?: number;
+  readonly flaw?: Flaw;
+  /** What the subscription that replies publishes for it, in this order. */
+  readonly replies: readonly Item[];
+};
+
+/** Messages that sales publishes together. */
+export type Publishing = {
+  readonly id: string;
+  readonly atMs: number;
+  readonly items: readonly Item[];
+  /** `list`: one call for each topic. `in turn`, `at once`: one call for each message, awaited one after the other or together. */
+  readonly calls: 'list' | 'in turn' | 'at once';
+  readonly transaction: 'none' | 'committed' | 'rolled back';
+  /** A job is a process of its own, which exits after its `flush` or `close`. */
+  readonly by: 'app' | 'app that flushes' | 'job that flushes' | 'job that closes';
+  /** Afterwards other data are published under the key of its first message. */
+  readonly reusesKey: boolean;
+};
+
+export type Subscriber = {
+  readonly name: string;
+  readonly service: ServiceName;
+  readonly topic: TopicName;
+  readonly consumer: string;
+  /** It receives only messages of this region. */
+  readonly region?: Region;
+  /** It is created while streams run: by `subscribe`, or so long before its first `subscribe`. */
+  readonly late?: { readonly atMs: number; readonly by: 'subscribe' | 'terraform'; readonly aheadMs: number };
+  readonly transaction: boolean;
+  /** How its handler publishes replies: with the attributes that came and no key, or by `context.send`. */
+  readonly replies?: 'publish' | 'send';
+  readonly onPoison: 'block' | 'deadLetter';
+};
+
+export type Setup = {
+  /** Where each service keeps its keys. With Redis alone it has no place for dead letters: no service names a topic for them. */
+  readonly stores: Readonly<Record<ServiceName, 'firestore' | 'redis' | 'two-tier'>>;
+  /** The service of each process that runs at a time. */
+  readonly places: readonly ServiceName[];
+  readonly subscribers: readonly Subscriber[];
+  /** Whether a service may create tasks in the other's queue. It may never publish to the other's topics. */
+  readonly sharesQueues: boolean;
+  readonly hidesAttempts: boolean;
+  readonly isCompact: boolean;
+  readonly leaseMs: number;
+  readonly storeTimeoutMs: number;
+  readonly maxAttempts: number;
+};
+
+/** A `restart` calls `close`. After it, and after a kill, another process takes the place in `forMs`. */
+export type Disaster = {
+  readonly kind: 'kill' | 'freeze' | 'outage' | 'restart';
+  readonly atMs: number;
+  readonly place: number;
+  readonly forMs: number;
+};
+
+export type Plan = Troubles & {
+  readonly setup: Setup;
+  readonly publishings: readonly Publishing[];
+  readonly disasters: readonly Disaster[];
+  readonly handler: Omit<HandlerTrouble, 'failover'>;
+};
+
+/** The messages of publishers and of handlers. */
+export const itemsOf = ({ publishings }: Plan): Item[] =>
+  publishings.flatMap(({ items }) => items.flatMap((item) => [item, ...item.replies]));
+
+/** No call fails, no clock is wrong, and no process stops without `close`. Such a run is held to exact counts and times. */
+export const isCalm = ({ calls, disasters, handler, skewsMs }: Plan): boolean =>
+  [...Object.values(calls), ...skewsMs, handler.killed, handler.frozen].every((value) => value === 0) &&
+  disasters.every(({ kind }) => kind === 'restart');
+
+type Choices = Dice & {
+  pick<T>(...all: readonly [T, ...T[]]): T;
+  some<T>(least: number, most: number, make: (index: number) => T): T[];
+};
+
+function choicesOf(seed: number, name: string): Choices {
+  const dice = createDice(seed, name, { spared: new Set(), struck: [] });
+  return {
+    ...dice,
+    pick: (...all) => all[dice.below(all.length)] ?? all[0],
+    some: (least, most, make) => Array.from({ length: least + dice.below(most - least + 1) }, (_, index) => make(index)),
+  };
+}
+
+/** Each part has dice of its own, so that a new choice in one leaves the others as they are. */
+export function planOf(seed: number): Plan {
+  const troubledMs = (2 + choicesOf(seed, 'length').below(4)) * minute;
+  const setup = setupOf(choicesOf(seed, 'setup'), troubledMs);
+  const publishings = publishingsOf(choicesOf(seed, 'publishings'), setup, troubledMs);
+  return { seed, troubledMs, spared: [], setup, publishings, ...troublesOf(choicesOf(seed, 'troubles'), setup, troubledMs) };
+}
+
+function setupOf({ pick, isBelow, below }: Choices, troubledMs: number): Setup {
+  const subscriber = (name: string, service: ServiceName, topic: TopicName): Subscriber => ({
+    ...{ name, service, topic, consumer: name },
+    transaction: isBelow(0.5),
+    onPoison: pick('block', 'deadLetter'),
+  });
+  const packing = subscriber('packing', 'shipping', 'orders');
+  const late = { atMs: below(troubledMs), by: pick('subscribe', 'terraform'), aheadMs: below(minute) } as const;
+  const isLate = isBelow(0.6);
+  const isFiltered = !isLate || (late.by === 'terraform' && isBelow(0.4));
+  const audit: Subscriber = {
+    ...subscriber('audit', pick('sales', 'shipping'), 'orders'),
+    ...(isLate && { late }),
+    ...(isFiltered && { region: pick<Region>('eu', 'us') }),
+  };
+  // A message from before a late subscription may become a dead letter, which needs a place.
+  const storeOf = (service: ServiceName) =>
+    pick('firestore', 'firestore', 'two-tier', isLate && audit.service === service ? 'firestore' : 'redis');
+  const leaseMs = pick(10_000, 60_000);
+  return {
+    stores: { sales: storeOf('sales'), shipping: storeOf('shipping') },
+    places: ['sales', 'shipping', pick('sales', 'shipping')],
+    subscribers: [
+      { ...packing, replies: packing.transaction ? pick('send', 'send', 'publish') : 'publish' },
+      { ...packing, name: 'returns', topic: 'refunds', consumer: pick('returns', 'packing') },
+      subscriber('tracking', 'sales', 'parcels'),
+      audit,
+    ],
+    sharesQueues: isBelow(0.6),
+    hidesAttempts: isBelow(0.7),
+    isCompact: isBelow(0.25),
+    leaseMs,
+    storeTimeoutMs: leaseMs === 60_000 ? pick(1_000, 10_000) : 1_000,
+    maxAttempts: pick(2, 3, 4),
+  };
+}
+
+function publishingsOf(
+  { pick, some, isBelow, below }: Choices,
+  { subscribers, stores, maxAttempts }: Setup,
+  troubledMs: number,
+): Publishing[] {
+  const flawIn = (topic: TopicName): { readonly flaw?: Flaw } => {
+    const candidates = subscribers.filter((one) => one.topic === topic);
+    const subscriber = candidates[below(candidates.length)];
+    if (!subscriber || !isBelow(0.2)) return {};
+    // An operator discards a message that never stops failing, which takes a stored dead letter.
+    const most = stores[subscriber.service] === 'redis' ? maxAttempts : Number.POSITIVE_INFINITY;
+    const runs = pick(1, maxAttempts - 1, maxAttempts, maxAttempts + 1, most);
+    return { flaw: { subscription: subscriber.name, runs, how: pick('throws', 'throws', 'publishes') } };
+  };
+  const itemOf = (id: string, atMs: number): Item => {
+    const topic = pick<TopicName>('orders', 'orders', 'orders', 'refunds');
+    const region = pick<Region>('eu', 'us');
+    const stream = isBelow(0.75) ? `${topic}-${pick(0, 0, 0, 1)}` : undefined;
+    const replyOf = (index: number): Item => ({
+      ...{ id: `${id}/${index + 1}`, topic: 'parcels', region, replies: [], ...flawIn('parcels') },
+      ...(isBelow(0.6) && { stream: `parcels-of-${stream ?? 'all'}` }),
+      ...(isBelow(0.2) && { delayMs: below(2 * minute) }),
+    });
+    return {
+      ...{ id, topic, region, ...flawIn(topic) },
+      ...(stream !== undefined && { stream }),
+      ...(isBelow(0.2) && { dueMs: atMs + below(2 * minute) }),
+      replies: topic === 'orders' && isBelow(0.35) ? some(1, 2, replyOf) : [],
+    };
+  };
+  return some(2, 4, (index): Publishing => {
+    const id = 'abcd'.charAt(index);
+    const atMs = below(troubledMs);
+    return {
+      ...{ id, atMs, items: some(1, 3, (place) => itemOf(`${id}${place + 1}`, atMs)) },
+      calls: pick('list', 'in turn', 'at once'),
+      transaction: pick('none', 'none', 'none', 'committed', 'committed', 'committed', 'rolled back'),
+      by: pick('app', 'app', 'app', 'app that flushes', 'job that flushes', 'job that closes'),
+      reusesKey: isBelow(0.15),
+    };
+  });
+}
+
+type Trouble = Pick<Plan, 'disasters' | 'broker' | 'calls' | 'handler' | 'skewsMs'>;
+
+function troublesOf({ pick, some, isBelow, below, next }: Choices, { places }: Setup, troubledMs: number): Trouble {
+  const chance = (most: number) => (isBelow(0.5) ? 0 : next() * most);
+  const disasters = some(0, 4, (): Disaster[] => {
+    const kind = pick('restart', 'restart', 'restart', 'kill', 'kill', 'freeze', 'outage');
+    const first: Disaster = { kind, atMs: below(troubledMs), place: below(places.length), forMs: below(pick(2_000, minute)) };
+    // The next process is closed while it still subscribes.
+    return kind === 'restart' && isBelow(0.3) ? [first, { ...first, atMs: first.atMs + first.forMs + below(80) }] : [first];
+  }).flat();
+  const troubled: Trouble = {
+    disasters,
+    broker: { duplicate: chance(0.5), detour: chance(0.5), lostAck: chance(0.2) },
+    calls: { refused: chance(0.08), lost: chance(0.08), late: chance(0.08), slow: chance(0.12), frozen: chance(0.005) },
+    // The longer one outlasts the time for which `close` waits.
+    handler: { fails: chance(0.3), slow: chance(0.5), slowMs: pick(10_000, 50_000), killed: chance(0.1), frozen: chance(0.1) },
+    skewsMs: places.map(() => (isBelow(0.2) ? below(2 * minute) - minute : 0)),
+  };
+  if (isBelow(0.65)) return troubled;
+  return {
+    disasters: disasters.filter(({ kind }) => kind === 'restart'),
+    broker: isBelow(0.6) ? { ...calmBroker, detour: troubled.broker.detour } : troubled.broker,
+    calls: calmCalls,
+    handler: { ...troubled.handler, killed: 0, frozen: 0 },
+    skewsMs: places.map(() => 0),
+  };
+}

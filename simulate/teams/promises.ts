@@ -1,0 +1,6 @@
+import type { SimulatedPromise } from '../checks.ts';
+import { handlingPromises } from './handling-promises.ts';
+import type { Outcome } from './outcome.ts';
+import { publishingPromises } from './publishing-promises.ts';
+
+export const promises: readonly SimulatedPromise<Outcome>[] = [...publishingPromises, ...handlingPromises];
