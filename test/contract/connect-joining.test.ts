@@ -109,6 +109,15 @@ describe('a subscription with a filter', () => {
     expect(got).toEqual(['paid1', 'paid2', 'paid3', 'paid4']);
   });
 
+  test('passes over a delayed message that it excludes, before that is due', async () => {
+    const ptk = await filteredBy('attributes.type = "paid"');
+    await ptk.publish('orders', { ...messageOf('viewed'), delayMs: 60 * minute });
+    await publish(ptk, 'paid');
+    const { got, handle } = recorder();
+    await ptk.subscribe('late', handle, options);
+    await expect.poll(() => got).toEqual(['paid']);
+  });
+
   test('gets the tombstone of a cancelled message that it would have got', async () => {
     const ptk = await filteredBy('attributes.type = "paid"');
     await ptk.publish('orders', { ...messageOf('paid1'), id: 'first', delayMs: minute });

@@ -9,6 +9,7 @@ import { callsIn } from './calls.ts';
 import {
   type CounterState,
   type Entry,
+  keptAttributesOf,
   keyConflictOf,
   planNumbers,
   refusalOf,
@@ -36,8 +37,9 @@ export type Sent = { readonly key: string };
 export const collectedIdOf = (message: Pick<Unnumbered, 'stream' | 'key' | 'dueAtMs'>): string =>
   `${entryIdOf(message)}${message.dueAtMs === undefined ? '' : '~delayed'}`;
 
-/** The body of a delayed message stands in the ledger. */
-const withoutDelayedBody = (entry: Entry): Entry => (entry.dueAtMs === undefined ? entry : { ...entry, message: null });
+/** The body of a delayed message stands in the ledger. Its attributes stay, for subscriptions with a filter. */
+const withoutDelayedBody = (entry: Entry): Entry =>
+  entry.dueAtMs === undefined ? entry : { ...entry, message: null, attributes: keptAttributesOf(entry) ?? {} };
 
 /** Messages that are published if a transaction of yours commits, and only then; the relay does it. */
 export type Outbox<Transaction> = {
