@@ -1,22 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import type { ScenarioName } from './seeds.ts';
+import type { Protection } from './protection.ts';
+import { teamsProtections } from './teams/protections.ts';
 
-/** A line of the toolkit that keeps a promise, and what stands there without it. */
-export type Protection = {
-  /** What `--without` takes. */
-  readonly name: string;
-  /** Under `src/`. */
-  readonly file: string;
-  /** Once in the file. */
-  readonly line: string;
-  readonly without: string;
-  /** Whose runs miss it; by default the shop's. */
-  readonly scenario?: ScenarioName;
-};
-
-export const protections: readonly Protection[] = [
+const shopProtections: readonly Protection[] = [
   {
     name: 'a write whose answer was lost is known again',
     file: 'shared/core/records.ts',
@@ -395,6 +383,11 @@ export const protections: readonly Protection[] = [
     line: 'periodic ? { sweep: periodic.sweep } : {}',
     without: '{}',
   },
+];
+
+export const protections: readonly Protection[] = [
+  ...shopProtections,
+  ...teamsProtections.map((one): Protection => ({ ...one, scenario: 'teams' })),
 ];
 
 const sourceOf = ({ file }: Protection): URL => new URL(`../src/${file}`, import.meta.url);

@@ -1,6 +1,7 @@
 import { enableCompileCache } from 'node:module';
 import { parentPort, workerData } from 'node:worker_threads';
-import { type Protection, takeOut } from './protections.ts';
+import type { Protection } from './protection.ts';
+import { takeOut } from './protections.ts';
 
 /** What one thread does: it runs seeds, or tells the story of one. Without a protection it ends with the first seed that breaks a promise. */
 export type Job = { readonly seeds: readonly number[]; readonly without?: Protection; readonly tells?: boolean };

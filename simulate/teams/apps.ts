@@ -65,6 +65,8 @@ export function startApp(world: World, place: number): App {
     isOpen: () => machine.isAlive() && !isClosing,
     async shutDown() {
       isClosing = true;
+      // A frozen process gets its signal when it thaws.
+      await pause(machine.system.clock, 0);
       const before = { wasSubscribing: subscribing > 0, wasHandling: runs().some(({ end }) => !end) };
       await process.finish('close');
       const begun = runs().length;

@@ -32,7 +32,10 @@ export function startProcess(world: World, { name, service, skewMs, relay }: Pro
   let hasWarned = false;
   const noted = (fields: object, text: string) => {
     hasWarned ||= text.startsWith('closed with unfinished messages');
-    tell(() => `${name}: ${text}${'stream' in fields ? ` in ${fields.stream}` : ''}${'reason' in fields ? ` (${fields.reason})` : ''}`);
+    tell(
+      () =>
+        `${name}: ${text}${'stream' in fields && fields.stream ? ` in ${fields.stream}` : ''}${'reason' in fields ? ` (${fields.reason})` : ''}`,
+    );
   };
   const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
   const host = hostOf(machine, servicesFor(world, service), log);

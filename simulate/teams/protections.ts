@@ -1,0 +1,161 @@
+import type { Protection } from '../protection.ts';
+
+/** The lines that only the runs of the two teams miss. */
+export const teamsProtections: readonly Protection[] = [
+  {
+    name: 'the calls of one transaction run one at a time',
+    file: 'shared/outbox/calls.ts',
+    line: 'const running = last.then(call);',
+    without: 'const running = call();',
+  },
+  {
+    name: 'close finishes what its process wrote',
+    file: 'runtime/background.ts',
+    line: 'config.relays ? flush(closeFlushMs, pending) : pending',
+    without: 'pending',
+  },
+  {
+    name: 'flush publishes what its process committed',
+    file: 'runtime/background.ts',
+    line: '!ownWrites.entries.isEmpty() &&',
+    without: 'false &&',
+  },
+  {
+    name: 'flush creates the tasks of its process',
+    file: 'runtime/background.ts',
+    line: 'ownWrites.hasMarks() &&',
+    without: 'false &&',
+  },
+  {
+    name: 'a message that an operator skips is stored',
+    file: 'runtime/operations.ts',
+    line: 'await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);',
+    without: '',
+  },
+  {
+    name: 'publish copies its messages at the call',
+    file: 'runtime/publisher.ts',
+    line: 'const messages = given.map(',
+    without: 'await resources.topic(topic);\n    const messages = given.map(',
+  },
+  {
+    name: "an error of a handler's publish is a failure of the handler",
+    file: 'shared/core/errors.ts',
+    line: '? asHandlerFailure(error) : error;',
+    without: '? error : error;',
+  },
+  {
+    name: 'send keeps stream and delay',
+    file: 'runtime/handler.ts',
+    line: "sendsByPublish && mode === 'inbox' ? withSend(name, sink) : sink",
+    without: 'sink',
+  },
+  {
+    name: "forwarded attributes lose the toolkit's own",
+    file: 'runtime/forwarding.ts',
+    line: 'if (!source) return draft;',
+    without: 'return draft;',
+  },
+  {
+    name: 'a dead letter is stored where there is no topic for it',
+    file: 'runtime/dead-letters.ts',
+    line: 'if (records && (await recordDeadLetter(',
+    without: 'if (false && (await recordDeadLetter(',
+  },
+  {
+    name: 'a dead letter without a store and a topic is kept',
+    file: 'runtime/dead-letters.ts',
+    line: "config.preset.withoutDeadLetterTopic !== 'drop'",
+    without: 'false',
+  },
+  {
+    name: 'other data under a used key of a stream are refused',
+    file: 'shared/outbox/decide.ts',
+    line: 'first.fingerprint === fingerprint',
+    without: 'true',
+  },
+  {
+    name: 'a sweep runs only what its own subscription parked',
+    file: 'runtime/subscription-streams.ts',
+    line: 'if (shortName(subscription) === shortName(name)) return true;',
+    without: 'return true;',
+  },
+  {
+    name: 'a later subscription joins running streams',
+    file: 'runtime/subscription-streams.ts',
+    line: 'joins: fifo.startAt === undefined,',
+    without: 'joins: false,',
+  },
+  {
+    name: 'a number that the filter excludes is passed over',
+    file: 'shared/fifo/decide-missing.ts',
+    line: "if (isFilteredOut(entry, reach)) return 'unreachable';",
+    without: '',
+  },
+  {
+    name: 'the entry of a delayed message keeps its attributes',
+    file: 'shared/outbox/outbox.ts',
+    line: ', attributes: keptAttributesOf(entry) ?? {}',
+    without: '',
+  },
+  {
+    name: 'a delayed message keeps its place in a list',
+    file: 'runtime/steps.ts',
+    line: '(last % 2 === 1) === (one.delay !== undefined) ? last : last + 1',
+    without: 'one.delay ? 1 : 0',
+  },
+  {
+    name: 'the retry of a delayed message keeps its number',
+    file: 'runtime/transaction-writer.ts',
+    line: 'kept: keptSequenceOf(',
+    without: 'kept: undefined && keptSequenceOf(',
+  },
+  {
+    name: 'an attempt waits for its back-off',
+    file: 'shared/fifo/decide.ts',
+    line: "if (leftMs > 0) return { kind: 'backOff', retryAfterMs: leftMs };",
+    without: '',
+  },
+  {
+    name: 'a task calls the release of its publisher',
+    file: 'shared/delay/missing-tasks.ts',
+    line: 'release ?? parts.release',
+    without: 'parts.release',
+  },
+  {
+    name: 'a relay that is denied a topic leaves the entry',
+    file: 'shared/outbox/relay-turns.ts',
+    line: 'if (lowest && isPermissionDenied(error)) {',
+    without: 'if (false) {',
+  },
+  {
+    name: 'close ends a subscribe that is under way',
+    file: 'runtime/runtime.ts',
+    line: 'closeCalled.abort();\n    // Handlers may publish until they are done.\n    await closeSubscriptions();\n    isClosed = true;\n    await Promise.allSettled(inFlight);\n',
+    without: 'await closeSubscriptions();\n    isClosed = true;\n',
+  },
+  {
+    name: 'a retry is for its own consumer alone',
+    file: 'shared/firestore/dead-letters.ts',
+    line: 'JSON.stringify([consumer, subscription])',
+    without: "''",
+  },
+  {
+    name: 'a retry that fails is a dead letter again',
+    file: 'shared/dead-letters/decide.ts',
+    line: "if (verdict.reason === 'failed') return deadAgain(",
+    without: 'if (false) return deadAgain(',
+  },
+  {
+    name: 'a retry gives its message an attempt',
+    file: 'shared/dead-letters/retries.ts',
+    line: 'await freeKey(parts, record)',
+    without: 'undefined',
+  },
+  {
+    name: 'a discarded dead letter does not run',
+    file: 'shared/dead-letters/commands.ts',
+    line: 'change(seen, ({ record }) => closed(record))',
+    without: 'change(seen, retryRequested)',
+  },
+];
