@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import type { Protection } from './protection.ts';
+import { cutsOf, type Protection } from './protection.ts';
 import { teamsProtections } from './teams/protections.ts';
 
 const shopProtections: readonly Protection[] = [
@@ -390,17 +390,17 @@ export const protections: readonly Protection[] = [
   ...teamsProtections.map((one): Protection => ({ ...one, scenario: 'teams' })),
 ];
 
-const sourceOf = ({ file }: Protection): URL => new URL(`../src/${file}`, import.meta.url);
-
 /** Has this thread load the toolkit without a protection. To be called before anything of it is loaded. */
 export function takeOut(protection: Protection): void {
-  const url = sourceOf(protection).href;
-  const source = readFileSync(fileURLToPath(url), 'utf8');
-  if (source.split(protection.line).length !== 2) throw new Error(`${protection.file} must have this line once: ${protection.line}`);
-  registerHooks({
-    load(loaded, context, nextLoad) {
-      if (loaded !== url) return nextLoad(loaded, context);
-      return { format: 'module-typescript', shortCircuit: true, source: source.replace(protection.line, () => protection.without) };
-    },
-  });
+  for (const { file, line, without } of cutsOf(protection)) {
+    const url = new URL(`../src/${file}`, import.meta.url).href;
+    const source = readFileSync(fileURLToPath(url), 'utf8');
+    if (source.split(line).length !== 2) throw new Error(`${file} must have this line once: ${line}`);
+    registerHooks({
+      load(loaded, context, nextLoad) {
+        if (loaded !== url) return nextLoad(loaded, context);
+        return { format: 'module-typescript', shortCircuit: true, source: source.replace(line, () => without) };
+      },
+    });
+  }
 }

@@ -1,4 +1,5 @@
 import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
+import { startMs } from '../plan.ts';
 import { mayRepeat } from '../repeats.ts';
 import { byDelivery, firstPublicationOf, type Letter, lettersOf, nameOf, type Outcome, type Run } from './outcome.ts';
 import { isCalm, type Plan } from './plan.ts';
@@ -40,6 +41,12 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): bo
   return !(isFromBefore && (reason === 'skipped' || reason === 'beforeStart'));
 }
 
+/** Whether a call went wrong with which a process writes a failure to the cursor. A failure that the store does not take is no attempt. */
+const mayBeUnrecorded = ({ machine, beganAtMs }: Run, next: Run): boolean =>
+  machine.badCalls.some(
+    ({ what, atMs }) => /ptk-cursors\/|in a transaction/.test(what) && atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs,
+  );
+
 /** The failed runs of a stream's message, each with the next run and with how many have failed since the stream was last resumed. */
 export function attemptsIn({ runs, unblockings }: Outcome): { readonly failed: Run; readonly next: Run; readonly failures: number }[] {
   return byDelivery(runs.filter(({ stream, retry }) => stream !== undefined && retry === 0)).flatMap((same) => {
@@ -48,6 +55,7 @@ export function attemptsIn({ runs, unblockings }: Outcome): { readonly failed: R
       // A command takes effect some time after it is given.
       const isCommanded = unblockings.some(({ stream, seq, atMs }) => stream === next.stream && seq === next.seq && atMs <= next.beganAtMs);
       if (failed.end !== 'failed' || failed.seq !== next.seq || isCommanded) return [];
+      if (mayBeUnrecorded(failed, next)) return [];
       failures += 1;
       return [{ failed, next, failures }];
     });
@@ -117,7 +125,7 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
     row: "With `connect`, the attempts of a stream's message are spaced by a back-off",
     check: (outcome) =>
       each(attemptsIn(outcome), ({ failed, next, failures }) => {
-        // A failure that the store did not take is not counted.
+        // Where things go wrong, earlier failures may not have been counted.
         const leastMs = 1_000 * 2 ** (isCalm(outcome.plan) ? failures - 1 : 0);
         const afterMs = next.beganAtMs - failed.beganAtMs;
         return afterMs < leastMs && `${nameOf(next)} ran again ${afterMs} ms after its failure ${failures}`;

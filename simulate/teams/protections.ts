@@ -3,10 +3,11 @@ import type { Protection } from '../protection.ts';
 /** The lines that only the runs of the two teams miss. */
 export const teamsProtections: readonly Protection[] = [
   {
-    name: 'the calls of one transaction run one at a time',
+    name: 'a call in a transaction sees the numbers that the others gave',
     file: 'shared/outbox/calls.ts',
     line: 'const running = last.then(call);',
     without: 'const running = call();',
+    also: { file: 'shared/outbox/outbox.ts', line: '(writes.get(stream) ?? 0) === writesBefore', without: 'true' },
   },
   {
     name: 'close finishes what its process wrote',
@@ -45,10 +46,16 @@ export const teamsProtections: readonly Protection[] = [
     without: '? error : error;',
   },
   {
-    name: 'send keeps stream and delay',
-    file: 'runtime/handler.ts',
-    line: "sendsByPublish && mode === 'inbox' ? withSend(name, sink) : sink",
-    without: 'sink',
+    name: 'send numbers the messages of a stream',
+    file: 'runtime/send.ts',
+    line: 'const message = { ...rest, key,',
+    without: 'const message = { ...rest, stream: undefined, key,',
+  },
+  {
+    name: 'send delays its message',
+    file: 'runtime/send.ts',
+    line: 'if (!isForFunction) {',
+    without: 'if (false) {',
   },
   {
     name: "forwarded attributes lose the toolkit's own",
@@ -130,9 +137,10 @@ export const teamsProtections: readonly Protection[] = [
   },
   {
     name: 'close ends a subscribe that is under way',
-    file: 'runtime/runtime.ts',
-    line: 'closeCalled.abort();\n    // Handlers may publish until they are done.\n    await closeSubscriptions();\n    isClosed = true;\n    await Promise.allSettled(inFlight);\n',
-    without: 'await closeSubscriptions();\n    isClosed = true;\n',
+    file: 'runtime/subscribe.ts',
+    line: 'if (closing.aborted) return',
+    without: 'if (false) return',
+    also: { file: 'runtime/runtime.ts', line: 'may have started to pull.\n    await closeSubscriptions();', without: '' },
   },
   {
     name: 'a retry is for its own consumer alone',

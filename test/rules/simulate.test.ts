@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest';
-import { promises } from '../../simulate/promises.ts';
+import { cutsOf } from '../../simulate/protection.ts';
 import { protections } from '../../simulate/protections.ts';
+import { scenarios } from '../../simulate/scenarios.ts';
 import { nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
+
+const promises = Object.values(scenarios).flatMap(({ rows }) => rows.map((row) => ({ row })));
 
 test('each promise that the simulator checks begins a row of docs/guarantees.md', () => {
   const rows = textOf('docs/guarantees.md').matchAll(/^\| ([^|]+) \|/gm);
@@ -17,7 +20,7 @@ test('each protection that `npm run simulate` takes out is one line of the toolk
   expect(protections.length).toBeGreaterThanOrEqual(30);
   expect(new Set(protections.map(({ name }) => name)).size).toBe(protections.length);
   const times = (text: string, part: string) => text.split(part).length - 1;
-  expect(protections.filter(({ file, line }) => times(textOf(`src/${file}`), line) !== 1).map(({ name }) => name)).toEqual([]);
+  expect(protections.flatMap(cutsOf).filter(({ file, line }) => times(textOf(`src/${file}`), line) !== 1)).toEqual([]);
 });
 
 /** The functions that the runtime assembles the product from. */

@@ -2,7 +2,10 @@ import { expect, test } from 'vitest';
 import { planOf } from '../../../simulate/plan.ts';
 import { promises } from '../../../simulate/promises.ts';
 import { unpackReleased } from '../../../simulate/released.ts';
+import { scenarioOf, scenarios } from '../../../simulate/scenarios.ts';
 import recorded from '../../../simulate/seeds.json' with { type: 'json' };
+import { scenarioNameOf } from '../../../simulate/seeds.ts';
+import { situations } from '../../../simulate/teams/situations.ts';
 import { simulate } from '../../../simulate/world.ts';
 
 const seeds = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
@@ -13,8 +16,8 @@ const rare = [664, 9_171];
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
   const broken: string[] = [];
   for (const seed of new Set([...Object.values(recorded), ...rare])) {
-    const outcome = await simulate(planOf(seed));
-    for (const { row, check } of promises) for (const what of check(outcome).broken) broken.push(`seed ${seed}: ${row}: ${what}`);
+    const { checks } = await scenarioOf(seed).run(seed);
+    for (const { row, broken: found } of checks) for (const what of found) broken.push(`seed ${seed}: ${row}: ${what}`);
   }
   expect(broken).toEqual([]);
 });
@@ -57,9 +60,26 @@ test('each program runs, under the preset of connect or of functions, and some r
   ]);
 });
 
+test('the runs of two services bring about every situation, put every promise to the test, and break none', {
+  timeout: 90_000,
+}, async () => {
+  const missing = new Set([...Object.keys(situations), ...scenarios.teams.rows]);
+  for (const seed of seeds(1, 800).filter((one) => scenarioNameOf(one) === 'teams')) {
+    const report = await scenarios.teams.run(seed);
+    expect(
+      report.checks.flatMap(({ broken }) => broken),
+      `seed ${seed}`,
+    ).toEqual([]);
+    for (const [name, times] of Object.entries(report.situations)) if (times > 0) missing.delete(name);
+    for (const { row, tests } of report.checks) if (tests > 0) missing.delete(row);
+    if (missing.size === 0) break;
+  }
+  expect([...missing]).toEqual([]);
+});
+
 test('a seed is the same run again, to the last event', async () => {
   for (const seed of seeds(1, 8)) {
-    const [first, again] = [await simulate(planOf(seed), true), await simulate(planOf(seed), true)];
+    const [first, again] = [await scenarioOf(seed).run(seed, true), await scenarioOf(seed).run(seed, true)];
     expect(first.story.length).toBeGreaterThan(10);
     expect(again.story).toEqual(first.story);
   }
