@@ -1,19 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
+import { cutsOf, type Protection } from './protection.ts';
+import { teamsProtections } from './teams/protections.ts';
 
-/** A line of the toolkit that keeps a promise, and what stands there without it. */
-export type Protection = {
-  /** What `--without` takes. */
-  readonly name: string;
-  /** Under `src/`. */
-  readonly file: string;
-  /** Once in the file. */
-  readonly line: string;
-  readonly without: string;
-};
-
-export const protections: readonly Protection[] = [
+const shopProtections: readonly Protection[] = [
   {
     name: 'a write whose answer was lost is known again',
     file: 'shared/core/records.ts',
@@ -394,17 +385,22 @@ export const protections: readonly Protection[] = [
   },
 ];
 
-const sourceOf = ({ file }: Protection): URL => new URL(`../src/${file}`, import.meta.url);
+export const protections: readonly Protection[] = [
+  ...shopProtections,
+  ...teamsProtections.map((one): Protection => ({ ...one, scenario: 'teams' })),
+];
 
 /** Has this thread load the toolkit without a protection. To be called before anything of it is loaded. */
 export function takeOut(protection: Protection): void {
-  const url = sourceOf(protection).href;
-  const source = readFileSync(fileURLToPath(url), 'utf8');
-  if (source.split(protection.line).length !== 2) throw new Error(`${protection.file} must have this line once: ${protection.line}`);
-  registerHooks({
-    load(loaded, context, nextLoad) {
-      if (loaded !== url) return nextLoad(loaded, context);
-      return { format: 'module-typescript', shortCircuit: true, source: source.replace(protection.line, () => protection.without) };
-    },
-  });
+  for (const { file, line, without } of cutsOf(protection)) {
+    const url = new URL(`../src/${file}`, import.meta.url).href;
+    const source = readFileSync(fileURLToPath(url), 'utf8');
+    if (source.split(line).length !== 2) throw new Error(`${file} must have this line once: ${line}`);
+    registerHooks({
+      load(loaded, context, nextLoad) {
+        if (loaded !== url) return nextLoad(loaded, context);
+        return { format: 'module-typescript', shortCircuit: true, source: source.replace(line, () => without) };
+      },
+    });
+  }
 }
