@@ -1,5 +1,6 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import { textOf } from '../shared/core/errors.ts';
+import { isDeepStrictEqual } from 'node:util';
+import { invalid, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
 import type { Context } from './context.ts';
 import type { ReleaseScope } from './ports.ts';
@@ -13,7 +14,7 @@ export function releaseListener(answer: (call: UnreadTaskCall) => Promise<TaskAn
   const answerTo = async (request: Parameters<ReleaseListener>[0]): Promise<TaskAnswer> => {
     if (request.method !== 'POST') return { status: 405, text: 'only POST is answered' };
     const { headers, body } = request;
-    return answer({ headers, body, ...((body === undefined || body === null) && { readBody: () => bodyOf(request) }) });
+    return answer({ headers, body, ...(!isParsed(request) && { readBody: () => bodyOf(request) }) });
   };
   return async (request, response) => {
     const { status, text = '' } = await answerTo(request).catch((error: unknown) => {
@@ -25,10 +26,16 @@ export function releaseListener(answer: (call: UnreadTaskCall) => Promise<TaskAn
   };
 }
 
+/** A parser of Express 4 sets `body` to `{}` also for a content type that it does not read. */
+const isParsed = ({ body, readable }: Parameters<ReleaseListener>[0]): boolean =>
+  body !== undefined && body !== null && !(readable && isDeepStrictEqual(body, {}));
+
 /** Larger than any task. */
 const maxBodyBytes = 2_000_000;
 
+/** @throws INVALID_SETTINGS if the body is gone: an empty text would end the task as a dead letter without its message */
 async function bodyOf(request: IncomingMessage): Promise<string | TaskAnswer> {
+  if (request.readableDidRead) throw invalid('the body was read before release got the request; put it in request.body');
   const chunks: Buffer[] = [];
   let bytes = 0;
   try {

@@ -1,21 +1,22 @@
 import { once } from 'node:events';
-import { createServer, request } from 'node:http';
+import { createServer, type IncomingMessage, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
-import { connections, recorder } from '../support/connected.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
 
-const { connected, connectedAnew, tasks, emulator } = connections();
+const { connected, connectedAnew, tasks, emulator, waitingKeys } = connections();
 const account = 'tasks@shop.iam.gserviceaccount.com';
 
 /** `release` on `node:http`. `answers` has the status of each call that has ended, or its rejection. */
-async function mounted(toolkit: () => Toolkit) {
+async function mounted(toolkit: () => Toolkit, middleware: (incoming: IncomingMessage) => unknown = () => {}) {
   const answers: unknown[] = [];
   const server = createServer((incoming, response) => {
-    toolkit()
-      .release(incoming, response)
+    Promise.resolve(middleware(incoming))
+      .then(() => toolkit().release(incoming, response))
       .then(
         () => answers.push(response.statusCode),
         (error: unknown) => answers.push(error),
@@ -71,6 +72,28 @@ describe('ptk.release', () => {
     await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1 });
     await until(1);
     await expect.poll(() => answers).toEqual([200]);
+  });
+
+  test('reads the body itself behind a parser of Express 4 that is for another content type', async () => {
+    const { url, answers } = await mounted(
+      () => ptk,
+      (incoming) => Object.assign(incoming, { body: {} }),
+    );
+    const ptk: Toolkit = await connectedAnew({ release: { url, account } });
+    await createSubscription(ptk, 'calls');
+    await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1 });
+    await expect.poll(() => answers).toEqual([200]);
+    expect(waitingKeys('calls')).toEqual(['a']);
+  });
+
+  test('has the task retried if a framework has read the body and kept it', async () => {
+    const { url, answers } = await mounted(() => ptk, text);
+    const warn = vi.fn();
+    const ptk: Toolkit = await connectedAnew({ release: { url, account }, log: { ...silentLog, warn } });
+    await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1 });
+    await expect.poll(() => answers.length).toBeGreaterThan(0);
+    expect([answers[0], tasks().length]).toEqual([503, 1]);
+    expect(warn).toHaveBeenCalledWith({ reason: expect.stringContaining('request.body') }, 'not released');
   });
 
   test('on another database names both, and has the task retried', async () => {
