@@ -1,0 +1,105 @@
+import { EventEmitter } from 'node:events';
+import { createDocuments, documentsClient } from '../../simulate/documents.ts';
+import { virtualTime } from '../../simulate/time.ts';
+import type { ConnectOptions } from '../../src/connect/api.ts';
+import { configOfOptions, toolkitOf } from '../../src/connect/toolkit.ts';
+import { createRuntime } from '../../src/runtime/runtime.ts';
+import type { Clock, Publisher } from '../../src/shared/core/ports.ts';
+import { firestoreStore } from '../../src/shared/firestore/store.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { recordingPublisher } from './recording-publisher.ts';
+
+/** What Firestore bills for an answer: each document, whether it exists or not, and at least one for a query. */
+function readsOf(what: string, answer: unknown): number {
+  if (!/^a (read|query|count)/.test(what)) return 0;
+  const { docs = answer } = answer as { readonly docs?: unknown };
+  return Array.isArray(docs) ? Math.max(docs.length, 1) : 1;
+}
+
+/**
+ * Processes of one service in virtual time: the real runtime and store, on documents in memory. A subscription gets the topic of its own name.
+ * Each call to a service takes `callMs`.
+ */
+export function virtualService({ callMs = 20 } = {}) {
+  const time = virtualTime(Date.UTC(2026, 0, 1));
+  const documents = createDocuments(time.nowMs);
+  const topics = recordingPublisher();
+  const pulls = new Map<string, EventEmitter>();
+  const warnings: string[] = [];
+  let ids = 0;
+
+  const deliver: Publisher['publish'] = async (topic, messages) => {
+    const messageIds = await topics.publish(topic, messages);
+    for (const [index, { data, attributes }] of messages.entries())
+      pulls.get(topic.replace(/.*\//, ''))?.emit('message', {
+        ...{ id: messageIds[index], data: Buffer.from(data), attributes, publishTime: new Date(time.nowMs()), received: time.nowMs() },
+        ...{ ackWithResponse: async () => 'SUCCESS', nack() {} },
+      });
+    return messageIds;
+  };
+
+  const start = (options: ConnectOptions = {}) => {
+    const state = { reads: 0, isDead: false, isPubsubDown: false };
+    const clock: Clock = {
+      nowMs: time.nowMs,
+      monotonicMs: time.nowMs,
+      after: (delayMs, run) => time.at(time.nowMs() + delayMs, () => state.isDead || run()),
+    };
+    const system = { clock, randomId: () => `id-${++ids}`, random: () => 0.5 };
+    const pause = (ms: number) => new Promise<void>((resolve) => void clock.after(ms, resolve));
+    const firestore = documentsClient(documents, {
+      pause,
+      async call(what, apply) {
+        await pause(callMs);
+        const answer = apply();
+        state.reads += readsOf(what, answer);
+        return answer;
+      },
+      // The runtime listens only to queries for one document, so each snapshot is one read.
+      here(run) {
+        state.reads += 1;
+        clock.after(callMs, run);
+      },
+    });
+    const publish: Publisher['publish'] = async (...call) => {
+      await pause(callMs);
+      if (state.isPubsubDown) throw new Error('Pub/Sub is down');
+      return deliver(...call);
+    };
+    const pull = async (name: string) => {
+      const events = new EventEmitter();
+      pulls.set(name.replace(/.*\//, ''), events);
+      return { subscription: Object.assign(events, { name, open() {}, setOptions() {}, async close() {} }), system };
+    };
+    const subscription = (name: string) => ({
+      name,
+      getMetadata: async () => [{ topic: `projects/shop/topics/${name.replace(/.*\//, '')}`, retryPolicy: {} }],
+    });
+    const schedule = () => pause(callMs);
+    const config = configOfOptions({ projectId: 'shop', queues: ['projects/shop/locations/here/queues/delays'], ...options }, {});
+    const runtime = createRuntime(config, {
+      store: async () => firestoreStore(firestore, clock),
+      broker: { publisher: { publish }, getTopic: async () => ({}), subscription, pull } as never,
+      tasks: { schedulerFor: () => ({ schedule }), getQueue: async () => ({}), load: async () => {} } as never,
+      system,
+      log: { ...silentLog, warn: (_, text) => void warnings.push(text) },
+    });
+    return Object.assign(state, { firestore, ptk: toolkitOf(runtime, { pubsub: {} as never, firestore: () => firestore }).toolkit });
+  };
+
+  const advance = (ms: number) => time.runUntil(time.nowMs() + ms);
+  return {
+    start,
+    advance,
+    warnings,
+    pause: time.pause,
+    keys: () => topics.published.map(({ message }) => message.attributes['ptk-key']),
+    /** Lets time pass until the work has ended. */
+    async settled<T>(work: Promise<T>): Promise<T> {
+      const state = { isDone: false };
+      void Promise.allSettled([work]).then(() => Object.assign(state, { isDone: true }));
+      while (!state.isDone) await advance(100);
+      return work;
+    },
+  };
+}
