@@ -3,6 +3,7 @@ import { type DueWork, type RunningWork, startDueWork } from '../core/due-work.t
 import { textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
+import type { Clock } from '../core/ports.ts';
 import { atOnce, inTimeOf, requestRunMs, timed, within } from '../core/time.ts';
 import { createUnloading } from './carrying.ts';
 import { createHeadStart, type OwnOutbox } from './head-start.ts';
@@ -18,6 +19,8 @@ export type RelayPass = { readonly published: number; readonly failed: number; r
 
 /** Streams that one pass works on at a time. */
 const streamsAtOnce = 16;
+/** A watch of the counters that has failed is not opened again for this long. */
+const counterRetryMs = 30_000;
 
 /**
  * Publishes what dead publishers and transactions left: one pass over the streams with due entries, several at a time, each in order of
@@ -76,6 +79,8 @@ export function startRelay(
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
   const { idlePollMs = relayPollMs, watchesCounters } = parts;
   const { round, atWork, denials } = createRounds(parts, parts.own);
+  const { clock } = inTimeOf(streams, system);
+  const counters = watchesCounters ? createCounterWatch(streams, clock) : undefined;
   let hasUnfinished = false;
   const pollMs = () => {
     if (atWork.size > 0) return Math.min(relayPollMs, slowMs);
@@ -91,44 +96,60 @@ export function startRelay(
       if (moved + done.failed > 0) onPass?.(done);
       return moved > 0;
     },
-    watch: (...call) => (watchesCounters ? watchWithCounters(streams, ...call) : streams.watch(...call)),
+    watch: (...call) => (counters ?? streams).watch(...call),
     pollMs,
     recheckMs: relayPollMs,
-    clock: inTimeOf(streams, system).clock,
+    clock,
     log,
   });
   return {
     async stop() {
       await work.stop();
+      counters?.stop();
       await Promise.all(atWork.values());
     },
   };
 }
 
-/** Watches entries and carried groups. The first report of a group ends that watch: every further change of a busy counter would cost a read. */
-function watchWithCounters(streams: RelayParts['streams'], ...[fromMs, onNext, onError]: Parameters<DueWork['watch']>): () => void {
-  const dueAtMs = { entry: Number.POSITIVE_INFINITY, group: Number.POSITIVE_INFINITY };
-  const report = (kind: keyof typeof dueAtMs, atMs = Number.POSITIVE_INFINITY) => {
-    dueAtMs[kind] = atMs;
-    const earliestMs = Math.min(dueAtMs.entry, dueAtMs.group);
-    onNext(Number.isFinite(earliestMs) ? earliestMs : undefined);
-  };
+/**
+ * Watches entries and carried groups. The watch of the counters stays open between rests, because opening it costs a read. Its first report of a group
+ * ends it: every further change of a busy counter would cost one too.
+ */
+function createCounterWatch(streams: RelayParts['streams'], clock: Clock): { readonly watch: DueWork['watch']; stop(): void } {
   let stopCounters: (() => void) | undefined;
-  const endCounters = () => {
+  let onGroup: ((atMs: number) => void) | undefined;
+  let retryAtMs = Number.NEGATIVE_INFINITY;
+  const stop = () => {
     stopCounters?.();
     stopCounters = undefined;
   };
-  const onGroup = (atMs: number | undefined) => {
+  const onCounter = (atMs: number | undefined) => {
     if (atMs === undefined) return;
-    endCounters();
-    report('group', atMs);
+    stop();
+    onGroup?.(atMs);
   };
-  const stopEntries = streams.watch(fromMs, (atMs) => report('entry', atMs), onError);
-  // Each pass reports a missing index. Without the index no group is carried.
-  stopCounters = streams.watchCounters?.(fromMs, onGroup, () => {});
-  return () => {
-    endCounters();
-    stopEntries();
+  // A pass reports a missing index. Without the index no group is carried.
+  const onCounterError = () => {
+    stop();
+    retryAtMs = clock.monotonicMs() + counterRetryMs;
+  };
+  return {
+    stop,
+    watch(fromMs, onNext, onError) {
+      const dueAtMs = { entry: Number.POSITIVE_INFINITY, group: Number.POSITIVE_INFINITY };
+      const report = (kind: keyof typeof dueAtMs, atMs = Number.POSITIVE_INFINITY) => {
+        dueAtMs[kind] = atMs;
+        const earliestMs = Math.min(dueAtMs.entry, dueAtMs.group);
+        onNext(Number.isFinite(earliestMs) ? earliestMs : undefined);
+      };
+      onGroup = (atMs) => report('group', atMs);
+      const stopEntries = streams.watch(fromMs, (atMs) => report('entry', atMs), onError);
+      if (clock.monotonicMs() >= retryAtMs) stopCounters ??= streams.watchCounters?.(fromMs, onCounter, onCounterError);
+      return () => {
+        onGroup = undefined;
+        stopEntries();
+      };
+    },
   };
 }
 
