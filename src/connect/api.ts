@@ -170,9 +170,9 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
   /**
    * Resolves once what this connection has committed is in its topic, or has its task if it is delayed. Call it after a transaction where the process
    * may lose its CPU, as on Cloud Run after a response. It also works with `relay: false`.
-   * @throws SERVICE_UNAVAILABLE, STORE_UNAVAILABLE, after at most 45 s: the messages stay stored, for a relay; REFUSED for a message that it finds its topic refuses
+   * @throws SERVICE_UNAVAILABLE, STORE_UNAVAILABLE, also after 45 s without progress: the messages stay stored, for a relay; REFUSED for a message that it finds its topic refuses
    */
   flush(): Promise<void>;
-  /** Ends the subscriptions, flushes for up to 8 s, and closes the clients that it made. What an embedded emulator holds is gone. */
+  /** Ends the subscriptions, flushes (it gives up after 8 s without progress), and closes the clients that it made. What an embedded emulator holds is gone. */
   close(): Promise<void>;
 };

@@ -1,8 +1,9 @@
 import { startDueWork } from '../shared/core/due-work.ts';
-import { textOf } from '../shared/core/errors.ts';
+import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { readOptions } from '../shared/core/options.ts';
-import { requestRunMs, within } from '../shared/core/time.ts';
+import type { Clock } from '../shared/core/ports.ts';
+import { requestRunMs } from '../shared/core/time.ts';
 import type { TasksPass } from '../shared/delay/missing-tasks.ts';
 import { createOutboxFlush } from '../shared/outbox/flush.ts';
 import { outboxOptions } from '../shared/outbox/options.ts';
@@ -14,9 +15,9 @@ const expireEveryMs = 60_000;
 /** Listeners report new work, so polling only covers a listener that has gone silent. */
 const idlePollMs = 900_000;
 /** Longer than the lease of a relay that has died. */
-const flushMs = 45_000;
-/** Cloud Run kills a process 10 s after SIGTERM. */
-const closeFlushMs = 8_000;
+const flushStallMs = 45_000;
+/** Cloud Run kills a process 10 s after SIGTERM, and the warning should be logged before that. */
+const closeStallMs = 8_000;
 
 /** `tasks` is there if delayed messages had no task. */
 export type BackgroundPass = RelayPass & { readonly tasks?: TasksPass };
@@ -40,8 +41,8 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
       ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
       // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
       ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
-      // `pubsub-toolkit relay` does not know how its publishers number.
-      watchesCounters: config.numbering === 'compact' || !config.relays,
+      // Other processes may number compactly even if this one does not.
+      watchesCounters: true,
     });
     const pass = store.expire?.bind(store);
     const expiry =
@@ -54,19 +55,31 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
   const outboxFlush = lazy(async () => createOutboxFlush(await relayParts(), ownWrites.entries));
   const flushes = new Set<Promise<unknown>>();
 
-  const finishOwnWrites = async (signal: AbortSignal): Promise<void> => {
+  /** When any flush last finished something. */
+  let anyProgressAtMs = Number.NEGATIVE_INFINITY;
+
+  const finishOwnWrites = async (signal: AbortSignal, onProgress: () => void): Promise<void> => {
     const results = await Promise.allSettled([
-      !ownWrites.entries.isEmpty() && outboxFlush().then((flush) => flush(signal)),
-      ownWrites.hasMarks() && delays.missingTasks().then(({ flush }) => flush(signal)),
+      !ownWrites.entries.isEmpty() && outboxFlush().then((flush) => flush(signal, onProgress)),
+      ownWrites.hasMarks() && delays.missingTasks().then(({ flush }) => flush(signal, onProgress)),
     ]);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   };
 
-  /** @param before what must end first; it counts towards the time limit */
-  const flush = async (timeoutMs: number, before?: Promise<unknown>): Promise<void> => {
+  /**
+   * Gives up once it has finished nothing for `stallMs`.
+   * @param before what must end first; it counts towards the time limit
+   * @param progressBeforeAtMs when `before` last finished something
+   */
+  const flush = async (stallMs: number, before: Promise<unknown>, progressBeforeAtMs = () => Number.NEGATIVE_INFINITY): Promise<void> => {
     const ended = new AbortController();
-    const work = Promise.resolve(before).then(() => finishOwnWrites(ended.signal));
-    const bounded = within(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'flush', work);
+    let progressAtMs = system.clock.monotonicMs();
+    const onProgress = () => {
+      progressAtMs = system.clock.monotonicMs();
+      anyProgressAtMs = progressAtMs;
+    };
+    const work = before.then(() => finishOwnWrites(ended.signal, onProgress));
+    const bounded = unlessStalled(system.clock, stallMs, () => Math.max(progressAtMs, progressBeforeAtMs()), work);
     flushes.add(bounded);
     try {
       await bounded;
@@ -87,13 +100,17 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     run,
     createTasks,
     /** Runs the timers until `stop`, if this process relays. */
-    start: async (): Promise<void> => void (config.relays && (await running())),
+    async start(): Promise<void> {
+      if (!config.relays) return;
+      delays.standBy();
+      await running();
+    },
     /** Publishes the outbox entries that this process wrote, and creates the tasks of its delayed messages. */
-    flush: (before: Promise<unknown>) => flush(flushMs, before),
+    flush: (before: Promise<unknown>) => flush(flushStallMs, before),
     /** Stops the timers, and flushes unless this process leaves that to others. What cannot be finished in time is logged. */
     async stop(): Promise<void> {
       const pending = Promise.allSettled([...flushes]);
-      const flushed = (config.relays ? flush(closeFlushMs, pending) : pending).catch((error: unknown) =>
+      const flushed = (config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending).catch((error: unknown) =>
         log.warn(
           { reason: textOf(error) },
           'closed with unfinished messages; they are stored, and the next process or relay finishes them',
@@ -111,4 +128,18 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
       };
     },
   };
+}
+
+/** @param progressAtMs monotonic @throws SERVICE_UNAVAILABLE once the last progress is `stallMs` ago */
+function unlessStalled(clock: Clock, stallMs: number, progressAtMs: () => number, work: Promise<void>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const checkAfter = (delayMs: number, sinceMs: number): (() => void) =>
+      clock.after(delayMs, () => {
+        const lastMs = progressAtMs();
+        if (lastMs > sinceMs) cancel = checkAfter(Math.max(lastMs + stallMs - clock.monotonicMs(), 0), lastMs);
+        else reject(new ToolkitError('SERVICE_UNAVAILABLE', `flush has finished nothing for ${stallMs} ms`));
+      });
+    let cancel = checkAfter(stallMs, progressAtMs());
+    work.finally(() => cancel()).then(resolve, reject);
+  });
 }

@@ -121,9 +121,9 @@ export function createDelayParts<Transaction>(context: Context<Transaction>) {
       await checkRelease();
       return (await open()).transactional;
     },
-    /** On an emulator a subscriber releases the delayed messages of publishers that have ended. Subscribing does not wait for that. */
+    /** On an emulator any process releases the delayed messages of publishers that have ended. No call waits for that. */
     standBy(): void {
-      if (!config.isLocal || !config.emulators.tasks || !config.relays) return;
+      if (!config.isLocal || !config.emulators.tasks || isClosed) return;
       standby ??= serve(true).catch((error: unknown) => {
         log.warn({ reason: textOf(error) }, 'this process does not release the delayed messages of other processes');
         return undefined;

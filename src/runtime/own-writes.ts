@@ -26,7 +26,7 @@ function recent<Value>() {
 export type OwnWrites = ReturnType<typeof createOwnWrites>;
 
 /**
- * Records the outbox entries and task marks that this process writes, for `flush`. It sees writes and not commits, so some never reach the store.
+ * Records the outbox entries and task marks that this process leaves to the background, for `flush`. It sees writes and not commits, so some never reach the store.
  * Once it has forgotten some, it also claims those of other processes that could be its own.
  */
 export function createOwnWrites() {
@@ -43,7 +43,8 @@ export function createOwnWrites() {
   };
 
   const entries: OwnEntries = {
-    isEmpty: () => topics.size === 0,
+    isEmpty: () => lastOfStream.values.size + unordered.values.size === 0,
+    mayHave: (stream) => (stream === '' ? unordered.values.size > 0 : lastOfStream.values.has(stream) || lastOfStream.hasForgotten()),
     hasCarried: () => hasCarried,
     lastOf: (stream) => lastOfStream.values.get(stream),
     mayBeForgotten: ({ topic }) => lastOfStream.hasForgotten() && topics.has(topic),
@@ -52,6 +53,11 @@ export function createOwnWrites() {
 
   return {
     entries,
+    /** Records entries that the sequencer has left to a relay. */
+    left(entries: readonly Entry[], mayBeCarried: boolean): void {
+      hasCarried ||= mayBeCarried;
+      for (const entry of entries) recordNumbered(entry.stream, [entry]);
+    },
     hasStream: (stream: string) => lastOfStream.values.has(stream),
     hasTopic: (topic: string) => topics.has(topic),
     hasMarks: () => marks.values.size > 0,
@@ -64,8 +70,8 @@ export function createOwnWrites() {
         streams: {
           ...streams,
           append(stream, numbering) {
-            hasCarried ||= Boolean(numbering.counter.carried);
-            recordNumbered(stream, numbering.entries);
+            // The sequencer publishes these itself, and reports those that it does not.
+            for (const { topic } of numbering.entries) topics.add(topic);
             return streams.append(stream, numbering);
           },
           appendWithin(transaction, stream, numbering) {

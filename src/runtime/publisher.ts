@@ -6,7 +6,7 @@ import { createBatches } from '../shared/outbox/batches.ts';
 import { createCallOrder, type Run } from '../shared/outbox/call-order.ts';
 import { createLimiter } from '../shared/outbox/limiter.ts';
 import { halvesOf, isHopeless } from '../shared/outbox/publishing.ts';
-import { createSequencer } from '../shared/outbox/sequencer.ts';
+import { createSequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
 import type { Context } from './context.ts';
 import type { Outgoing, Published } from './message.ts';
 import { type Prepared, prepared, refuseSameId } from './prepare.ts';
@@ -40,7 +40,11 @@ export function createPublishing<Transaction>(
   const outbox = lazy(async () => {
     const store = await context.store();
     await startRelay();
-    return { store, sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode }) };
+    const onLeft: SequencerParts['onLeft'] = (entries) => context.ownWrites.left(entries, mode === 'compact');
+    return {
+      store,
+      sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode, onLeft }),
+    };
   });
   const writer = createTransactionWriter(context, outbox, delays);
   const inOrder = createCallOrder();
@@ -113,7 +117,7 @@ export function createPublishing<Transaction>(
   return {
     publish,
     send: writer.send,
-    flush: async () => (await outbox.opened())?.sequencer.flush(),
+    flush: async () => (await outbox.opened())?.sequencer.recorded(),
     close: async () => (await outbox.opened())?.sequencer.close(),
   };
 }

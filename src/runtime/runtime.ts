@@ -88,7 +88,6 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     /** Pulls a subscription until it is closed. */
     subscribe: (subscription: SubscriptionConfig, sink: Sink) =>
       whileOpen(async () => {
-        delays.standBy();
         const running = await subscribe(
           context,
           subscription,

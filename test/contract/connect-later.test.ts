@@ -95,6 +95,19 @@ describe('a delayed message', () => {
     expect(got).toEqual(['a']);
   });
 
+  test('is released by a successor that only connects', async () => {
+    const job = await connectedAnew();
+    await createSubscription(job, 'calls');
+    await job.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
+    await job.close();
+    const served = vi.spyOn(emulator().tasks, 'serveAppEngine');
+    onTestFinished(() => served.mockRestore());
+    await connected();
+    await expect.poll(() => served).toHaveBeenCalled();
+    await time.advance(1_000);
+    await expect.poll(() => waitingKeys('calls')).toEqual(['a']);
+  });
+
   test('is released by a connection of its own project', async () => {
     const { got, handle, until } = recorder();
     for (const text of ['shop', 'mail']) {

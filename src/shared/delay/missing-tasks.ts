@@ -178,13 +178,14 @@ export function createMissingTasks(parts: MissingTasksParts) {
     },
 
     /** Creates the tasks of this process's marks, also of claimed ones. @throws the first failure, after all were tried */
-    async flush(signal: AbortSignal): Promise<void> {
+    async flush(signal: AbortSignal, onProgress: () => void): Promise<void> {
       if (!own.hasMarks()) return;
       const marks = await marksDue(clock.nowMs() + horizonMs, ({ id }) => own.hasMark(id), Number.POSITIVE_INFINITY);
       const create = async (mark: TaskMark) => {
         const record = await entryOf(mark);
         const scheduler = record && queues.includes(record.queue) && schedulerOf(mark, record);
         if (scheduler) await createMarkedTask({ ...parts, transactions, scheduler }, record, mark.id);
+        onProgress();
       };
       const results: PromiseSettledResult<void>[] = [];
       while (marks.length > 0 && !signal.aborted) results.push(...(await Promise.allSettled(marks.splice(0, marksAtOnce).map(create))));

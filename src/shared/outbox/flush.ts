@@ -7,11 +7,13 @@ import { createMarker, patientPublisher } from './publishing.ts';
 import { createStreamRelay, createUnorderedPublisher, type RelayParts, type RelayTurn } from './relay-turns.ts';
 import type { PendingEntry } from './store.ts';
 
-/** The entries that one process wrote. */
+/** The entries that one process wrote and left to a relay. */
 export type OwnEntries = {
   isEmpty(): boolean;
-  /** Whether it has put a group into a counter, as compact streams do. */
+  /** Whether it has left a group in a counter, as compact streams do. */
   hasCarried(): boolean;
+  /** Whether it may have an entry in a stream; `''` stands for entries without a stream. */
+  mayHave(stream: string): boolean;
   /** The highest sequence number that it wrote in a stream, if it remembers one. */
   lastOf(stream: string): Pick<Entry, 'epoch' | 'seq'> | undefined;
   /** Whether it may have written an entry of a stream that it does not remember. */
@@ -28,10 +30,10 @@ const claimWaitMs = 5_000;
 
 /**
  * Publishes the pending entries of one process, without waiting for their back-off. Where another relay is publishing them, it waits for that.
- * @returns resolves once none is pending or the signal aborts
+ * @returns resolves once none is pending or the signal aborts; calls `onProgress` whenever some are no longer pending
  *   @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic refused a message for good
  */
-export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: AbortSignal) => Promise<void> {
+export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: AbortSignal, onProgress: () => void) => Promise<void> {
   const system = inTimeOf(given.streams, given.system);
   const { clock } = system;
   const { storeTimeoutMs, stubTtlSeconds, relayLeaseMs } = readOptions(outboxOptions, given.options);
@@ -51,18 +53,21 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: 
     return isHandedOff ? (await streams.pending(stream, entriesAtOnce)).at(-1)?.entry : undefined;
   };
 
-  const flushStream = async (stream: string, signal: AbortSignal, failures: Failures): Promise<void> => {
+  const flushStream = async (stream: string, { signal, failures, onProgress }: Run): Promise<void> => {
     const lowestPending = async () => (await streams.pending(stream, 1))[0]?.entry;
     let lowest = await lowestPending();
     const last = lowest && (await targetOf(stream, lowest));
-    for (let waits = 0; last && lowest && !isAfter(lowest, last) && !signal.aborted; lowest = await lowestPending()) {
+    for (let waits = 0; last && lowest && !isAfter(lowest, last) && !signal.aborted; ) {
       const turn = await relayStream(stream, signal);
       if (!turn) await backOff(waits++);
       else if (!failures.add(turn)) return;
+      const before: Entry = lowest;
+      lowest = await lowestPending();
+      if (!lowest || isAfter(lowest, before)) onProgress();
     }
   };
 
-  const flushUnordered = async (signal: AbortSignal, failures: Failures): Promise<void> => {
+  const flushUnordered = async ({ signal, failures, onProgress }: Run): Promise<void> => {
     const startMs = clock.monotonicMs();
     const pendingOf = (accepts: (pending: PendingEntry) => boolean, limit: number) =>
       streams.dueUnordered(clock.nowMs() + horizonMs, limit, accepts);
@@ -86,18 +91,22 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: 
         await publishClaimed(claimed, due, turn);
         failures.add(turn);
         for (const { id } of claimed) ids.delete(id);
+        if (turn.failed === 0) onProgress();
       }
     }
   };
 
-  return async (signal) => {
+  return async (signal, onProgress) => {
     const failures = createFailures();
     const mayContinue = () => !signal.aborted;
     const flush = async (stream: string) => {
-      if (stream === '') return flushUnordered(signal, failures);
-      return flushStream(stream, signal, failures);
+      if (!own.mayHave(stream)) return;
+      const run = { signal, failures, onProgress };
+      await (stream === '' ? flushUnordered(run) : flushStream(stream, run));
     };
-    const unload = async (stream: string) => own.lastOf(stream) && streams.unload?.(stream, clock.nowMs() + horizonMs);
+    const unload = async (stream: string) => {
+      if (own.lastOf(stream)) await streams.unload?.(stream, clock.nowMs() + horizonMs).then(onProgress);
+    };
     const carrying = own.hasCarried() && streams.dueCounters?.(clock.nowMs() + horizonMs);
     if (carrying) await atOnce(streamsAtOnce, carrying, unload, mayContinue);
     await atOnce(streamsAtOnce, streams.dueStreams(clock.nowMs() + horizonMs), flush, mayContinue);
@@ -107,6 +116,9 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: 
 
 const isAfter = (entry: Entry, last: Pick<Entry, 'epoch' | 'seq'>): boolean =>
   entry.epoch > last.epoch || (entry.epoch === last.epoch && entry.seq > last.seq);
+
+/** What the parts of one flush share. */
+type Run = { readonly signal: AbortSignal; readonly failures: Failures; readonly onProgress: () => void };
 
 type Failures = ReturnType<typeof createFailures>;
 

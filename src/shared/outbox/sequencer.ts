@@ -22,6 +22,8 @@ export type SequencerParts<Transaction = unknown> = Pick<RelayParts, 'publisher'
     readonly leases?: RecordStore<RelayLease>;
     /** `strict`: only the relay publishes, so that the topic has the order of the numbers. */
     readonly topicOrder?: 'numbers' | 'strict';
+    /** Told of the entries whose `publish` resolves although they are not in their topic yet. */
+    readonly onLeft?: (entries: readonly Entry[]) => void;
   };
 
 /** `messageId` is absent when the relay was left to publish, and in compact mode for a key that was published before. */
@@ -53,6 +55,8 @@ export type Sequencer<Transaction = unknown> = {
    * and copies of what another publisher is at.
    */
   flush(stream?: string): Promise<void>;
+  /** Resolves when the store knows what the calls that have ended did publish. Unlike `flush` it does not wait for later calls. */
+  recorded(): Promise<void>;
   /** Takes nothing more, and resolves when nothing is under way. */
   close(): Promise<void>;
 };
@@ -104,11 +108,13 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     : undefined;
   const queues = new Map<string, StreamQueue>();
   const underWay = new Set<Promise<unknown>>();
+  /** What follows the answer to a call: marks, and the turn of a stream up to the drop of its carried group. */
+  const recording = new Set<Promise<unknown>>();
   let isClosed = false;
 
-  const watched = <T>(work: Promise<T>): Promise<T> => {
-    underWay.add(work);
-    const done = () => underWay.delete(work);
+  const watched = <T>(work: Promise<T>, among = underWay): Promise<T> => {
+    among.add(work);
+    const done = () => among.delete(work);
     work.then(done, done);
     return work;
   };
@@ -123,6 +129,8 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     // Before the callers go on: a consumer that gets the next message finds out from the entry that it need not wait.
     if (dead.length > 0) await markDead({ streams, publisher, log }, dead, isCarried);
     const isStillCarried = isCarried && dead.length === 0;
+    const left = [...old.filter(({ state }) => state === 'pending'), ...fresh.filter(({ key }) => !outcomes.has(key))];
+    if (left.length > 0) parts.onLeft?.(left);
     const byKey = new Map([...old, ...fresh].map((entry) => [entry.key, entry]));
     for (const { unnumbered, resolve, reject } of drafts) {
       const entry = byKey.get(unnumbered.key);
@@ -137,7 +145,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
       return typeof messageId === 'string' ? [{ entry, id: entryIdOf(entry), messageId }] : [];
     });
     const unmarked = (error: unknown) => log.warn({ reason: textOf(error) }, 'not marked as published; the relay will publish copies');
-    if (marks.length > 0) void watched(mark(marks).catch(unmarked));
+    if (marks.length > 0) void watched(watched(mark(marks).catch(unmarked), recording));
   };
 
   const dropIdle = (stream: string, { isNumbering, groups }: StreamQueue) => {
@@ -154,6 +162,8 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
       const count = fitting(waiting, ({ unnumbered }) => unnumbered.message, carrier && carriedBytes / 2);
       const drafts = waiting.splice(0, count);
       const group = [...Map.groupBy(drafts, ({ unnumbered }) => unnumbered.key).values()].flatMap(([first]) => first?.unnumbered ?? []);
+      const turn = Promise.withResolvers<void>();
+      if (carrier) void watched(turn.promise, recording);
       try {
         const { numbered, sinceMs } = await limited(async () => ({
           sinceMs: clock.monotonicMs(),
@@ -174,6 +184,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
         for (const { reject } of [...drafts, ...waiting.splice(0)]) reject(error);
       }
       if (carrier) await carrier.rest(stream, () => waiting.length > 0);
+      turn.resolve();
     }
     queue.isNumbering = false;
     dropIdle(stream, queue);
@@ -214,6 +225,10 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
       return (Array.isArray(given) ? all : all[0]) as never;
     },
     flush,
+    async recorded() {
+      const work = Promise.all([...recording]).then(() => {});
+      await (carrier ? carrier.flushing(work) : work);
+    },
     close() {
       isClosed = true;
       return flush();
