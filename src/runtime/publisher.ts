@@ -7,7 +7,7 @@ import { createBatches } from '../shared/outbox/batches.ts';
 import { createCallOrder, type Run } from '../shared/outbox/call-order.ts';
 import { createLimiter } from '../shared/outbox/limiter.ts';
 import { halvesOf, isHopeless } from '../shared/outbox/publishing.ts';
-import { createSequencer } from '../shared/outbox/sequencer.ts';
+import { createSequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
 import type { Context } from './context.ts';
 import type { Outgoing, Published } from './message.ts';
 import { createOrderingKeys } from './ordering-keys.ts';
@@ -43,7 +43,11 @@ export function createPublishing<Transaction>(
   const outbox = lazy(async () => {
     const store = await context.store();
     await startRelay();
-    return { store, sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode }) };
+    const onLeft: SequencerParts['onLeft'] = (entries) => context.ownWrites.left(entries, mode === 'compact');
+    return {
+      store,
+      sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode, onLeft }),
+    };
   });
   const orderingKeys = createOrderingKeys(context);
   const checkSchema = createSchemaCheck(context);
@@ -140,7 +144,7 @@ export function createPublishing<Transaction>(
   return {
     publish,
     send: writer.send,
-    flush: async () => (await outbox.opened())?.sequencer.flush(),
+    flush: async () => (await outbox.opened())?.sequencer.recorded(),
     close: async () => (await outbox.opened())?.sequencer.close(),
   };
 }
