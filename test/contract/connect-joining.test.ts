@@ -114,6 +114,11 @@ describe('a subscription with a filter', () => {
     await ptk.publish('orders', { ...messageOf('paid1'), id: 'first', delayMs: minute });
     await ptk.delays.cancel('first');
     expect(waitingKeys('late')).toEqual(['paid1']);
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, options);
+    await publish(ptk, 'paid2');
+    await until(1);
+    expect(got).toEqual(['paid2']);
   });
 
   test('passes over nothing while another subscription of its consumer may still start', async () => {

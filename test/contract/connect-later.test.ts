@@ -95,6 +95,18 @@ describe('a delayed message', () => {
     expect(got).toEqual(['a']);
   });
 
+  test('is released by a subscriber that starts after its publisher has closed', async () => {
+    const before = await connectedAnew();
+    await createSubscription(before, 'calls');
+    await before.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
+    await before.close();
+    const { got, handle, until } = recorder();
+    await (await connected()).subscribe('calls', handle);
+    await time.advance(1_000);
+    await until(1);
+    expect(got).toEqual(['a']);
+  });
+
   test('is released by a connection of its own project', async () => {
     const { got, handle, until } = recorder();
     for (const text of ['shop', 'mail']) {

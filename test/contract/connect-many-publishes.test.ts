@@ -22,6 +22,18 @@ describe('several publish calls in one transaction', () => {
     expect([orders.got, mails.got]).toEqual([['created', 'a', 'b', 'c', 'd'], ['mail']]);
   });
 
+  test('side by side give each message of a stream a sequence number of its own', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('orders', handle);
+    const order = (key: string, transaction?: Transaction) => ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
+    await order('a');
+    const published = await ptk.firestore.runTransaction((transaction) => Promise.all([...'bcd'].map((key) => order(key, transaction))));
+    expect(published.map(({ sequence }) => sequence)).toEqual([2, 3, 4]);
+    await until(4);
+    expect(got.join('')).toBe('abcd');
+  });
+
   test('are committed even if nobody awaits them', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();

@@ -3,6 +3,7 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { useEmulator } from '../../src/testing/use-emulator.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
 const { emulator, connectedAnew, waitingKeys, tasks } = connections();
@@ -92,6 +93,7 @@ test.each(['/', '/tasks/release'])('a release URL may end in %s', async (ending)
 });
 
 test('subscribe warns of a variable that only the functions read, unless its option is set', async () => {
+  stretchSystemTimeouts();
   const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
   const environment = { DEDUP_MAX_ATTEMPTS: '1', FIFO_MAX_ATTEMPTS: '2' };
   const ptk = await openToolkit({ projectId: newProjectId(), emulator: emulator(), log }, environment);

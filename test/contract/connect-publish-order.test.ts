@@ -80,6 +80,18 @@ describe('a delayed message of a stream that is published again', () => {
   });
 });
 
+test('other data under a used key of a stream fail their publish, and are not handled', async () => {
+  const ptk = await connectedAnew();
+  const { got, handle, until } = recorder();
+  await ptk.subscribe('orders', handle);
+  await ptk.publish('orders', step('pay', { text: '10' }));
+  await until(1);
+  expect(await codeOf(ptk.publish('orders', step('pay', { text: '20' })))).toBe('KEY_CONFLICT');
+  await ptk.publish('orders', step('end'));
+  await until(2);
+  expect(got).toEqual(['10', 'end']);
+});
+
 describe('a list of delayed messages', () => {
   test('that exceeds one transaction is split, in order', async () => {
     const ptk = await connectedAnew();

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connections, recorder } from '../support/connected.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
-const { connected, connectedAnew, emulator } = connections();
+const { connected, connectedAnew, emulator, waitingKeys } = connections();
 
 /** A handler that waits until the gate opens. */
 function gated() {
@@ -72,4 +72,14 @@ test('a burst that waits in one stream does not hold up other messages', async (
   }
   await slow.until(40);
   expect(slow.got).toEqual(burst.map(({ text }) => text));
+});
+
+test('a list with one ordering key reaches the subscription in order, though its first request is slow', async () => {
+  const ptk = await connectedAnew();
+  await ptk.pubsub.createTopic('orders');
+  await ptk.pubsub.createSubscription('orders', 'billing', { enableMessageOrdering: true });
+  emulator().faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', times: 1, delayMs: 500 });
+  const list = numbered(450).map((message) => ({ ...message, orderingKey: 'account' }));
+  await ptk.publish('orders', list);
+  expect(waitingKeys('billing')).toEqual(list.map(({ key }) => key));
 });

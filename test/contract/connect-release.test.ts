@@ -71,6 +71,8 @@ describe('ptk.release', () => {
     await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1 });
     await until(1);
     await expect.poll(() => answers).toEqual([200]);
+    const withoutToken = await fetch(`${url}/tasks/release`, { method: 'POST', headers: { 'x-appengine-queuename': 'ptk' }, body: '{}' });
+    expect(withoutToken.status).toBe(403);
   });
 
   test('on another database names both, and has the task retried', async () => {

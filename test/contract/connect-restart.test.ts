@@ -1,34 +1,46 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { freePort } from '../../demo/processes.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { stretchSystemTimeouts } from '../support/patient-system.ts';
 
 const { connectedAnew } = connections();
 
-test('after its emulator has restarted empty, a running app publishes, subscribes and delays again', async () => {
-  let emulator = await startEmulator();
-  const ptk = await openToolkit({ projectId: 'shop', log: silentLog }, emulator.env);
-  onTestFinished(() => ptk.close().then(emulator.close));
-  const { got, handle, until } = recorder();
-  await ptk.subscribe('billing', handle, { topic: 'orders' });
-  const send = async (when: string) => {
-    await ptk.publish('orders', { text: `${when} plain` });
-    await ptk.publish('orders', { text: `${when} in order`, stream: 'order-17' });
-    await ptk.publish('orders', { text: `${when} delayed`, delayMs: 1 });
-  };
-  await send('before');
-  await until(3);
+test.each(['empty', 'from its data folder'])(
+  'after its emulator has restarted %s, an app publishes, subscribes and delays again',
+  async (how) => {
+    stretchSystemTimeouts();
+    const dataDir = mkdtempSync(join(tmpdir(), 'ptk-restart-'));
+    onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
+    // The system could give a port of its own choice to another process while the emulator is down.
+    const ports = { pubsub: await freePort(), firestore: await freePort(), tasks: await freePort() };
+    const start = () => startEmulator({ ports, ...(how !== 'empty' && { dataDir }) });
+    let emulator = await start();
+    const ptk = await openToolkit({ projectId: 'shop', log: silentLog }, emulator.env);
+    onTestFinished(() => ptk.close().then(() => emulator.close()));
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('billing', handle, { topic: 'orders' });
+    const send = async (when: string) => {
+      await ptk.publish('orders', { text: `${when} plain` });
+      await ptk.publish('orders', { text: `${when} in order`, stream: 'order-17' });
+      await ptk.publish('orders', { text: `${when} delayed`, delayMs: 1 });
+    };
+    await send('before');
+    await until(3);
 
-  const portOf = ({ address }: { address: string }) => Number(address.split(':')[1]);
-  const ports = { pubsub: portOf(emulator.pubsub), firestore: portOf(emulator.firestore), tasks: portOf(emulator.tasks) };
-  await emulator.close();
-  emulator = await startEmulator({ ports });
-  await send('after');
-  await expect
-    .poll(() => got.filter((text) => text.startsWith('after')).sort())
-    .toEqual(['after delayed', 'after in order', 'after plain']);
-});
+    await emulator.close();
+    emulator = await start();
+    await send('after');
+    await expect
+      .poll(() => got.filter((text) => text.startsWith('after')).sort())
+      .toEqual(['after delayed', 'after in order', 'after plain']);
+  },
+);
 
 test('a topic that is gone is not created again without create', async () => {
   const ptk = await connectedAnew({ create: false });

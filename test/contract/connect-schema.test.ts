@@ -12,7 +12,7 @@ async function withSchema() {
   const { got, handle, until } = recorder();
   await ptk.subscribe('readings', handle, { fifo: { gapTimeoutMs: 3_600_000 } });
   const publish = (value: unknown) => ptk.publish('readings', { key: `k${value}`, stream: 's', json: { value } });
-  return { publish, until, values: () => got.map((text) => JSON.parse(text).value) };
+  return { ptk, publish, until, values: () => got.map((text) => JSON.parse(text).value) };
 }
 
 test('a message of a stream that breaks the schema fails its publish and holds nothing up, also as the first of its stream', async () => {
@@ -24,4 +24,12 @@ test('a message of a stream that breaks the schema fails its publish and holds n
   await publish(4);
   await until(2);
   expect(values()).toEqual([1, 4]);
+});
+
+test('a message of a list that breaks the schema fails the publish, and the others are handled', async () => {
+  const { ptk, until, values } = await withSchema();
+  const list = [1, 'two', 3].map((value) => ({ json: { value } }));
+  await expect(ptk.publish('readings', list)).rejects.toMatchObject({ code: 'REFUSED' });
+  await until(2);
+  expect(values().sort()).toEqual([1, 3]);
 });

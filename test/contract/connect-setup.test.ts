@@ -10,9 +10,10 @@ import { neededIndexes } from '../../src/shared/firestore/setup.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
-const { emulator, connected, connectedAnew, waitingKeys } = connections();
+const { emulator, backlog, connected, connectedAnew, waitingKeys } = connections();
 
 function warnings() {
   const texts: string[] = [];
@@ -35,6 +36,16 @@ test('what connect creates does not expire and drops nothing', async () => {
   onTestFinished(() => tasks.close());
   const [queue] = await tasks.getQueue({ name: `projects/${ptk.projectId}/locations/local/queues/ptk` });
   expect(queue.retryConfig).toMatchObject({ maxAttempts: -1, maxDoublings: 8 });
+});
+
+test('the subscription that connect creates with the first dead letter does not expire, and retains for 31 days', async () => {
+  const ptk = await connectedAnew();
+  await ptk.subscribe('billing', (message) => message.json());
+  await ptk.publish('billing', { text: 'no JSON' });
+  await expect.poll(() => backlog('billing')).toBe(0);
+  const [{ expirationPolicy, messageRetentionDuration }] = await ptk.pubsub.subscription('dead-letters').getMetadata();
+  expect([Boolean(expirationPolicy), Boolean(expirationPolicy?.ttl)]).toEqual([true, false]);
+  expect(Number(messageRetentionDuration?.seconds)).toBe(31 * 86_400);
 });
 
 test('a message with ptk-deliver-at from another publisher is a dead letter, and its key stays unused', async () => {
@@ -76,6 +87,7 @@ test('each move of keys to or from Redis is warned of once', async () => {
 describe('without the variables of emulators', () => {
   /** Clients of an emulator, which `connect` treats as those of Google Cloud. */
   function clientsOf({ pubsub: broker, firestore: database } = emulator()) {
+    stretchSystemTimeouts();
     const projectId = newProjectId();
     const pubsub = new PubSub({ projectId, apiEndpoint: broker.address });
     const firestore = firestoreClient({ projectId, host: database.address, ssl: false });
@@ -91,6 +103,16 @@ describe('without the variables of emulators', () => {
     await expect(openToolkit(clients, { FIRESTORE_EMULATOR_HOST: emulator().firestore.address })).rejects.toThrow(
       'Firestore is an emulator and Pub/Sub is not',
     );
+  });
+
+  test('connect refuses missing default credentials, which the client that it creates would use', async () => {
+    const { pubsub, ...others } = clientsOf();
+    const getClient = vi.spyOn(Object.getPrototypeOf(pubsub.auth), 'getClient').mockRejectedValue(new Error('no default credentials'));
+    onTestFinished(() => getClient.mockRestore());
+    await expect(openToolkit(others, {}).then((ptk) => ptk.close())).rejects.toMatchObject({
+      code: 'INVALID_SETTINGS',
+      message: expect.stringContaining('run gcloud auth application-default login'),
+    });
   });
 
   test('missing indexes are one warning with the commands, and publish in a transaction fails', async () => {

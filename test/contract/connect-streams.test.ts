@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
-import { connections, recorder } from '../support/connected.ts';
+import { connections, createSubscription, recorder } from '../support/connected.ts';
 
 const { connected, connectedAnew, waitingKeys } = connections();
 
@@ -35,6 +35,20 @@ describe('a stream that stands still', () => {
     expect(await ptk.streams.replay('shipping', 'order-17', 2)).toMatchObject({ kind: 'done', status: { last: 1 } });
     expect(await ptk.streams.reset('shipping', 'order-17', { to: 3 })).toMatchObject({ kind: 'done', status: { last: 3 } });
   });
+});
+
+test('the attempts of a message in a stream back off, also on a subscription without a retry policy', async () => {
+  const ptk = await connectedAnew();
+  await createSubscription(ptk, 'billing');
+  const runsAtMs: number[] = [];
+  await ptk.subscribe('billing', () => {
+    if (runsAtMs.push(Date.now()) === 1) throw new Error('down');
+  });
+  await ptk.publish('billing', { stream: 's', text: 'a' });
+  await expect.poll(() => runsAtMs).toHaveLength(2);
+  const [firstMs = 0, secondMs = 0] = runsAtMs;
+  // The first back-off is a second. A busy machine only makes it longer.
+  expect(secondMs - firstMs).toBeGreaterThan(900);
 });
 
 describe('a message that is skipped', () => {

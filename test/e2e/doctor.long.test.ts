@@ -11,7 +11,10 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { ownPackage } from '../../src/cli/command-line/package-folder.ts';
 import type { Diagnosis } from '../../src/cli/doctor/decide.ts';
+import { gatherFacts } from '../../src/cli/doctor/gather.ts';
+import { soundSettings } from '../../src/cli/doctor/sound-settings.ts';
 import { runCli } from '../../src/cli/program.ts';
 import type { Emulator } from '../../src/emulator/server.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
@@ -84,6 +87,22 @@ async function withWorkarounds(things: readonly string[], more: Record<string, s
   }
   expect(await doctor(more, ...args)).toMatchObject({ code: 0, findings: [] });
 }
+
+test('it reads whether a subscription expires, and after how many attempts a queue drops a task', async () => {
+  const names = ['expiring', 'lasting'];
+  const queues = names.map((name) => `projects/${projectId}/locations/local/queues/${name}`);
+  const [topic] = await pubsub.createTopic('limits');
+  await topic.createSubscription('expiring');
+  await topic.createSubscription('lasting', { expirationPolicy: {} });
+  const parent = `projects/${projectId}/locations/local`;
+  for (const [index, maxAttempts] of [7, -1].entries())
+    await tasks.createQueue({ parent, queue: { name: queues[index] ?? '', retryConfig: { maxAttempts } } });
+  const sound = soundSettings({ ...env, TASK_QUEUES: queues.join() });
+  const { subscriptions, attemptLimits } = await gatherFacts({ sound, subscriptions: names, own: ownPackage(), folder: root, say() {} });
+  expect(subscriptions).toMatchObject([{ found: { value: { expires: true } } }, { found: { value: { expires: false } } }]);
+  expect(attemptLimits).toEqual([{ queue: queues[0], maxAttempts: 7 }]);
+  await Promise.all([...names.map((name) => pubsub.subscription(name).delete()), topic.delete()]);
+});
 
 test('topics and subscriptions that are missing are made by the commands that it names', async () => {
   const more = { DEAD_LETTER_TOPIC: 'letters', SINK: 'topic:out', SUBSCRIPTION: 'orders' };

@@ -81,6 +81,19 @@ describe('useEmulator', () => {
     await hook('afterEach');
   });
 
+  test('delivers a message that was delayed in a transaction after one advance of its time', async () => {
+    const time = manualTime(Date.UTC(2030, 0, 1));
+    const { emulator, hook } = await started({ time });
+    const { ptk } = emulator();
+    const got: string[] = [];
+    await ptk.subscribe('calls', (message) => void got.push(message.text()));
+    await ptk.firestore.runTransaction((transaction) => ptk.publish('calls', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+    await time.advance(3_600_000);
+    await expect.poll(() => got).toEqual(['a']);
+    await expect.poll(() => emulator().tasks.pending()).toEqual([]);
+    await hook('afterEach');
+  });
+
   test('fails a test that leaves a subscriber behind', async () => {
     const { hook } = await started();
     const pubsub = new PubSub({ projectId: 'ptk-helper' });

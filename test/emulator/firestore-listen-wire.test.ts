@@ -1,5 +1,5 @@
 import grpc from '@grpc/grpc-js';
-import { afterAll, afterEach, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { embeddedFirestore, firestoreDefinition } from './firestore-targets.ts';
 
 const emulator = await embeddedFirestore();
@@ -75,6 +75,27 @@ describe('Firestore.Listen on the wire: embedded', () => {
     expect(await listen.next(4)).toEqual(['ADD 2', 'changed c/a for 2', 'CURRENT 2', 'NO_CHANGE']);
     listen.end();
     expect(await listen.isOver()).toBe(true);
+  });
+
+  test('a quiet stream gets a heartbeat every 45 s of real time, which reads nothing and ends with the stream', async () => {
+    const [started, cleared] = [vi.spyOn(globalThis, 'setInterval'), vi.spyOn(globalThis, 'clearInterval')];
+    onTestFinished(() => {
+      for (const spy of [started, cleared]) spy.mockRestore();
+    });
+    const listen = openListen();
+    listen.add({ query: inC });
+    await listen.next(3);
+    const reads = emulator.documentReads();
+    const heartbeat = started.mock.calls.findIndex(([, everyMs]) => everyMs === 45_000);
+    for (let beat = 0; beat < 2; beat++) started.mock.calls[heartbeat]?.[0]();
+    expect(emulator.documentReads()).toBe(reads);
+    // The change marks the end of the heartbeats.
+    await commit(set('c/a', 1));
+    expect(await listen.next(2)).toEqual(['NO_CHANGE', 'NO_CHANGE']);
+    expect(await listen.next(2)).toEqual(['changed c/a for 2', 'NO_CHANGE']);
+    listen.end();
+    expect(await listen.isOver()).toBe(true);
+    expect(cleared.mock.calls.some(([timer]) => timer === started.mock.results[heartbeat]?.value)).toBe(true);
   });
 
   test('a commit is one snapshot for all targets, and what concerns none of them is not told', async () => {
