@@ -68,7 +68,9 @@ describe('parts that are given', () => {
   test('with Redis alone, a subscriber finishes what was left in a database that exists', async () => {
     const publisher = await connectedAnew({ relay: false });
     await createSubscription(publisher, 'orders');
-    await publisher.firestore.runTransaction((transaction) => publisher.publish('orders', { text: 'left', stream: 's' }, { transaction }));
+    await publisher.firestore.runTransaction((transaction) =>
+      publisher.publish('orders', { key: 'left', text: 'left', stream: 's' }, { transaction }),
+    );
     const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
     const ptk = await connected({ redis });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));

@@ -103,3 +103,11 @@ test('a topic without a schema costs no call', async () => {
   await ptk.firestore.runTransaction((transaction) => ptk.publish('orders', reading(1), { transaction }));
   for (const spy of spies) expect(spy).not.toHaveBeenCalled();
 });
+
+test('a message of a list that breaks the schema fails the publish, and the others are handled', async () => {
+  const { ptk, until, values } = await withSchema();
+  const list = [1, 'two', 3].map((value) => ({ json: { value } }));
+  await expect(ptk.publish('readings', list)).rejects.toMatchObject({ code: 'REFUSED' });
+  await until(2);
+  expect(values().sort()).toEqual([1, 3]);
+});

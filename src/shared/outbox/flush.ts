@@ -107,7 +107,7 @@ function createFlushes(given: RelayParts, own: OwnEntries) {
 
   const one = async (stream: string, signal: AbortSignal): Promise<void> => {
     const failures = createFailures();
-    await flushStream(stream, signal, failures);
+    await flushStream(stream, { signal, failures, onProgress: () => {} });
     failures.throwFirst();
   };
 
