@@ -34,7 +34,7 @@ export const knownMembers = {
   checkedFifoSubscription: ['early', 'leaseMs', 'log'],
   createPublisher: ['publisher', 'topic', 'system'],
   createOutbox: ['streams', 'system', 'keepBodies'],
-  createSequencer: [...relay, 'keepBodies', 'orderingKey', 'mode', 'topicOrder'],
+  createSequencer: [...relay, 'keepBodies', 'orderingKey', 'mode', 'topicOrder', 'onLeft'],
   'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters', 'own'],
   createDelay: [...delay, 'targets', 'ledgerAll', 'store', 'handlerless', 'topicOf'],
   createDelays: [...delay, 'targets', 'calendar'],

@@ -79,7 +79,7 @@ describe('close', () => {
     const { ptk, firestore } = publisher;
     publisher.isPubsubDown = true;
     await settled(ptk.publish('orders', { key: 'a', text: 'a', stream: 's' }));
-    const lease = { v: 1, rev: 1, runId: 'another relay', leaseMs: 3_600_000 };
+    const lease = { v: 1, rev: 1, runId: 'another relay', leaseMs: 3_600_000 } as const;
     await settled(firestoreStore(firestore, { nowMs: () => 0 }).relayLeases.put(hash('s'), lease, 'absent', 3_600_000));
     expect(await settled(Promise.race([ptk.close().then(() => 'closed'), pause(9_000)]))).toBe('closed');
     expect(warnings.at(-1)).toContain('unfinished messages');
