@@ -47,6 +47,8 @@ describe('time, chance and environment', () => {
     expect(
       offences('src/shared', [
         'src/shared/core/time.ts',
+        // For process.emitWarning, where a call has no log.
+        'src/shared/core/ignored-members.ts',
         'src/shared/packages.ts',
         'src/shared/google/rest.ts',
         'src/shared/firestore/open.ts',
