@@ -59,6 +59,15 @@ const broken: Broken<UnderTest>[] = [
     })),
   ],
   [
+    'lists no stream that has no counter',
+    'a store with readClock finds the entries of a stream without a counter, in order',
+    breaking(({ dueStreams, look }) => ({
+      async *dueStreams(...args) {
+        for await (const stream of dueStreams(...args)) if ('version' in (await look(stream, [])).state) yield stream;
+      },
+    })),
+  ],
+  [
     'ignores the limit of a history',
     'a history, if the store has one, lists a range in order, with attributes and with times by the store’s clock',
     breaking(({ history }) => ({ history: async (range) => (await history?.(range, 100)) ?? [] })),
