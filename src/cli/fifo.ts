@@ -71,20 +71,22 @@ function checkedVerb({ verb, operands, flags }: Invocation<'fifo'>): (commands: 
 
 function linesOf(streams: readonly StreamStatus[]): string[] {
   if (streams.length === 0) return ['no stream stands still'];
-  return streams.map(({ stream, state, last, epoch, attempts, heldMs, triedMs, blocked, parked, lowestParked, skipped, round }) =>
-    [
-      `${stream}: ${state}`,
-      `last ${last} of epoch ${epoch}`,
-      blocked && `stopped at ${blocked.seq} (${blocked.reason}) since ${new Date(blocked.sinceMs).toISOString()}`,
-      blocked?.lane !== undefined && `goes to ${blocked.lane}`,
-      heldMs > 0 && `held for ${heldMs} ms more`,
-      triedMs >= 60_000 && `number ${last + 1} is tried for ${Math.round(triedMs / 60_000)} min`,
-      attempts > 0 && `${attempts} attempts`,
-      parked > 0 && `${parked} parked, the lowest ${lowestParked?.seq} of epoch ${lowestParked?.epoch}`,
-      skipped > 0 && `${skipped} skipped`,
-      round > 0 && `round ${round}`,
-    ]
-      .filter((part) => part)
-      .join(', '),
+  return streams.map(
+    ({ stream, state, last, epoch, attempts, heldMs, triedMs, retryAtMs, blocked, parked, lowestParked, skipped, round }) =>
+      [
+        `${stream}: ${state}`,
+        `last ${last} of epoch ${epoch}`,
+        blocked && `stopped at ${blocked.seq} (${blocked.reason}) since ${new Date(blocked.sinceMs).toISOString()}`,
+        blocked?.lane !== undefined && `goes to ${blocked.lane}`,
+        heldMs > 0 && `held for ${heldMs} ms more`,
+        triedMs >= 60_000 && `number ${last + 1} is tried for ${Math.round(triedMs / 60_000)} min`,
+        retryAtMs !== undefined && `number ${last + 1} is retried at ${new Date(retryAtMs).toISOString()}`,
+        attempts > 0 && `${attempts} attempts`,
+        parked > 0 && `${parked} parked, the lowest ${lowestParked?.seq} of epoch ${lowestParked?.epoch}`,
+        skipped > 0 && `${skipped} skipped`,
+        round > 0 && `round ${round}`,
+      ]
+        .filter((part) => part)
+        .join(', '),
   );
 }

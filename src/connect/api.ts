@@ -19,6 +19,7 @@ import type { CommandOutcome, Forced, StreamStatus } from '../shared/fifo/comman
 import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
 import type { RedisClient } from '../shared/redis/client.ts';
 import type { pullOptions } from '../shared/transports/pull.ts';
+import type { RetryOptions } from './retry-option.ts';
 
 /** Every option has a default: a variable of the environment, as the deployables have it, or a client that `connect` makes. */
 export type ConnectOptions = {
@@ -61,6 +62,8 @@ export type SubscribeOptions = {
   readonly consumer?: string | undefined;
   /** How many messages are handled at once. The process takes about twice as many, and leaves the rest to other workers. */
   readonly concurrency?: number | undefined;
+  /** Back-off and attempt limit, with and without a stream. Without it the subscription's policies apply (`docs/retries.md`). */
+  readonly retry?: RetryOptions | undefined;
   readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
   readonly fifo?: (Partial<Options<typeof fifoOptions>> & Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>) | undefined;
   readonly pull?: Partial<Options<typeof pullOptions>> | undefined;
@@ -72,13 +75,17 @@ export type Subscribed = {
   close(): Promise<void>;
 };
 
+/** What a handler of `subscribe` is given beside the message. */
+export type HandlerContext = Context & { readonly attempt: number; readonly idempotencyKey: string };
+
 /** A handler whose writes commit with the record that its message is done. */
 export type TransactionHandler<Transaction = FirestoreTransaction> = (
   message: Delivered,
-  context: Omit<InboxContext<Transaction>, 'send'> & {
-    /** `publish` in this transaction, under a key that is the same in every run: the incoming message's, and the number of earlier calls. */
-    send(message: SentMessage): Promise<Published>;
-  },
+  context: Omit<InboxContext<Transaction>, 'send'> &
+    HandlerContext & {
+      /** `publish` in this transaction, under a key that is the same in every run: the incoming message's, and the number of earlier calls. */
+      send(message: SentMessage): Promise<Published>;
+    },
 ) => unknown;
 
 type PublishWithin<Transaction> = { readonly transaction?: Transaction | undefined };
@@ -109,7 +116,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
    */
   subscribe(
     subscription: string,
-    handle: (message: Delivered, context: Context) => unknown,
+    handle: (message: Delivered, context: HandlerContext) => unknown,
     options?: SubscribeOptions & { readonly transaction?: false | undefined },
   ): Promise<Subscribed>;
   subscribe(

@@ -10,6 +10,7 @@ import type { Forced } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 import type { ConnectOptions, SubscribeOptions } from './api.ts';
+import { retryRule } from './retry-option.ts';
 
 // Validates the arguments of `connect` and of its toolkit. Each function returns a copy without `undefined` and `null`, or throws INVALID_SETTINGS.
 
@@ -45,6 +46,7 @@ const subscribeShape: Shape<SubscribeOptions> = {
   transaction: is.boolean,
   consumer: name,
   concurrency: is.integer(pullOptions.concurrency.min, pullOptions.concurrency.max),
+  retry: retryRule,
   dedup: is.object(shapeOf(dedupOptions)),
   fifo: is.object({
     ...shapeOf(fifoOptions),

@@ -24,6 +24,7 @@ import {
   surplusIn,
   transactionIn,
 } from './options.ts';
+import { retryPolicyOf } from './retry-option.ts';
 
 /** @throws INVALID_SETTINGS */
 export const configOfOptions = (options: ConnectOptions, environment: Environment): Config =>
@@ -86,8 +87,9 @@ export function toolkitOf<Transaction>(
 function subscriptionOf(name: string, options: SubscribeOptions): SubscriptionConfig {
   const { topic, consumer, transaction, concurrency, dedup = {}, pull } = options;
   const { onPoison, onNewEpoch, startAt, ...numbers } = options.fifo ?? {};
+  const retry = retryPolicyOf(options);
   const fifo = {
-    options: numbers,
+    options: { ...numbers, ...(retry && { maxAttempts: retry.attempts }) },
     ...(onPoison && { onPoison }),
     ...(onNewEpoch && { onNewEpoch }),
     ...(startAt !== undefined && { startAt }),
@@ -95,7 +97,7 @@ function subscriptionOf(name: string, options: SubscribeOptions): SubscriptionCo
   return {
     name,
     topic,
-    consumer: { name: consumer ?? shortName(name), mode: transaction ? 'inbox' : 'lease', dedup, fifo },
+    consumer: { name: consumer ?? shortName(name), mode: transaction ? 'inbox' : 'lease', dedup, fifo, retry },
     pull: { ...(concurrency !== undefined && { concurrency }), ...pull },
   };
 }

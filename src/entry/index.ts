@@ -1,5 +1,6 @@
-export type { ConnectOptions, Subscribed, SubscribeOptions, Toolkit, TransactionHandler } from '../connect/api.ts';
+export type { ConnectOptions, HandlerContext, Subscribed, SubscribeOptions, Toolkit, TransactionHandler } from '../connect/api.ts';
 export { connect } from '../connect/connect.ts';
+export type { RetryOptions } from '../connect/retry-option.ts';
 export type { ProcessedEvents } from '../documents/versioned.ts';
 export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
 export type { Delivered, Outgoing, Published } from '../runtime/message.ts';
@@ -74,6 +75,7 @@ export { createRelay, type RelayPass, type RunningRelay, startRelay } from '../s
 export type { RelayParts } from '../shared/outbox/relay-turns.ts';
 export { createSequencer, type Sequenced, type Sequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
 export type { StreamStore } from '../shared/outbox/store.ts';
+export { type RetryTime, retry } from '../shared/retries/verdict.ts';
 export { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 export { pullOptions } from '../shared/transports/pull.ts';
 export { checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';

@@ -9,12 +9,13 @@ import { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
 import { createInboxFifo } from '../shared/fifo/inbox-fifo.ts';
 import { type FifoParts, fifoOptions, type Gaps } from '../shared/fifo/options.ts';
 import { createOutbox } from '../shared/outbox/outbox.ts';
+import type { RetryPolicy } from '../shared/retries/decide.ts';
 import type { Context } from './context.ts';
 import { type DeadLetterRoute, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
 import { gapsOf } from './gaps.ts';
 
 export type FifoConfig = Partial<
-  Pick<FifoParts, 'isExpiring' | 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'backOffMs' | 'owns' | 'receives' | 'options'> &
+  Pick<FifoParts, 'isExpiring' | 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'backOffMs' | 'owns' | 'receives' | 'wake' | 'options'> &
     Pick<Gaps, 'onMissing'>
 >;
 
@@ -27,6 +28,8 @@ export type ConsumerConfig = {
   readonly dedup: Partial<Options<typeof dedupOptions>>;
   readonly keys?: KeyRules;
   readonly lease?: Pick<DedupParts, 'shadow' | 'onMissingKey' | 'onOutage' | 'effects' | 'reconcile' | 'tombstones'>;
+  /** With an attempt limit it also governs streams; without one, only messages without a stream. */
+  readonly retry?: RetryPolicy | undefined;
   /** Absent where sequence numbers are ignored. */
   readonly fifo?: FifoConfig | undefined;
 };
@@ -40,25 +43,26 @@ export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 /** Puts the layers in front of a sink: each message once, and those of a stream in order. @throws INVALID_SETTINGS */
 export async function createConsumer<Transaction>(
   context: Context<Transaction>,
-  { name, mode, keys, lease, fifo, dedup }: ConsumerConfig,
+  { name, mode, keys, lease, fifo, dedup, retry }: ConsumerConfig,
   sink: Sink,
   deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name }),
 ): Promise<Consumer> {
   const { config, publisher, system, log, meter } = context;
   const layer = { consumer: name, system, log, meter };
   const options = readOptions(dedupOptions, dedup, config.tuning);
-  const leaseParts = async () => ({ ...layer, ...keys, ...lease, options, store: await context.records() });
+  const leaseParts = async () => ({ ...layer, ...keys, ...lease, retry, options, store: await context.records() });
   if (!fifo && mode !== 'inbox') return mode === 'off' ? withoutDedup(sink) : createDedup(await leaseParts())(sink);
 
   const store = await context.store();
   const { inbox, cursors, cursorTransactions: transactions, streams } = store;
-  const inboxParts = { ...layer, ...keys, outbox: createOutbox({ streams, system }) };
+  const inboxParts = { ...layer, ...keys, retry, outbox: createOutbox({ streams, system }) };
   if (!fifo) return createInbox({ ...inboxParts, options, store: inbox })(sink);
 
   const { onMissing, ...rules } = fifo;
   const fifoParts: FifoParts = {
     ...layer,
-    backOffMs: retryBackOffMs,
+    retry,
+    backOffMs: retry?.attempts ? undefined : retryBackOffMs,
     ...rules,
     deadLetters: loggingDeadLetters(deadLetters, log),
     ...(deadLetters.refuses && { onPoison: 'block', blocksOnDeadLetter: true }),

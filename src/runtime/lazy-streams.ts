@@ -6,9 +6,6 @@ import type { Consumer } from './consumer.ts';
 import type { Context } from './context.ts';
 import { noSweep } from './sweeps.ts';
 
-/** How long the answer holds that there is no database. One may be created, or granted, at any time. */
-const absentMs = 600_000;
-
 const streamAttributes = [attribute.stream, attribute.sequence, attribute.epoch];
 
 /**
@@ -16,7 +13,7 @@ const streamAttributes = [attribute.stream, attribute.sequence, attribute.epoch]
  * that finds a database: an earlier process may have left parked messages or outbox entries there.
  */
 export function withLazyStreams(
-  { log, system: { clock }, storeSetup }: Pick<Context, 'log' | 'system' | 'storeSetup'>,
+  { log, storeSetup }: Pick<Context, 'log' | 'storeSetup'>,
   unordered: VerdictHandler,
   openOrdered: () => Promise<Consumer>,
 ): Consumer {
@@ -25,14 +22,7 @@ export function withLazyStreams(
   const handle: VerdictHandler = (message, context) =>
     (streamAttributes.some((name) => name in message.attributes) ? inOrder : unordered)(message, context);
 
-  let absentUntilMs = Number.NEGATIVE_INFINITY;
-  const hasDatabase = async (): Promise<boolean> => {
-    if (await ordered.opened()) return true;
-    if (clock.monotonicMs() < absentUntilMs) return false;
-    const exists = await storeSetup.exists();
-    if (!exists) absentUntilMs = clock.monotonicMs() + absentMs;
-    return exists;
-  };
+  const hasDatabase = async (): Promise<boolean> => Boolean(await ordered.opened()) || storeSetup.exists();
   const sweep: FifoHandler['sweep'] = async (stream, places) =>
     (stream !== undefined || (await hasDatabase()) ? (await ordered()).sweep?.(stream, places) : undefined) ?? noSweep;
   return Object.assign(handle, { sweep });

@@ -27,6 +27,6 @@ export type Ports<Transaction> = {
 export type ReleaseScope = { readonly queues: readonly string[]; readonly service: string; readonly standby: boolean };
 
 export type EmbeddedEmulator = {
-  readonly time: { nowMs(): number };
+  readonly time: { nowMs(): number; at(dueAtMs: number, run: () => void): () => void; track<T>(work: Promise<T>): Promise<T> };
   readonly tasks: { serveAppEngine(url: string, scope: ReleaseScope): void; leaveAppEngine(url: string): void };
 };

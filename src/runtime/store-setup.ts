@@ -10,6 +10,9 @@ const describe = (faults: readonly SetupFault[]): string => faults.map(({ what, 
 /** A project without a database, an account without access, and a database in Datastore mode. */
 const absentCodes: readonly unknown[] = [grpcCode.notFound, grpcCode.permissionDenied, grpcCode.failedPrecondition];
 
+/** How long the answer holds that there is no database. One may be created, or granted, at any time. */
+const absentMs = 600_000;
+
 /** Finds out what the database lacks, such as an index, before background work fails on it. */
 export function createStoreSetup(
   config: Config,
@@ -17,6 +20,8 @@ export function createStoreSetup(
   system: System,
   log: Log,
 ) {
+  let isThere = false;
+  let absentUntilMs = Number.NEGATIVE_INFINITY;
   let stopsRelay: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
     within(system.clock, Number(config.settings.PROBE_TIMEOUT_MS), 'STORE_UNAVAILABLE', 'the database', work);
@@ -39,14 +44,17 @@ export function createStoreSetup(
      * A slow check goes on in the background.
      */
     check: (): Promise<void> => inTime(report()).catch(() => {}),
-    /** Whether there is a database that this program may use. It costs one read. @throws if the database does not answer */
+    /** Whether there is a database that this program may use. It costs one read, unless the answer is known. @throws if the database does not answer */
     async exists(): Promise<boolean> {
+      if (isThere || system.clock.monotonicMs() < absentUntilMs) return isThere;
       try {
         await inTime((await store()).ready());
+        isThere = true;
         return true;
       } catch (error) {
         if (errorCodeOf(error) !== 'INVALID_SETTINGS' && !absentCodes.includes(codeOf(error))) throw error;
         log.debug({ reason: textOf(error) }, 'there is no database, so no relay and no sweep runs');
+        absentUntilMs = system.clock.monotonicMs() + absentMs;
         return false;
       }
     },

@@ -14,8 +14,10 @@ import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
 import { refusingEarly, waitingUntilDue } from './early-messages.ts';
 import { checkKeyPlace } from './key-place.ts';
 import { withLazyStreams } from './lazy-streams.ts';
+import { honouringWaits } from './requested-waits.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import { expiryOf, guardingRetention } from './retention.ts';
+import { createRetries, defaultPolicyOf } from './retries.ts';
 import { storeTimeOf, streamRulesOf } from './subscription-streams.ts';
 import { skippingIdleSweeps } from './sweeps.ts';
 
@@ -33,6 +35,8 @@ export type RunningSubscription = Pick<Consumer, 'sweep'> & {
   readonly fifoOptions: FifoConfig['options'];
   /** Starts the retry of one of its dead letters. */
   offerRetry(id: string): void;
+  /** Runs the stored retries that are due, and waits for them. @returns whether there were any */
+  retriesSettled(): Promise<boolean>;
   close(): Promise<void>;
 };
 
@@ -57,31 +61,45 @@ export async function subscribe<Transaction>(
   if (known) checkFits(context, name, known.facts, dedup);
   const isExpiring = expiryOf(known?.facts, context.system.clock);
   const rules = await streamRulesOf(context, name, known, consumer);
-  const fifo = rules && { ...rules, isExpiring: (message: Message) => isExpiring(message, true) };
+  const owner = { consumer: consumer.name, subscription: shortName(name) };
+  const retry = consumer.retry ?? defaultPolicyOf(context, known);
+  // A subscription that may not be read may have message ordering.
+  const waits = createRetries(context, {
+    owner,
+    isOrdered: known?.facts.ordering ?? true,
+    isExpiring: consumer.retry ? undefined : isExpiring,
+  });
+  const fifo = rules && { ...rules, wake: waits.wake, isExpiring: (message: Message) => isExpiring(message, true) };
   const { clock } = context.system;
-  const dueSink = refusingEarly(clock, (message, given) => sink(asPublished(message), given));
+  const ownSink = honouringWaits((message, given) => sink(asPublished(message), given), retry !== undefined);
+  const dueSink = waits.inTurn(refusingEarly(clock, ownSink));
   const layersOf = (config: ConsumerConfig) => createConsumer(context, config, dueSink, deadLetters);
-  const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo }, layersOf, startBackground));
+  const onDatabase = async () => void (await Promise.all([startBackground(), waits.open()]));
+  const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo, retry }, layersOf, onDatabase));
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
   const sweeping = layers.sweep && { sweep: layers.sweep };
   const periodic = layers.sweep && skippingIdleSweeps(context, consumer.name, layers.sweep);
-  const guarded = guardingRetention(isExpiring, layers);
-  const deliver = deadLetters.refuses ? keepingDeadLetters(context, guarded) : guarded;
+  const keeping = (handle: VerdictHandler) => (deadLetters.refuses ? keepingDeadLetters(context, handle) : handle);
+  const deliver = keeping(guardingRetention(isExpiring, waits.storing(layers)));
   const handle = Object.assign<VerdictHandler, object>((...delivery) => deliver(...delivery), periodic ? { sweep: periodic.sweep } : {});
   const client = await broker.pull(name);
   const described = { name, consumer: consumer.name, fifoOptions: consumer.fifo?.options };
-  if (closing.aborted) return { ...described, offerRetry() {}, async close() {} };
+  if (closing.aborted) return { ...described, offerRetry() {}, retriesSettled: async () => false, async close() {} };
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
   const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options, sweepsAtStart: true });
-  const owner = { consumer: consumer.name, subscription: shortName(name) };
-  const retries = retryParts && startRetries({ ...retryParts, owner, handle: layers, places: pull.places, leaseMs, maxRunMs });
+  const { places } = pull;
+  const replaces = rules?.receives?.membership.replaces().map(shortName) ?? [];
+  const sweep = async (stream: string) => layers.sweep?.(stream, places);
+  waits.start({ handle: keeping(layers), sweep, deadLetters, places, leaseMs, maxRunMs, replaces });
+  const retries = retryParts && startRetries({ ...retryParts, owner, handle: layers, places, leaseMs, maxRunMs });
   return {
     ...described,
     ...sweeping,
     offerRetry: (id) => retries?.offer(id),
-    close: async () => void (await Promise.all([periodic?.stop(), retries?.stop(), pull.close()])),
+    retriesSettled: waits.settle,
+    close: async () => void (await Promise.all([periodic?.stop(), waits.stop(), retries?.stop(), pull.close()])),
   };
 }
 

@@ -19,6 +19,10 @@ export async function storeTimeOf<Transaction>({ config, store, system }: Contex
   return (await read().catch(() => undefined)) ?? 0;
 }
 
+/** In manual time a default back-off would not end by itself. A test that sets a retry policy advances the time anyway. */
+export const retriesAtOnce = ({ emulator }: Pick<Context, 'emulator'>, known: KnownSubscription | undefined): boolean =>
+  emulator !== undefined && 'advance' in emulator.time && !known?.facts.retryPolicy;
+
 /** A consumer's rules for streams, with those that depend on the subscription that is pulled. @throws INVALID_SETTINGS */
 export async function streamRulesOf<Transaction>(
   context: Context<Transaction>,
@@ -27,12 +31,10 @@ export async function streamRulesOf<Transaction>(
   { name: consumer, fifo }: ConsumerConfig,
 ): Promise<FifoConfig | undefined> {
   if (!fifo) return undefined;
-  const { config, resources, emulator } = context;
-  // In manual time a back-off would not end by itself. A test that sets a retry policy advances the time anyway.
-  const retriesAtOnce = emulator && 'advance' in emulator.time && !known?.facts.retryPolicy;
+  const { config, resources } = context;
   return {
     ...fifo,
-    ...(retriesAtOnce && { backOffMs: undefined }),
+    ...(retriesAtOnce(context, known) && { backOffMs: undefined }),
     receives: await subscriptionPartsOf(context, name, known, consumer, fifo),
     /** A subscription that replaces a deleted one, on the same topic and under the same consumer name, takes over what that one parked. */
     async owns({ stream }, { subscription }) {

@@ -1,8 +1,18 @@
 import type { DeadLetter, DeadLetterReason } from './dead-letter.ts';
-import { type ErrorCode, errorCodeOf, type Failure, failureOf, isHandlerFailure, keptFailureOf, textOf } from './errors.ts';
+import {
+  asHandlerFailure,
+  type ErrorCode,
+  errorCodeOf,
+  type Failure,
+  failureOf,
+  isHandlerFailure,
+  keptFailureOf,
+  textOf,
+} from './errors.ts';
 import { attribute, type Message } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
+import type { Wait } from './wait.ts';
 
 export type { DeadLetter, DeadLetterReason };
 
@@ -20,6 +30,10 @@ export type Context = {
   readonly aside?: () => Aside;
   /** Grows when an operator has the numbers of a stream handled again; a dedup key counts for one round. */
   readonly round?: number;
+  /** Counts from 1, and grows with each failure and each crash. A wait that the handler asked for does not count. */
+  readonly attempt?: number;
+  /** For the layers: how often a stored message is known to have failed. */
+  readonly failures?: number;
 };
 
 /** One delivery's way out of its place. After `leave` it does no work until `back` has resolved, or `inherit` is called. */
@@ -40,11 +54,11 @@ export type VerdictHandler = (message: Message, context: Context) => Promise<Ver
 /** What happens to a delivery, and why. */
 export type Verdict =
   | { readonly kind: 'ack'; readonly reason: AckReason }
-  | { readonly kind: 'nack'; readonly reason: NackReason; readonly retryAfterMs?: number }
+  | { readonly kind: 'nack'; readonly reason: NackReason; readonly retryAfterMs?: number; readonly wait?: Wait }
   | DeadLetter;
 
 export type AckReason = 'processed' | 'duplicate' | 'old' | 'parked' | 'tombstone' | 'scheduled' | 'superseded' | 'skipped';
-export type NackReason = 'inProgress' | 'early' | 'blocked' | 'failed' | 'storeUnavailable' | 'leaseLost';
+export type NackReason = 'inProgress' | 'early' | 'blocked' | 'failed' | 'storeUnavailable' | 'leaseLost' | 'retry';
 
 /** A symbol of the registry, so that a verdict made by a second copy of this package is known too. Its value is the failure behind the verdict, if any. */
 const brand = Symbol.for('pubsub-toolkit.verdict');
@@ -74,6 +88,18 @@ const nackAtOnce = each<NackReason>((reason) => branded({ kind: 'nack', reason }
 /** Gives the delivery back without counting a failure: `return nack('inProgress', 5_000)`. */
 export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
   retryAfterMs === undefined ? nackAtOnce(reason) : branded({ kind: 'nack', reason, retryAfterMs });
+/** A nack whose message must not run before the wait is over, whichever delivery brings it. A transport that cannot store it holds it as long as it can. */
+export const waiting = (wait: Wait, reason: NackReason = 'retry', failure?: Failure): Verdict =>
+  branded({ kind: 'nack', reason, retryAfterMs: wait.untilMs > 0 ? 1_000 : wait.forMs, wait }, failure);
+export const waitOf = (verdict: Verdict): Wait | undefined => (verdict.kind === 'nack' ? verdict.wait : undefined);
+export const withWait = (verdict: Verdict, wait: Wait): Verdict =>
+  verdict.kind === 'nack' ? waiting(wait, verdict.reason, failureBehind(verdict)) : verdict;
+
+const waitOfError = Symbol.for('pubsub-toolkit.wait');
+/** A copy of a handler's error, whose verdict is a failure with this wait. */
+export const errorWithWait = (error: unknown, wait: Wait): Error =>
+  Object.defineProperty(asHandlerFailure(error), waitOfError, { value: wait });
+
 /** Ends the message here: `` return deadLetter('refused', `no account ${id}`) ``. */
 export const deadLetter = (reason: DeadLetterReason, detail: string, key?: string): Verdict =>
   branded({ kind: 'deadLetter', reason, detail, ...(key !== undefined && { key }) });
@@ -118,6 +144,8 @@ export function verdictOfError(error: unknown): Verdict {
   const reason = code && deadLetterReasons[code];
   if (reason) return failedDeadLetter(reason, textOf(error), keptFailureOf(error));
   const known = code && nackReasons[code];
+  const wait: Wait | undefined = Object(error)[waitOfError];
+  if (wait) return waiting(wait, 'failed', keptFailureOf(error));
   return known ? nack(known) : branded({ kind: 'nack', reason: 'failed' }, keptFailureOf(error));
 }
 
@@ -161,16 +189,20 @@ class LazyContext implements Context {
   readonly places?: number;
   declare readonly aside?: () => Aside;
   readonly round?: number;
+  declare readonly attempt?: number;
+  declare readonly failures?: number;
   readonly #makeSignal: () => AbortSignal;
   #signal: AbortSignal | undefined;
 
-  constructor(makeSignal: () => AbortSignal, { idempotencyKey, fence, places, aside, round }: Known) {
+  constructor(makeSignal: () => AbortSignal, { idempotencyKey, fence, places, aside, round, attempt, failures }: Known) {
     this.#makeSignal = makeSignal;
     if (idempotencyKey !== undefined) this.idempotencyKey = idempotencyKey;
     if (fence !== undefined) this.fence = fence;
     if (places !== undefined) this.places = places;
     if (aside !== undefined) this.aside = aside;
     if (round !== undefined) this.round = round;
+    if (attempt !== undefined) this.attempt = attempt;
+    if (failures !== undefined) this.failures = failures;
     Object.defineProperty(this, 'signal', LazyContext.#signalProperty);
   }
 }

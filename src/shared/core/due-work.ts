@@ -85,7 +85,8 @@ export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, cl
         resolve(isIdle);
       };
       const onAbort = () => wake(false);
-      const wakeAfter = (delayMs: number) => cancels.push(clock.after(Math.max(delayMs, 0), () => wake(false)));
+      // Every rest ends within `pollMs`, and Node fires a timer of 25 days or more at once.
+      const wakeAfter = (delayMs: number) => delayMs <= pollMs() && cancels.push(clock.after(Math.max(delayMs, 0), () => wake(false)));
       watching ??= openWatch(fromMs);
       const current = watching;
       const isIdle = () => !current.hasFailed && (current.dueAtMs ?? Number.POSITIVE_INFINITY) > clock.nowMs();

@@ -9,7 +9,7 @@ const effects = ['effects', 'reconcile'] as const;
 const fifo = [
   ...layer,
   ...(['store', 'deadLetters', 'blocksOnDeadLetter', 'isExpiring', 'early', 'bursts', 'onPoison', 'onNewEpoch', 'startAt'] as const),
-  ...(['gaps', 'backOffMs', 'owns', 'receives'] as const),
+  ...(['gaps', 'backOffMs', 'owns', 'receives', 'retry', 'wake'] as const),
 ] as const;
 const inboxFifo = [...fifo, ...keyRules, 'transactions', 'inbox', 'outbox', 'dedup'] as const;
 const delay = ['ledger', 'payloads', 'scheduler', 'queues', 'publisher', 'system', 'log', 'options', 'finalTopic'] as const;
@@ -17,7 +17,7 @@ const relay = ['streams', 'leases', 'publisher', 'system', 'log', 'options'] as 
 
 /** The members that each call reads. `test/unit/core/ignored-members.test.ts` holds them to the types. */
 export const knownMembers = {
-  createDedup: [...layer, ...effects, ...keyRules, 'store', 'onMissingKey', 'onOutage', 'shadow', 'replay', 'tombstones'],
+  createDedup: [...layer, ...effects, ...keyRules, 'store', 'onMissingKey', 'onOutage', 'shadow', 'replay', 'tombstones', 'retry'],
   createIdempotent: [...layer, ...effects, 'store'],
   // `createInboxFifo` hands its parts on.
   createInbox: [...inboxFifo, 'replay'],

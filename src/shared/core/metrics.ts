@@ -35,6 +35,10 @@ export const metrics = {
   'ptk.fifo.blocked': { kind: 'counter', about: 'streams that stopped, by `reason`: attempts (of a number), epoch (a newer one)' },
   'ptk.fifo.lease_lost': { kind: 'counter', about: 'numbers that were run, and whose stream another run had taken meanwhile' },
   'ptk.fifo.gaps': { kind: 'counter', about: 'how often a sweep found a stream waiting for a missing number' },
+  'ptk.retries.stored': {
+    kind: 'counter',
+    about: 'deliveries that were stored and acked, by `reason`: failed, retry, queued (behind their ordering key)',
+  },
   'ptk.fifo.stuck': { kind: 'counter', about: 'how often a sweep found a stream whose next number is tried for too long' },
   'ptk.fifo.skipped': { kind: 'counter', about: 'gaps that a sweep passed over, whose numbers no publisher had written down' },
   'ptk.dead_letters': { kind: 'counter', about: 'messages that became dead letters, by `reason`; `consumer` is empty for the release' },

@@ -3,6 +3,7 @@ import type { Failure } from '../core/errors.ts';
 import { attribute, fingerprintOf, hash, keyOrIdOf, type Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
+import { endOfWait } from '../core/wait.ts';
 import type { DeadLetterQuery, DeadLetterRecord, RetryOwner } from './store.ts';
 
 type Current = Stored<DeadLetterRecord>;
@@ -101,6 +102,8 @@ export function afterRetry(record: DeadLetterRecord, verdict: Verdict, failure: 
   const failed = { ...record, attempts: record.attempts + 1, failure: failure ?? record.failure };
   if (verdict.kind === 'deadLetter') return deadAgain(failed, verdict, nowMs);
   if (verdict.reason === 'failed') return deadAgain(failed, { reason: 'attempts', detail: 'its retry failed' }, nowMs);
+  // A wait that the handler asks for is no start that failed.
+  if (verdict.wait) return { ...released(record), starts: 0, dueAtMs: Math.ceil(endOfWait(verdict.wait, nowMs)) };
   const backOffMs = Math.max(verdict.retryAfterMs ?? 0, firstBackOffMs * 4 ** (record.starts - 1));
   return { ...released(record), dueAtMs: Math.ceil(nowMs + backOffMs) };
 }

@@ -10,11 +10,11 @@ const inlineBytes = 65_536;
 const outliveMs = 7 * 86_400_000;
 
 /** @throws STORE_UNAVAILABLE */
-export async function storeMessage(payloads: PayloadStore, id: string, message: Message, keepMs: number): Promise<StoredMessage> {
+export async function storeMessage(payloads: PayloadStore, payloadId: string, message: Message, keepMs: number): Promise<StoredMessage> {
   const { messageId, subscription: source, publishTimeMs = 0, orderingKey, attributes, data } = message;
   const head = { messageId, source, publishTimeMs, orderingKey, attributes: JSON.stringify(attributes) };
   if (data.length <= inlineBytes) return { ...head, data: Buffer.from(data), payload: null };
-  const payload = payloadRef(`dead-${id}`, data);
+  const payload = payloadRef(payloadId, data);
   await payloads.put(payload, data, keepMs + outliveMs);
   return { ...head, data: null, payload };
 }
@@ -28,7 +28,7 @@ export async function loadMessage(payloads: PayloadStore, stored: StoredMessage)
 }
 
 /** Call it before a write that extends the record's life. @throws STORE_UNAVAILABLE */
-export async function extendBody(payloads: PayloadStore, { message, keepMs }: DeadLetterRecord): Promise<void> {
+export async function extendBody(payloads: PayloadStore, { message, keepMs }: Pick<DeadLetterRecord, 'message' | 'keepMs'>): Promise<void> {
   try {
     if (message?.payload) await keepLonger(payloads, message.payload, keepMs + outliveMs);
   } catch (error) {

@@ -33,7 +33,7 @@ export async function recordDeadLetter(
     reason: verdict.reason,
     detail: storedDetail(verdict.detail),
     deadAtMs: system.clock.nowMs(),
-    message: await storeMessage(payloads, id, message, keepMs),
+    message: await storeMessage(payloads, `dead-${id}`, message, keepMs),
   };
   for (let current = await settledGet(parts, id); ; ) {
     if (current) refuseUnreadable(current.record, `the dead letter ${id}`);

@@ -127,8 +127,9 @@ async function run(parts: RetryParts, id: string, lease: Lease<DeadLetterRecord>
     const failure = failureBehind(verdict) ?? (verdict.kind === 'deadLetter' ? (await runsOf(parts, record))?.failure : undefined);
     const nowMs = parts.system.clock.nowMs();
     const last = afterRetry(record, verdict, failure, nowMs);
-    if (last.state === 'dead') await extendBody(parts.payloads, record);
-    if ((await lease.end(({ rev }) => ({ ...last, rev }), last.keepMs)) === 'lost') return;
+    const keepMs = last.keepMs + (last.state === 'retrying' ? Math.max(last.dueAtMs - nowMs, 0) : 0);
+    if (last.state !== 'closed') await extendBody(parts.payloads, { ...record, keepMs });
+    if ((await lease.end(({ rev }) => ({ ...last, rev }), keepMs)) === 'lost') return;
     if (last.state === 'dead') reportDeadAgain(parts, id, last);
     if (last.state === 'closed') parts.log.info({ id, ...parts.owner, key: record.key, result: verdict.reason }, 'retry succeeded');
   } finally {

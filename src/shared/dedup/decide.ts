@@ -2,6 +2,7 @@ import type { Failure } from '../core/errors.ts';
 import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
+import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
 
 /** What the store holds about one message for one consumer (**wire**; instants end in `Ms` here and are the store's own there). */
 export type DedupRecord = {
@@ -31,6 +32,8 @@ export type DedupRecord = {
   readonly result: string | null;
   /** Why a run of this key last failed; one from before `firstSeenAtMs` is of an earlier life of the key. */
   readonly failure?: Failure & { readonly failedAtMs: number };
+  /** The key must not run before this is over. It counts only while the record has the revision `rev`, so any later write ends it. */
+  readonly wait?: Wait & { readonly rev: number };
 };
 
 /** One delivery that asks for a key. */
@@ -52,6 +55,8 @@ export type ClaimDecision =
   | { readonly kind: 'claimed'; readonly record: DedupRecord; readonly version: Version }
   | { readonly kind: 'duplicate'; readonly record: DedupRecord }
   | { readonly kind: 'busy'; readonly retryAfterMs: number }
+  /** Its retry is not due yet; `wait` is the rest. */
+  | { readonly kind: 'waiting'; readonly wait: Wait }
   | { readonly kind: 'conflict'; readonly record: DedupRecord }
   | { readonly kind: 'exhausted'; readonly record: DedupRecord }
   /** A run with effects outside died: whether it had them is to be found out. */
@@ -86,14 +91,24 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   }
   if (record.state === 'done') return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
   if (isUsedUp) return { kind: 'exhausted', record };
-  return { kind: 'run', write: running(claim, record, record.attempts + 1) };
+  return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
+
+function waitingIn(current: Stored<DedupRecord>): Extract<ClaimDecision, { kind: 'waiting' }> | undefined {
+  const { wait, rev } = current.record;
+  const restMs = wait?.rev === rev ? restOfWait(wait, current) : 0;
+  return restMs > 0 ? { kind: 'waiting', wait: waitFor(restMs) } : undefined;
+}
+
+/** The last record of a run that is to be retried after a wait. It is kept for that much longer, so that its attempts still count then. */
+export const withWaitRecorded = (record: DedupRecord, wait: Wait | undefined, nowMs: number): DedupRecord =>
+  wait ? { ...record, wait: { ...wait, rev: record.rev }, ttlMs: record.ttlMs + Math.ceil(endOfWait(wait, nowMs) - nowMs) } : record;
 
 export type InboxDecision =
   | { readonly kind: 'run'; readonly write: DedupRecord }
   /** Committed by this very delivery, though its answer was lost. */
   | { readonly kind: 'committed' }
-  | Extract<ClaimDecision, { kind: 'duplicate' | 'conflict' | 'unreadable' | 'busy' }>;
+  | Extract<ClaimDecision, { kind: 'duplicate' | 'conflict' | 'unreadable' | 'busy' | 'waiting' }>;
 
 /**
  * Decides inside the transaction that will also hold the effect (protocol 2). A failed record is no obstacle there; a running one is of a worker in
@@ -109,10 +124,19 @@ export function decideInbox(current: Stored<DedupRecord> | undefined, claim: Cla
   if (record.state !== 'done') {
     const leftMs = record.state === 'running' && record.runId !== claim.runId ? writtenAtMs + record.leaseMs - nowMs : 0;
     if (leftMs > 0) return { kind: 'busy', retryAfterMs: leftMs };
-    return { kind: 'run', write: { ...running(claim, record, Math.max(record.attempts, 1)), state: 'done' } };
+    const write = { ...running(claim, record, Math.max(record.attempts, 1)), state: 'done' } as const;
+    // The run that wrote the wait may write it again, after a lost response.
+    return (record.runId === claim.runId ? undefined : waitingIn(current)) ?? { kind: 'run', write };
   }
   if (record.runId === claim.runId) return { kind: 'committed' };
   return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
+}
+
+/** The attempt that begins with this marker. With a limit it has been counted before the run. */
+export function inboxAttemptOf(current: Stored<DedupRecord> | undefined, claim: Claim): number {
+  if (!current || current.nowMs >= current.writtenAtMs + current.record.ttlMs) return 1;
+  const { attempts, runId, state } = current.record;
+  return state === 'running' && runId === claim.runId ? attempts : attempts + 1;
 }
 
 export type AttemptDecision =

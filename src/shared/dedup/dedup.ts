@@ -1,5 +1,5 @@
 import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
-import { ack, anySignal, lazyContext, nack, neverThrowing, telemetry, verdictOf, verdictOfError } from '../core/delivery.ts';
+import { ack, anySignal, lazyContext, nack, neverThrowing, telemetry, verdictOf, verdictOfError, waitOf } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, keptFailureOf, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import type { KeyOf, Message } from '../core/message.ts';
@@ -18,7 +18,8 @@ import {
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore, System } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
-import type { DedupRecord } from './decide.ts';
+import { decideRetry, type RetryPolicy } from '../retries/decide.ts';
+import type { Claim, DedupRecord } from './decide.ts';
 import { dedupOptions } from './options.ts';
 import type { Delivery } from './outcomes.ts';
 import { duplicateOf, isSameNumber, keptResult, numberPassedOn, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
@@ -50,6 +51,8 @@ export type DedupParts = LayerParts &
     /** Results are kept only with it. */
     readonly replay?: Replay;
     readonly tombstones?: NonNullable<OutcomeParts['tombstones']>;
+    /** The back-off and attempt limit of messages whose attempts no stream counts. */
+    readonly retry?: RetryPolicy | undefined;
     readonly options?: Partial<Options<typeof dedupOptions>>;
   };
 
@@ -126,7 +129,22 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
     if (errorCodeOf(error) !== 'KEY_MISSING' || parts.onMissingKey !== 'run') throw error;
     count('ptk.dedup.unguarded', { reason: 'key missing' });
     log.warn({ messageId: message.messageId, reason: textOf(error) }, 'run without dedup');
-    return verdictOf(await handle(message, context));
+    return (await unclaimed(handle, message, context)).value;
+  };
+
+  /** Where a stream counts the attempts, it also keeps the waits. */
+  const afterFailure = (error: unknown, context: Context, attempt: number): WorkEnd<Verdict> => {
+    const value = decideRetry(isCountedOutside(context) ? undefined : parts.retry, verdictOfError(error), attempt, system.random());
+    return { value, state: 'failed', result: null, failure: keptFailureOf(error), wait: ownWaitOf(value, context) };
+  };
+  const unclaimed = async (handle: Handler, message: Message, context: Context): Promise<Pick<WorkEnd<Verdict>, 'value'>> => {
+    const attempt = attemptOf(context, 1);
+    try {
+      return { value: verdictOf(await handle(message, { ...context, attempt })) };
+    } catch (error) {
+      log.warn({ messageId: message.messageId, traceId: traceIdOf(message), ...failureOf(error) }, 'handler failed');
+      return afterFailure(error, context, attempt);
+    }
   };
 
   return (handle) => {
@@ -136,19 +154,20 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
     const handled = async (delivery: Delivery, held?: HeldKey, effectKey = delivery.claim.key): Promise<WorkEnd<Verdict>> => {
       const { message, context, claim } = delivery;
       const signal = () => (held ? anySignal(context.signal, held.signal()) : context.signal);
+      const attempt = attemptOf(context, held?.record().attempts ?? 1);
       try {
         const returned = await handle(
           message,
-          lazyContext(signal, { idempotencyKey: effectKey, fence: held ? held.fence : context.fence }),
+          lazyContext(signal, { idempotencyKey: effectKey, fence: held ? held.fence : context.fence, attempt }),
         );
         const value = verdictOf(returned);
-        if (value.kind !== 'ack') return { value, state: 'released', result: null };
+        if (value.kind !== 'ack') return { value, state: 'released', result: null, wait: ownWaitOf(value, context) };
         count('ptk.dedup.handled', { outcome: 'processed' });
         return { value, state: 'done', result: replay && returned !== value ? keptResult(outcomeParts, returned, claim) : null };
       } catch (error) {
         count('ptk.dedup.handled', { outcome: 'failed' });
         log.warn({ ...about(delivery), ...failureOf(error) }, 'handler failed');
-        return { value: verdictOfError(error), state: 'failed', result: null, failure: keptFailureOf(error) };
+        return afterFailure(error, context, attempt);
       }
     };
     /** At most once for a delivery, whether it holds its key or goes without. */
@@ -169,7 +188,7 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
         return (await handledOnce(delivery)).value;
       }
       if (outcome.kind === 'ended' && outcome.ended.value.kind === 'ack') return outcome.ended.value;
-      if (!shadow) return verdictOfOutcome(outcomeParts, outcome, delivery);
+      if (!shadow || outcome.kind === 'waiting') return verdictOfOutcome(outcomeParts, outcome, delivery);
       if (outcome.kind !== 'ended') {
         count('ptk.dedup.shadowed', { reason: outcome.kind });
         log.info({ ...about(delivery), reason: outcome.kind }, 'would not have run');
@@ -184,7 +203,7 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
       let delivery: Begun;
       try {
         const { documentId, keyHash, claim } = claimOf(claimedBy(message, parts), context.round);
-        delivery = { documentId, keyHash, claim, message, context, handling: undefined };
+        delivery = { documentId, keyHash, claim: limitedBy(parts.retry, claim, context), message, context, handling: undefined };
       } catch (error) {
         return deliverWithoutKey(handle, message, context, error);
       }
@@ -196,6 +215,16 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
     return { handler: neverThrowing(log, async (message, context) => numberPassedOn(tombstones, message, await judged(message, context))) };
   };
 }
+
+const isCountedOutside = (context: Context): boolean => context.attempt !== undefined;
+const ownWaitOf = (verdict: Verdict, context: Context) => (isCountedOutside(context) ? undefined : waitOf(verdict));
+
+/** @param recorded the attempt by the dedup record */
+export const attemptOf = (context: Context, recorded: number): number => context.attempt ?? Math.max(recorded, (context.failures ?? 0) + 1);
+
+/** The record enforces the policy's limit too: a run that crashes its process leaves no process to apply the policy. */
+export const limitedBy = (policy: RetryPolicy | undefined, claim: Claim, context: Context): Claim =>
+  policy?.attempts && !isCountedOutside(context) ? { ...claim, maxAttempts: policy.attempts } : claim;
 
 /**
  * What a delivery claims. It is computed before the handler runs, which may change its message.

@@ -70,6 +70,8 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
       case 'busy':
         watched.count('ptk.dedup.in_progress');
         throw new ToolkitError('IN_PROGRESS', `another run holds the key for ${outcome.retryAfterMs} ms`, undefined, outcome.retryAfterMs);
+      case 'waiting':
+        throw new ToolkitError('IN_PROGRESS', 'a message with this key waits for its retry', undefined, outcome.wait.forMs);
       case 'conflict':
         watched.count('ptk.dedup.conflicts');
         throw new ToolkitError('KEY_CONFLICT', 'other work is done under this key');

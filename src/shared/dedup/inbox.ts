@@ -1,16 +1,27 @@
 import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
-import { ack, nack, neverThrowing, telemetry, verdictOf } from '../core/delivery.ts';
-import { errorCodeOf, failOwnCall, isHandlerFailure, keptFailureOf, ToolkitError } from '../core/errors.ts';
+import { ack, nack, neverThrowing, telemetry, verdictOf, verdictOfError, waitOf } from '../core/delivery.ts';
+import { errorCodeOf, failOwnCall, failureOf, isHandlerFailure, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
-import { checkedKey, isTombstone } from '../core/message.ts';
+import { checkedKey, isTombstone, traceIdOf } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Stored } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
 import { patientGet, writtenLater } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
+import { endOfWait, type Wait } from '../core/wait.ts';
 import type { Outbox, OutboxDraft, Sent } from '../outbox/outbox.ts';
-import { type Attempt, type AttemptDecision, type DedupRecord, decideAttempt, decideInbox, effectKeyOf } from './decide.ts';
-import { claimedBy, createJoining, type KeyRules } from './dedup.ts';
+import { decideRetry, type RetryPolicy } from '../retries/decide.ts';
+import {
+  type Attempt,
+  type AttemptDecision,
+  type DedupRecord,
+  decideAttempt,
+  decideInbox,
+  effectKeyOf,
+  inboxAttemptOf,
+  withWaitRecorded,
+} from './decide.ts';
+import { attemptOf, claimedBy, createJoining, type KeyRules, limitedBy } from './dedup.ts';
 import { dedupOptions } from './options.ts';
 import { type Delivery, keptResult, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
 import { createClaims, unreadableRecord } from './run.ts';
@@ -20,6 +31,8 @@ type Transacted = 'committed' | 'nothing' | 'contended';
 /** What the marker says where nothing is to run. */
 type Ending = Exclude<AttemptDecision, { kind: 'count' }>;
 type Found = { ending?: Ending };
+/** The last run of a delivery's handler. */
+type Begun = { attempt: number; hasRun: boolean };
 
 /** Records and the user's own documents in one transaction. */
 export interface InboxStore<Transaction> {
@@ -40,6 +53,8 @@ export type InboxParts<Transaction> = LayerParts &
     readonly outbox?: Outbox<Transaction>;
     /** Results are kept only with it. */
     readonly replay?: Replay;
+    /** The back-off and attempt limit. */
+    readonly retry?: RetryPolicy | undefined;
     readonly options?: Partial<Options<typeof dedupOptions>>;
   };
 
@@ -111,15 +126,20 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
    * Tried again where another transaction won.
    * @returns what the marker decided where it lets nothing run; else whether the work was committed
    */
-  const committed = async ({ documentId, claim }: Delivery, work: Work<Transaction>, found: Found): Promise<Ending | Transacted> => {
+  const committed = async (
+    { documentId, claim }: Delivery,
+    work: Work<Transaction>,
+    found: Found,
+    keepMs = claim.ttlMs,
+  ): Promise<Ending | Transacted> => {
     for (let tries = 1; tries <= contentionTries; tries++) {
       try {
-        const outcome = await transact(documentId, work, claim.ttlMs);
+        const outcome = await transact(documentId, work, keepMs);
         if (found.ending) return found.ending;
         if (outcome !== 'contended') return outcome;
       } catch (error) {
         const decision = decideInbox(await patientGet({ store, system, storeTimeoutMs }, documentId), claim);
-        if (decision.kind === 'run' || decision.kind === 'busy') throw error;
+        if (decision.kind === 'run' || decision.kind === 'busy' || decision.kind === 'waiting') throw error;
         return decision;
       }
       await pause(system.clock, jittered(system, contentionPauseMs));
@@ -128,19 +148,20 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
   };
 
   /** @returns what the marker says where nothing is to run */
-  const count = async (delivery: Delivery, attempt: Attempt): Promise<Ending | undefined> => {
+  const count = async (delivery: Delivery, attempt: Attempt, wait?: Wait): Promise<Ending | undefined> => {
     const found: Found = {};
+    const nowMs = system.clock.nowMs();
     const work: Work<Transaction> = async (marker) => {
       const decision = decideAttempt(marker, delivery.claim, attempt);
-      if (decision.kind === 'count') return decision.write;
+      if (decision.kind === 'count') return withWaitRecorded(decision.write, wait, nowMs);
       found.ending = decision;
       return undefined;
     };
-    const outcome = await committed(delivery, work, found);
+    const outcome = await committed(delivery, work, found, delivery.claim.ttlMs + (wait ? endOfWait(wait, nowMs) - nowMs : 0));
     return typeof outcome === 'object' ? outcome : undefined;
   };
 
-  const run = async (handle: Handler<InboxContext<Transaction>>, delivery: Delivery): Promise<Verdict> => {
+  const run = async (handle: Handler<InboxContext<Transaction>>, delivery: Delivery, begun: Begun): Promise<Verdict> => {
     const { claim, message, context } = delivery;
     const found: Found = {};
     let verdict: Verdict = nack('failed');
@@ -152,7 +173,16 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
       }
       const idempotencyKey = effectKeyOf(decision.write);
       const { send, write } = sendingOf(parts, transaction, idempotencyKey);
-      const returned = await handle(message, { ...context, idempotencyKey, fence: decision.write.rev, transaction, send });
+      begun.attempt = attemptOf(context, inboxAttemptOf(marker, claim));
+      begun.hasRun = true;
+      const returned = await handle(message, {
+        ...context,
+        attempt: begun.attempt,
+        idempotencyKey,
+        fence: decision.write.rev,
+        transaction,
+        send,
+      });
       verdict = verdictOf(returned);
       if (verdict.kind !== 'ack') return undefined;
       await write();
@@ -175,20 +205,31 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
 
   const deliver = async (handle: Handler<InboxContext<Transaction>>, delivery: Delivery): Promise<Verdict> => {
     const isLimited = delivery.claim.maxAttempts > 0;
+    const begun = { attempt: attemptOf(delivery.context, 1), hasRun: false };
     try {
       const ending = isLimited ? await count(delivery, 1) : undefined;
       if (ending) return settled(ending, delivery);
-      const verdict = await run(handle, delivery);
+      const verdict = await run(handle, delivery, begun);
       // Given back by the handler's own verdict, or never begun: that is no failure.
-      if (isLimited && verdict.kind !== 'ack') await count(delivery, verdict.kind === 'nack' ? -1 : 0);
+      const wait = begun.hasRun ? waitOf(verdict) : undefined;
+      // A wait that is not recorded here is still stored with its message.
+      if (wait) await count(delivery, -1, wait).catch(() => undefined);
+      else if (isLimited && verdict.kind !== 'ack') await count(delivery, verdict.kind === 'nack' ? -1 : 0);
       return verdict;
     } catch (error) {
       // Nor is an outage of the store. What it has not answered may land yet, and be a dead letter's last attempt though nothing has run.
       const isOutage = errorCodeOf(error) === 'STORE_UNAVAILABLE' && !isHandlerFailure(error);
       const takeBack = () => count(delivery, -1);
-      if (!isOutage) await count(delivery, { ...keptFailureOf(error), failedAtMs: system.clock.nowMs() }).catch(() => undefined);
-      else if (isLimited) await takeBack().catch(() => void writtenLater(system, options.leaseMs, takeBack));
-      throw error;
+      if (isOutage) {
+        if (isLimited) await takeBack().catch(() => void writtenLater(system, options.leaseMs, takeBack));
+        throw error;
+      }
+      const verdict = decideRetry(parts.retry, verdictOfError(error), begun.attempt, system.random());
+      await count(delivery, { ...keptFailureOf(error), failedAtMs: system.clock.nowMs() }, waitOf(verdict)).catch(() => undefined);
+      if (!parts.retry) throw error;
+      const { message, claim } = delivery;
+      log.warn({ key: claim.key, messageId: message.messageId, traceId: traceIdOf(message), ...failureOf(error) }, 'handler failed');
+      return verdictOfOutcome(outcomeParts, { kind: 'ended', ended: { value: verdict, state: 'failed', result: null } }, delivery);
     }
   };
 
@@ -197,7 +238,8 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
     const joining = createJoining(outcomeParts, system, maxRunMs, (delivery) => deliver(handle, delivery));
     return neverThrowing(log, (message, context) => {
       if (isTombstone(message)) return Promise.resolve(ack('tombstone'));
-      return joining({ message, context, ...claimOf(claimedBy(message, parts), context.round) });
+      const claimed = claimOf(claimedBy(message, parts), context.round);
+      return joining({ message, context, ...claimed, claim: limitedBy(parts.retry, claimed.claim, context) });
     });
   };
 }

@@ -1,4 +1,4 @@
-import { ack, type Context, deadLetter, nack, type Telemetry, type Verdict } from '../core/delivery.ts';
+import { ack, type Context, deadLetter, nack, type Telemetry, type Verdict, waiting } from '../core/delivery.ts';
 import { attribute, type Message, type OutgoingMessage, type SequenceRef, traceIdOf } from '../core/message.ts';
 import { typeNameOf } from '../core/message-limits.ts';
 import { tombstoneLeft, tombstoneOf } from '../core/onward.ts';
@@ -85,6 +85,8 @@ export function verdictOfOutcome(parts: OutcomeParts, outcome: RunOutcome<Verdic
     case 'busy':
       parts.telemetry.count('ptk.dedup.in_progress');
       return nack('inProgress', outcome.retryAfterMs);
+    case 'waiting':
+      return waiting(outcome.wait);
     case 'duplicate':
       return duplicateOf(parts, outcome.record, delivery);
     case 'conflict':

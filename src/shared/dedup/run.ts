@@ -6,7 +6,17 @@ import { encodeName, hash } from '../core/message.ts';
 import type { Options } from '../core/options.ts';
 import type { Stored } from '../core/ports.ts';
 import { type StoreParts, settledPut, writtenLater } from '../core/records.ts';
-import { type Claim, type ClaimDecision, type Content, type DedupRecord, decideClaim, effectKeyOf, isSameContent } from './decide.ts';
+import type { Wait } from '../core/wait.ts';
+import {
+  type Claim,
+  type ClaimDecision,
+  type Content,
+  type DedupRecord,
+  decideClaim,
+  effectKeyOf,
+  isSameContent,
+  withWaitRecorded,
+} from './decide.ts';
 import type { dedupOptions } from './options.ts';
 
 /** Whether a run may have effects that no store here shows, as a payment has. */
@@ -81,7 +91,7 @@ export function consumerScope(consumer: string): string {
 }
 
 /** One run, while it holds its key. */
-export type HeldKey = Pick<Lease<DedupRecord>, 'signal' | 'fence'>;
+export type HeldKey = Pick<Lease<DedupRecord>, 'signal' | 'fence' | 'record'>;
 
 /** How the work of a run ended: `released` gives the key back without counting an attempt. */
 export type WorkEnd<T> = {
@@ -89,6 +99,8 @@ export type WorkEnd<T> = {
   readonly state: 'done' | 'failed' | 'released';
   readonly result: string | null;
   readonly failure?: Failure;
+  /** No delivery may run the key before this is over. */
+  readonly wait?: Wait | undefined;
 };
 
 export type RunOutcome<T> =
@@ -161,10 +173,13 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     const { claim } = asked;
     const lease = new Lease(parts, log, claimed, longest);
     if (lease.isOver() && !(await renewed(lease, claimed, claim))) return { kind: 'leaseLost' };
-    const free = (attemptsBack: number, why?: Failure) => {
-      const failure = why && { failure: { ...why, failedAtMs: parts.system.clock.nowMs() } };
+    const free = (attemptsBack: number, why?: Failure, wait?: Wait) => {
+      const nowMs = parts.system.clock.nowMs();
+      const failure = why && { failure: { ...why, failedAtMs: nowMs } };
+      const freed = (record: DedupRecord) =>
+        withWaitRecorded({ ...record, state: 'failed', attempts: record.attempts - attemptsBack, ...failure }, wait, nowMs);
       return lease
-        .end((record) => ({ ...record, state: 'failed', attempts: record.attempts - attemptsBack, ...failure }), claim.ttlMs)
+        .end(freed, freed(claimed.record).ttlMs)
         .catch((error: unknown) => log.warn({ key: claim.key, reason: textOf(error) }, 'key not freed; its lease will end'));
     };
     let ended: WorkEnd<T>;
@@ -175,7 +190,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
       return { kind: 'threw', error };
     }
     if (ended.state !== 'done') {
-      const freed = await free(ended.state === 'released' ? 1 : 0, ended.failure);
+      const freed = await free(ended.state === 'released' ? 1 : 0, ended.failure, ended.wait);
       return { kind: 'ended', ended, isOutlived: freed === 'lost' };
     }
     const { result } = ended;

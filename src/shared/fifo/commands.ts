@@ -17,7 +17,7 @@ import {
   resumed,
   skippedNext,
 } from './cursor.ts';
-import { heldMs, triedMs } from './decide.ts';
+import { heldMs, restOfWaitMs, triedMs } from './decide.ts';
 import { dueAtOf } from './gaps.ts';
 import { fifoOptions, type Gaps } from './options.ts';
 import type { FifoStore, Place } from './store.ts';
@@ -43,7 +43,7 @@ export type FifoCommandParts = {
 export type StreamStatus = {
   readonly consumer: string;
   readonly stream: string;
-  /** `unknown`: it has no cursor there. `waiting`: messages are parked, and the next number is not among them. */
+  /** `unknown`: it has no cursor there. `waiting`: for a retry (see `retryAtMs`), or for a next number that is not among the parked messages. */
   readonly state: 'unknown' | 'idle' | 'held' | 'blocked' | 'diverted' | 'waiting';
   readonly last: number;
   readonly epoch: number;
@@ -53,6 +53,8 @@ export type StreamStatus = {
   readonly heldMs: number;
   /** For how long the next number has been tried: its handler runs, or fails again and again. */
   readonly triedMs: number;
+  /** When the next number is retried, if it waits for that. `resume` runs it now. */
+  readonly retryAtMs?: number;
   readonly blocked: Blocked | null;
   readonly skipped: number;
   readonly parked: number;
@@ -123,10 +125,12 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const { last, epoch, round, attempts, blocked } = cursor;
     const held = heldMs(current);
     const waits = lowest !== undefined && (lowest.epoch !== epoch || lowest.seq > last + 1);
-    const idle = waits ? 'waiting' : 'idle';
+    const restMs = restOfWaitMs(current);
+    const retry = current && restMs !== undefined && { retryAtMs: Math.ceil(current.nowMs + restMs) };
+    const idle = waits || retry ? 'waiting' : 'idle';
     const state = !current ? 'unknown' : blocked ? (blocked.lane === undefined ? 'blocked' : 'diverted') : held > 0 ? 'held' : idle;
     const lowestParked = lowest ? { epoch: lowest.epoch, seq: lowest.seq, parkedAtMs: lowest.parkedAtMs } : null;
-    const times = { heldMs: held, triedMs: current ? triedMs(current) : 0 };
+    const times = { heldMs: held, triedMs: current ? triedMs(current) : 0, ...retry };
     const skipped = cursor.skipped.length;
     return { consumer, stream, state, last, epoch, round, attempts, ...times, blocked, skipped, parked, lowestParked };
   };
@@ -160,7 +164,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       const status = await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream)));
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
       // A stream whose first number is missing has no cursor yet.
-      const isMissing = (status.state === 'waiting' || status.state === 'unknown') && waitsMs >= gapTimeoutMs;
+      const isMissing =
+        status.retryAtMs === undefined && (status.state === 'waiting' || status.state === 'unknown') && waitsMs >= gapTimeoutMs;
       const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
       if (!status.blocked && (isFailing || (isMissing && !(await waitsForDelay(status))))) found.push(status);
     };

@@ -1,6 +1,7 @@
 import { type Failure, ToolkitError } from '../core/errors.ts';
 import { attribute, documentId, encodeName } from '../core/message.ts';
 import { refuseUnreadable } from '../core/records.ts';
+import type { Wait } from '../core/wait.ts';
 
 /** Why a stream stands still until an operator says how it goes on; with a lane its numbers go there meanwhile. */
 export type Blocked = {
@@ -58,6 +59,8 @@ export type Cursor = {
   /** Take-overs and failures of the number at the head. */
   readonly attempts: number;
   readonly blocked: Blocked | null;
+  /** The number `seq` must not run before this is over; it counts from the last write of the cursor. */
+  readonly wait?: (Wait & { readonly seq: number }) | null;
   /** Numbers that were passed over without their messages. */
   readonly skipped: readonly number[];
   readonly recent: readonly Recent[];
@@ -179,6 +182,12 @@ export const released = (cursor: Cursor): Cursor => (cursor.runId === '' ? curso
 /** The same after a failure, which counts. */
 export const failed = (cursor: Cursor): Cursor => ({ ...released(cursor), attempts: cursor.attempts + 1 });
 
+/** The number at the head is retried after a wait. */
+export const waitingFor = (cursor: Cursor, wait: Wait): Cursor => ({ ...cursor, wait: { ...wait, seq: cursor.last + 1 } });
+
+/** A put leaves the fields that it does not name. */
+export const withoutWait = ({ wait }: Cursor): Pick<Cursor, 'wait'> => (wait ? { wait: null } : {});
+
 /** The stream stands still at the number that follows. */
 export const stopped = (cursor: Cursor, why: Pick<Blocked, 'sinceMs' | 'failure'>): Cursor => ({
   ...failed(cursor),
@@ -200,6 +209,7 @@ export const inEpoch = (cursor: Cursor, writeId: string, epoch: number, start: n
   prevLast: cursor.last,
   round: cursor.round,
   // A put leaves the fields that it does not name.
+  ...withoutWait(cursor),
   ...(cursor.commanded && { commanded: 0 }),
   ...(cursor.unrecorded && { unrecorded: 0 }),
 });
@@ -238,6 +248,7 @@ export const resumed = (cursor: Cursor, writeId: string): Cursor => ({
   rev: cursor.rev + 1,
   attempts: 0,
   blocked: null,
+  ...withoutWait(cursor),
 });
 
 /** Goes back, so that its numbers from there are handled again. */

@@ -1,6 +1,7 @@
 import { attribute, keyHashOf, type Message, type SequenceRef } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, isDiverted, type Recent, tried } from './cursor.ts';
+import { restOfWait } from '../core/wait.ts';
+import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, isDiverted, type Recent, tried, withoutWait } from './cursor.ts';
 import type { Place } from './store.ts';
 
 /** One try to take a stream: by which run, for how long, and on behalf of which delivery (0: of none). */
@@ -30,6 +31,8 @@ export type FifoDecision =
   | { readonly kind: 'own'; readonly retryAfterMs: number }
   /** The message at the head has failed, and its next attempt is not due yet. */
   | { readonly kind: 'backOff'; readonly retryAfterMs: number }
+  /** The message at the head waits for a retry, in the park. */
+  | { readonly kind: 'waiting'; readonly retryAfterMs: number }
   | { readonly kind: 'blocked' }
   | { readonly kind: 'newEpoch'; readonly cursor: Cursor }
   /** The consumer's first message, where it starts at the first that it sees. */
@@ -82,6 +85,12 @@ function backOffLeftMs(current: Stored<Cursor> | undefined, backOffMs: BackOff |
   return current.writtenAtMs + backOffMs(current.record.attempts) - current.nowMs;
 }
 
+const hasWait = ({ wait, last }: Cursor): boolean => wait?.seq === last + 1;
+
+/** The rest of the wait of the message at the head, by the store's clock: negative once it is overdue, `undefined` if there is none. */
+export const restOfWaitMs = (current: Stored<Cursor> | undefined): number | undefined =>
+  current?.record.wait && hasWait(current.record) ? restOfWait(current.record.wait, current) : undefined;
+
 /** A short back-off is spent in redeliveries. For a longer one the message is parked, and a sweep runs it. */
 export const isShortBackOff = (retryAfterMs: number): boolean => retryAfterMs <= 10_000;
 
@@ -100,9 +109,13 @@ const longestRetryMs = 1_800_000;
 export const isUnderWay = ({ attempts, started, last }: Cursor, waitingMs: number): boolean =>
   (attempts > 0 || started > last) && waitingMs < longestRetryMs;
 
-/** For how long the number at the head has been tried: its handler runs, or fails again and again. */
-export const triedMs = ({ record, nowMs }: Stored<Cursor>): number =>
-  record.tried?.seq === record.last + 1 ? Math.max(nowMs - record.tried.sinceMs, 0) : 0;
+/** For how long the number at the head has been tried: its handler runs, or fails again and again. A stored wait does not count. */
+export function triedMs(current: Stored<Cursor>): number {
+  const { record, nowMs } = current;
+  const restMs = restOfWaitMs(current);
+  if (restMs !== undefined) return Math.max(-restMs, 0);
+  return record.tried?.seq === record.last + 1 ? Math.max(nowMs - record.tried.sinceMs, 0) : 0;
+}
 
 /**
  * `decideSequence(await store.get(id), arrival, taking, 1)` decides by delta = number − last: 1 is the head and is processed, above 1 is early, below 1 is old (protocol 4.2). A message of another
@@ -125,12 +138,18 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
   const outlived = cursor.runId !== '' && cursor.started === arrival.sequence ? 1 : 0;
   const { nowMs, backOffMs, ...holder } = taking;
-  const leftMs = backOffLeftMs(current, backOffMs);
+  const restMs = restOfWaitMs(current);
+  if (restMs !== undefined && restMs > 0) return { kind: 'waiting', retryAfterMs: restMs };
+  const leftMs = restMs === undefined ? backOffLeftMs(current, backOffMs) : 0;
   if (leftMs > 0) return { kind: 'backOff', retryAfterMs: leftMs };
-  const begun = nowMs === undefined ? { started: arrival.sequence } : tried(cursor, nowMs, arrival.soleKey);
-  const write = { ...cursor, rev: cursor.rev + 1, ...holder, ...begun, attempts: cursor.attempts + outlived };
+  const begun = nowMs === undefined ? { started: arrival.sequence } : tried(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
+  const write = { ...cursor, rev: cursor.rev + 1, ...holder, ...begun, ...withoutWait(cursor), attempts: cursor.attempts + outlived };
   return { kind: 'process', write };
 }
+
+/** After a wait the number counts as tried from now on. The instant never goes back, because fences derive from it. */
+const afterWait = (cursor: Cursor, nowMs: number): Cursor =>
+  cursor.tried && hasWait(cursor) ? { ...cursor, tried: { ...cursor.tried, sinceMs: Math.max(cursor.tried.sinceMs, nowMs) } } : cursor;
 
 /** A number that is over: this message is a copy of the one that was handled, or another one that never was (protocol 4.2, 4.8). */
 function decideOld({ start, skipped, recent }: Cursor, { sequence, key, originMs, isTombstone }: Arrival): FifoDecision {

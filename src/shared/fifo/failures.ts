@@ -1,8 +1,10 @@
-import { ack, type DeadLetter, failedDeadLetter, failureBehind, nack, type Verdict } from '../core/delivery.ts';
+import { ack, type DeadLetter, failedDeadLetter, failureBehind, nack, type Verdict, waitOf } from '../core/delivery.ts';
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { keyOrIdOf } from '../core/message.ts';
 import { forwarded } from '../core/onward.ts';
-import { type Blocked, type Cursor, failed, released, stopped } from './cursor.ts';
+import type { Wait } from '../core/wait.ts';
+import { withBackOff } from '../retries/decide.ts';
+import { type Blocked, type Cursor, failed, released, stopped, waitingFor } from './cursor.ts';
 import { isUsedUp } from './decide.ts';
 import type { FifoLayer, Lane } from './options.ts';
 import type { Item } from './waiting.ts';
@@ -19,13 +21,22 @@ export type Stops = {
   readonly verdict: Verdict;
   readonly change: (cursor: Cursor) => Cursor;
   readonly parks: boolean;
+  /** The parked message is retried after this. */
+  readonly wait?: Wait;
 };
 
 /** What becomes of a number that its handler did not do, or that is not to be run any more. Only failures use up its attempts, and no wait does. */
-export function createFailures({ clock, telemetry, deadLetters, blocksOnDeadLetter, isExpiring, maxAttempts, onPoison }: FifoLayer) {
+export function createFailures(layer: FifoLayer) {
+  const { clock, telemetry, deadLetters, blocksOnDeadLetter, isExpiring, maxAttempts, onPoison } = layer;
   const { log, count } = telemetry;
+  const policy = layer.retry?.attempts ? layer.retry : undefined;
 
   const stops = (verdict: Verdict, change: (cursor: Cursor) => Cursor, parks = false): Stops => ({ kind: 'stops', verdict, change, parks });
+
+  const waits = (wait: Wait, change: (cursor: Cursor) => Cursor): Stops => ({
+    ...stops(ack('parked'), (cursor) => waitingFor(change(cursor), wait), true),
+    wait,
+  });
 
   /** The number is done once its message is published elsewhere. */
   const handOver = async (
@@ -84,10 +95,12 @@ export function createFailures({ clock, telemetry, deadLetters, blocksOnDeadLett
     /** @param verdict of the handler, which is no ack */
     afterRun(item: Item, head: HeadState, verdict: Exclude<Verdict, { kind: 'ack' }>): Promise<Passes | Stops> | Stops {
       if (verdict.kind === 'deadLetter') return blocksOnDeadLetter ? usedUp(item, head) : bury(item, head, verdict);
-      if (verdict.reason !== 'failed') return stops(verdict, released);
+      if (verdict.reason !== 'failed') return verdict.wait ? waits(verdict.wait, released) : stops(verdict, released);
+      if (isUsedUp(head.attempts + 1, maxAttempts)) return usedUp(item, head, failureBehind(verdict));
+      const wait = waitOf(withBackOff(policy, verdict, head.attempts + 1, policy ? layer.system.random() : 0));
+      if (wait) return waits(wait, failed);
       // A parked message no longer depends on its subscription.
-      if (item.delivery && isExpiring?.(item.message)) return usedUp(item, head, failureBehind(verdict));
-      return isUsedUp(head.attempts + 1, maxAttempts) ? usedUp(item, head, failureBehind(verdict)) : stops(verdict, failed);
+      return item.delivery && isExpiring?.(item.message) ? usedUp(item, head, failureBehind(verdict)) : stops(verdict, failed);
     },
   };
 }

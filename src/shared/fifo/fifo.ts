@@ -1,11 +1,12 @@
 import type { Context, Handler, Verdict, VerdictHandler } from '../core/delivery.ts';
-import { ack, deadLetter, nack, neverThrowing, telemetry, verdictOf } from '../core/delivery.ts';
+import { ack, deadLetter, nack, neverThrowing, telemetry, verdictOf, waiting } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { type Message, sequenceRefOf } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
+import { waitFor as waitOfMs } from '../core/wait.ts';
 import { streamDedups } from '../dedup/dedup.ts';
 import { cursorKeyOf } from './cursor.ts';
 import { arrivalOf, earlyRetryMs, heldMs, isReused, isShortBackOff } from './decide.ts';
@@ -153,6 +154,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
 
     const inTurn = async (delivery: LocalDelivery): Promise<Verdict> => {
       let taken: TurnTaken | 'answered' | 'parked' | 'passed' = await takeTurnHere(delivery);
+      const wait = taken !== 'answered' && taken.kind === 'waiting' && waitOfMs(taken.retryAfterMs);
       const reason = taken !== 'answered' && reasonToPark(taken, delivery.message);
       if (reason && early === 'park') {
         try {
@@ -162,6 +164,8 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
           watched.count('ptk.fifo.not_parked');
         }
       }
+      // The process that recorded the wait may have died before it set the timer.
+      if (taken === 'parked' && wait) await parts.wake?.(delivery.place.stream, wait);
       if (taken === 'parked') return ack('parked');
       if (taken === 'passed') {
         // It has moved the cursor, perhaps up to a parked message.
@@ -187,6 +191,8 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
         case 'own':
         case 'backOff':
           return nack('inProgress', taken.retryAfterMs);
+        case 'waiting':
+          return waiting(waitOfMs(taken.retryAfterMs));
         case 'blocked':
         case 'newEpoch':
           return nack('blocked', 1_000);
@@ -222,6 +228,8 @@ function reasonToPark(taken: TurnTaken, { deliveryAttempt }: Message): ParkReaso
     case 'backOff':
       // Under a dead-letter policy each nack would use up a delivery attempt.
       return deliveryAttempt === undefined && isShortBackOff(taken.retryAfterMs) ? undefined : 'busy';
+    case 'waiting':
+      return 'busy';
     case 'newEpoch':
       return 'epoch';
     default:

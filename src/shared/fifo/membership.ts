@@ -77,6 +77,8 @@ export function createMembership(parts: MembershipParts) {
     register,
     /** An instant at which the subscription existed, without a read; `undefined` until it is registered. */
     existedMs: (): number | undefined => own && Math.min(own.existedMs, earliestMs),
+    /** The full names of the deleted subscriptions whose place this one has taken; empty until it is registered. */
+    replaces: (): readonly string[] => own?.replaces ?? [],
     /** The time since the first delivery to this process. */
     receivingMs: (): number => (firstDeliveryAtMs === undefined ? 0 : clock.monotonicMs() - firstDeliveryAtMs),
 

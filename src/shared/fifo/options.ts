@@ -2,9 +2,11 @@ import type { LayerParts, Telemetry } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
 import { type Options, type OptionTable, storeTimeout } from '../core/options.ts';
 import type { Clock, DeadLetters, Publisher, Stored } from '../core/ports.ts';
+import type { Wait } from '../core/wait.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
+import type { RetryPolicy } from '../retries/decide.ts';
 import type { Cursor } from './cursor.ts';
 import type { BackOff, StartAt } from './decide.ts';
 import type { Membership } from './membership.ts';
@@ -99,6 +101,10 @@ export type FifoParts = LayerParts & {
   readonly gaps?: Gaps;
   /** The least time between attempts of a message, whatever triggers them. Without it, each delivery and each sweep is an attempt. */
   readonly backOffMs?: BackOff | undefined;
+  /** If it has an attempt limit, which should be `maxAttempts`, a failed message is parked for its back-off. Messages without a stream always follow it. */
+  readonly retry?: RetryPolicy | undefined;
+  /** Has a stream swept as soon as a wait is over; it must not reject. Without it the retry runs with the next periodic sweep. */
+  readonly wake?: ((stream: string, wait: Wait) => Promise<void>) | undefined;
   /** Where several subscriptions share the consumer's name: whether a sweep of this layer may run a parked message. */
   readonly owns?: ((place: Place, message: Message) => Promise<boolean>) | undefined;
   /** Set by `connect`: the layer then passes over sequence numbers that this subscription cannot receive. */
@@ -150,7 +156,7 @@ export type Lane = { readonly publisher: Publisher; readonly topic: string };
 /** The parts of one layer, as its files share them: every option has its value, and every call of the store an end. */
 export type FifoLayer = Options<typeof fifoOptions> &
   Pick<FifoParts, 'consumer' | 'store' | 'system' | 'log' | 'deadLetters' | 'blocksOnDeadLetter' | 'isExpiring' | 'onNewEpoch' | 'gaps'> &
-  Pick<FifoParts, 'backOffMs' | 'owns'> &
+  Pick<FifoParts, 'backOffMs' | 'owns' | 'retry' | 'wake'> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;

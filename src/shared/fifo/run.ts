@@ -1,5 +1,5 @@
 import type { Context, Handler, Verdict } from '../core/delivery.ts';
-import { ack, anySignal, lazyContext, nack, verdictOf, verdictOfError } from '../core/delivery.ts';
+import { ack, anySignal, lazyContext, nack, verdictOf, verdictOfError, waiting } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, ToolkitError, textOf } from '../core/errors.ts';
 import type { Lease } from '../core/lease.ts';
 import { attribute, type Message } from '../core/message.ts';
@@ -132,7 +132,8 @@ export async function planCommit({ clock, sweepAfterMs, deliveries }: FifoLayer,
       ? keptFor(behind, guard.place.seq, clock.nowMs(), arrivalOf(next.message, next.place).soleKey)
       : released(stops ? stops.change(behind) : behind);
   };
-  const park = stops?.parks && next ? parkedFor(next.place, next.message, 'blocked', clock.nowMs(), sweepAfterMs) : undefined;
+  const park =
+    stops?.parks && next ? parkedFor(next.place, next.message, stops.wait ? 'busy' : 'blocked', clock.nowMs(), sweepAfterMs) : undefined;
   const end: GroupEnd = { passed, stops, guard, isHeld };
   // The store deletes parked messages of any format: to look first would cost a read for each number. A copy without a sign is left to the sweep.
   const unpark = passed.flatMap(({ item }) => (item.mayBeParked || deliveries.mayHaveParked(item.place) ? [item.place] : []));
@@ -141,7 +142,7 @@ export async function planCommit({ clock, sweepAfterMs, deliveries }: FifoLayer,
 
 /** The end of a group whose stopped message is too large for the park: it stays with its delivery, and comes again. */
 export const notParked = (end: GroupEnd): GroupEnd =>
-  end.stops?.parks ? { ...end, stops: { ...end.stops, verdict: nack('blocked') } } : end;
+  end.stops?.parks ? { ...end, stops: { ...end.stops, verdict: end.stops.wait ? waiting(end.stops.wait) : nack('blocked') } } : end;
 
 /** Handlers first, and then the cursor in a write of its own: a process that dies in between repeats the group. */
 function createCursorCommit(layer: FifoLayer, handle: Handler, dedup: StreamDedup | undefined): Commit {
@@ -227,7 +228,8 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
       begun = Math.max(begun, items.indexOf(one) + 1);
       following.prefetch(after(one));
       const { context } = one.delivery ?? guard;
-      return lazyContext(() => anySignal(context.signal, lease.signal()), { fence: lease.fence, ...(round > 0 && { round }) });
+      const attempt = one === items[0] ? attempts + 1 : 1;
+      return lazyContext(() => anySignal(context.signal, lease.signal()), { fence: lease.fence, attempt, ...(round > 0 && { round }) });
     };
     const { turnOf, isUnrecorded, record } = createStandIns(layer, turn);
     const giveBack = (left: readonly Item[], verdict: Verdict): void => {
@@ -262,6 +264,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
         const [stopped, ...rest] = items;
         giveBack(rest, nack('inProgress'));
         if (!stops || !stopped) return { last: place, guard, count, stop: undefined };
+        if (stops.wait) await layer.wake?.(place.stream, stops.wait);
         // A guard whose own number is done is acked, where the message that stops the stream is safe in the park.
         const stop = stops.verdict.kind === 'nack' || guard === stopped.delivery ? stops.verdict : guard.verdict;
         return { last: stopped.place, guard, count, stop };

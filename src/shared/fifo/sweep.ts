@@ -3,8 +3,9 @@ import { textOf } from '../core/errors.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { type Formatted, refuseUnreadable } from '../core/records.ts';
 import { atOnce, requestRunMs } from '../core/time.ts';
+import { waitFor } from '../core/wait.ts';
 import { cursorKeyOf } from './cursor.ts';
-import { arrivalOf, decideSequence } from './decide.ts';
+import { arrivalOf, decideSequence, restOfWaitMs } from './decide.ts';
 import { createCloseGap, missingMs, tellIfStuck } from './gaps.ts';
 import type { FifoLayer } from './options.ts';
 import type { Turn } from './run.ts';
@@ -82,6 +83,8 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
           return;
         }
         case 'early': {
+          // The message at the head is too large to be parked, and waits elsewhere.
+          if ((restOfWaitMs(cursor) ?? 0) > 0) return await checkAgainIn(place, restOfWaitMs(cursor) ?? 0);
           found.gaps += 1;
           if (taken.hasPassed) return;
           if (waitingMs < gapTimeoutMs) return tellIfStuck(layer, stream, cursor);
@@ -95,6 +98,9 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
         case 'backOff':
           tellIfStuck(layer, stream, cursor);
           return await checkAgainIn(place, Math.min(taken.retryAfterMs, gapTimeoutMs));
+        case 'waiting':
+          await layer.wake?.(stream, waitFor(taken.retryAfterMs));
+          return await checkAgainIn(place, taken.retryAfterMs);
         case 'blocked':
         case 'newEpoch':
           found.blocked += 1;

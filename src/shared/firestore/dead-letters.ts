@@ -1,17 +1,12 @@
 import type { Firestore, Query } from '@google-cloud/firestore';
-import { hash } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
-import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore, RetryOwner } from '../dead-letters/store.ts';
+import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead-letters/store.ts';
+import { dueBy, firstDueAtMs, retryOrderOf } from './due-order.ts';
 import { firestoreRecordStore, guarded, storedOf } from './records.ts';
 
 type Document = DeadLetterRecord & { readonly retryOrder?: string | null };
 
 const pathOf: Readonly<Record<string, string>> = { errorName: 'failure.name', errorCode: 'failure.code' };
-
-const scopeOf = ({ consumer, subscription }: RetryOwner): string => hash(JSON.stringify([consumer, subscription])).slice(0, 32);
-
-/** Owner and due time in one field that sorts by both (**wire**). */
-const retryOrderOf = (owner: RetryOwner, dueAtMs: number): string => `${scopeOf(owner)}~${String(Math.floor(dueAtMs)).padStart(16, '0')}`;
 
 function withoutOrder(stored: Stored<Document> | undefined): Stored<DeadLetterRecord> | undefined {
   if (!stored) return undefined;
@@ -28,8 +23,6 @@ export function firestoreDeadLetterStore(db: Firestore, clock: Pick<Clock, 'nowM
   const records = firestoreRecordStore<Document>(db, clock, collection.path);
   const matching = (query: DeadLetterQuery): Query =>
     Object.entries(query).reduce<Query>((found, [name, value]) => found.where(pathOf[name] ?? name, '==', value), collection);
-  const dueBy = (owner: RetryOwner, atMs: number): Query =>
-    collection.where('retryOrder', '>=', retryOrderOf(owner, 0)).where('retryOrder', '<=', retryOrderOf(owner, atMs)).orderBy('retryOrder');
   return {
     get: async (id) => withoutOrder(await records.get(id)),
     async put(id, record, expected, keepMs) {
@@ -47,10 +40,11 @@ export function firestoreDeadLetterStore(db: Firestore, clock: Pick<Clock, 'nowM
         });
       }),
     count: (query) => guarded(async () => (await matching(query).count().get()).data().count),
-    due: (owner, nowMs, limit) => guarded(async () => (await dueBy(owner, nowMs).limit(limit).select().get()).docs.map(({ id }) => id)),
+    due: (owner, nowMs, limit) =>
+      guarded(async () => (await dueBy(collection, owner, nowMs).limit(limit).select().get()).docs.map(({ id }) => id)),
     watch: (owner, onNext, onError) =>
-      dueBy(owner, Number.MAX_SAFE_INTEGER)
+      dueBy(collection, owner)
         .limit(1)
-        .onSnapshot(({ docs: [first] }) => onNext(first && Number(first.get('retryOrder').split('~')[1])), onError),
+        .onSnapshot((found) => onNext(firstDueAtMs(found)), onError),
   };
 }

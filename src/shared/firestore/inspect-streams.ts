@@ -10,7 +10,7 @@ import { afterNames, idField, type Reader, writtenOf } from './inspect-reader.ts
 import { storedOf } from './records.ts';
 
 const counterFields = ['next', 'epoch', 'topic'];
-const progressFields = ['v', 'last', 'epoch', 'runId', 'leaseMs', 'blocked'];
+const progressFields = ['v', 'last', 'epoch', 'runId', 'leaseMs', 'blocked', 'wait'];
 /** All but `recent`. */
 const cursorFields = [
   ...progressFields,

@@ -10,6 +10,7 @@ import { firestoreFifoStore } from './fifo.ts';
 import { firestoreInspection } from './inspection.ts';
 import { firestorePayloadStore } from './payloads.ts';
 import { firestoreRecordStore, storeError } from './records.ts';
+import { firestoreRetryStore } from './retries.ts';
 import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
@@ -36,6 +37,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     delayTransactions: firestoreDelayTransactions(db, clock, prefix),
     releases: firestoreRecordStore(db, clock, `${prefix}ptk-releases`),
     deadLetters: firestoreDeadLetterStore(db, clock, prefix),
+    retries: firestoreRetryStore(db, clock, prefix),
     payloads: firestorePayloadStore(db, clock, prefix),
     lateness: firestoreLatenessStore(db, prefix),
     inspect: firestoreInspection(db, clock, prefix),

@@ -11,6 +11,7 @@ import type { ConsumerRecord } from '../fifo/consumers.ts';
 import type { FifoStore, FifoTransactions } from '../fifo/store.ts';
 import type { RelayLease } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
+import type { RetryStore } from '../retries/store.ts';
 import type { Inspection } from './inspection.ts';
 
 /** What deduplication needs of a database. Redis and Firestore's REST API offer only this. */
@@ -42,6 +43,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly delayTransactions: DelayTransactions<Transaction>;
   readonly releases: RecordStore<ReleaseRecord>;
   readonly deadLetters: DeadLetterStore;
+  readonly retries: RetryStore;
   readonly payloads: PayloadStore;
   readonly lateness: LatenessStore;
   readonly inspect: Inspection;

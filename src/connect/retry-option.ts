@@ -1,0 +1,46 @@
+import { invalid } from '../shared/core/errors.ts';
+import { is } from '../shared/core/option-checks.ts';
+import { longestWaitMs } from '../shared/core/wait.ts';
+import { defaultBackOff, type RetryPolicy } from '../shared/retries/decide.ts';
+
+/** Exponential back-off with jitter, whatever the subscription's own retry policy. */
+export type RetryOptions = {
+  /** How often a message is tried in all, 1 to 1000; 10 by default. Then it is a dead letter, or its stream's `onPoison` applies. */
+  readonly attempts?: number | undefined;
+  /** The wait after the first failure, which doubles with each further one; 1 s by default. */
+  readonly minMs?: number | undefined;
+  /** The longest wait, up to 366 days; 10 min by default. */
+  readonly maxMs?: number | undefined;
+};
+
+export const retryRule = is.object({
+  attempts: is.integer(1, 1_000),
+  minMs: is.integer(0, longestWaitMs),
+  maxMs: is.integer(0, longestWaitMs),
+});
+
+type Limited = { readonly maxAttempts?: number | undefined } | undefined;
+
+/** @throws INVALID_SETTINGS */
+export function retryPolicyOf({
+  retry,
+  dedup,
+  fifo,
+}: {
+  retry?: RetryOptions | undefined;
+  dedup?: Limited;
+  fifo?: Limited;
+}): RetryPolicy | undefined {
+  if (!retry) return undefined;
+  for (const [group, options] of Object.entries({ dedup, fifo }))
+    if (options?.maxAttempts !== undefined)
+      throw invalid(`subscribe: retry and ${group}.maxAttempts are both set; use retry.attempts alone`);
+  const {
+    attempts = 10,
+    minMs = Math.min(defaultBackOff.minMs, retry.maxMs ?? longestWaitMs),
+    maxMs = Math.max(defaultBackOff.maxMs, minMs),
+  } = retry;
+  if (minMs > maxMs)
+    throw invalid(`subscribe: retry.minMs is ${minMs}; it must be a whole number from 0 to retry.maxMs, which is ${maxMs}`);
+  return { attempts, minMs, maxMs };
+}

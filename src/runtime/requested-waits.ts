@@ -1,0 +1,35 @@
+import { errorWithWait, type Verdict, verdictOf, verdictOfError, waiting, waitOf } from '../shared/core/delivery.ts';
+import { longestWaitMs, waitFor } from '../shared/core/wait.ts';
+import type { Sink } from './consumer.ts';
+
+/** The transport holds a nacked message for up to this long by itself. */
+const heldMs = 1_000;
+
+const isLong = (ms: unknown): ms is number => typeof ms === 'number' && ms > heldMs;
+const waitIn = (ms: number) => waitFor(Math.min(ms, longestWaitMs));
+
+/**
+ * Honours the other ways in which a handler can ask for a wait: `nack(reason, ms)`, and a `ToolkitError` with `retryAfterMs`.
+ * @param countsNacks whether a returned `nack('failed')` is a failed attempt, as a thrown error is
+ */
+export const honouringWaits =
+  (sink: Sink, countsNacks: boolean): Sink =>
+  async (message, context) => {
+    let returned: unknown;
+    try {
+      returned = await sink(message, context);
+    } catch (error) {
+      const { name, retryAfterMs } = Object(error);
+      if (name !== 'ToolkitError' || !isLong(retryAfterMs)) throw error;
+      const { kind, reason } = verdictOfError(error);
+      if (kind !== 'nack') throw error;
+      if (reason !== 'failed') return waiting(waitIn(retryAfterMs));
+      throw errorWithWait(error, waitIn(retryAfterMs));
+    }
+    const verdict: Verdict = verdictOf(returned);
+    if (verdict.kind !== 'nack' || waitOf(verdict)) return returned;
+    const { reason, retryAfterMs } = verdict;
+    if (reason === 'failed' && countsNacks)
+      throw errorWithWait(new Error("the handler returned nack('failed')"), waitIn(Math.max(retryAfterMs || 0, 0)));
+    return isLong(retryAfterMs) ? waiting(waitIn(retryAfterMs), reason === 'failed' ? reason : 'retry') : returned;
+  };

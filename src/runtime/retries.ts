@@ -1,0 +1,163 @@
+import { ack, deadLetter, type Context as Given, nack, type Verdict, type VerdictHandler, waitOf } from '../shared/core/delivery.ts';
+import { textOf } from '../shared/core/errors.ts';
+import { lazy } from '../shared/core/lazy.ts';
+import { attribute, type Message, traceIdOf } from '../shared/core/message.ts';
+import { readOptions, storeTimeout } from '../shared/core/options.ts';
+import { timed } from '../shared/core/time.ts';
+import type { Wait } from '../shared/core/wait.ts';
+import type { RetryOwner } from '../shared/dead-letters/store.ts';
+import { timedPayloads } from '../shared/delay/payloads.ts';
+import { defaultBackOff, queueOf, type RetryPolicy } from '../shared/retries/decide.ts';
+import type { WaitParts } from '../shared/retries/parts.ts';
+import { type QueuePlace, recordTimer, recordWait } from '../shared/retries/record.ts';
+import { type Alarm, type Scheduler, type SchedulerParts, startScheduler } from '../shared/retries/scheduler.ts';
+import type { Sink } from './consumer.ts';
+import type { Context } from './context.ts';
+import type { KnownSubscription } from './resources.ts';
+import type { IsExpiring } from './retention.ts';
+import { retriesAtOnce } from './subscription-streams.ts';
+
+export type RetryRules = {
+  readonly owner: RetryOwner;
+  /** The subscription delivers the messages of an ordering key in order, and the transport hands them over one at a time. */
+  readonly isOrdered: boolean;
+  /** Without an attempt limit: whether a message has failed for as long as its subscription would have kept it. */
+  readonly isExpiring: IsExpiring | undefined;
+};
+
+type Running = Pick<SchedulerParts, 'sweep' | 'deadLetters' | 'places' | 'leaseMs' | 'maxRunMs'> & {
+  readonly handle: VerdictHandler;
+  /** The short names of deleted subscriptions whose place this one has taken. */
+  readonly replaces: readonly string[];
+};
+
+/** Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would redeliver a failed message at once. */
+export function defaultPolicyOf(context: Pick<Context, 'emulator'>, known: KnownSubscription | undefined): RetryPolicy | undefined {
+  const hasNoPolicy = known !== undefined && !known.facts.retryPolicy && known.deadLetterTopic === undefined;
+  return hasNoPolicy && !retriesAtOnce(context, known) ? defaultBackOff : undefined;
+}
+
+const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
+
+/** Stores the messages of a subscription that must wait, and runs them when they are due. */
+export function createRetries<Transaction>(context: Context<Transaction>, { owner, isOrdered, isExpiring }: RetryRules) {
+  const { config, system, log, meter, storeSetup } = context;
+  const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  /** Messages that go through the layers only to find out whether they are duplicates. */
+  const queued = new WeakSet<Message>();
+  const schedulers: Scheduler[] = [];
+  let running: Running | undefined;
+
+  const openParts = lazy(async (): Promise<WaitParts> => {
+    const { retries, payloads } = await context.store();
+    const store = timed(retries, system.clock, storeTimeoutMs);
+    return { owner, store, payloads: timedPayloads(payloads, system, storeTimeoutMs), system, storeTimeoutMs, log };
+  });
+
+  /** `undefined` for a program with Redis alone that has no database. */
+  const open = async (): Promise<WaitParts | undefined> => {
+    if (!config.hasDatabase && !(await storeSetup.exists())) return undefined;
+    const parts = await openParts();
+    if (running && schedulers.length === 0) {
+      const { handle, replaces, ...rest } = running;
+      const run = async (message: Message, given: Given, agedFromMs: number) =>
+        unlessExpired(await handle(message, given), message, agedFromMs);
+      for (const subscription of [owner.subscription, ...replaces])
+        schedulers.push(startScheduler({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run, alarm: alarmOf(context) }));
+    }
+    return parts;
+  };
+
+  const unlessExpired = (verdict: Verdict, message: Message, publishTimeMs = message.publishTimeMs): Verdict =>
+    verdict.reason === 'failed' && !isInStream(message) && isExpiring?.({ ...message, publishTimeMs }, true)
+      ? deadLetter('attempts', 'it has failed for as long as its subscription retains messages')
+      : verdict;
+
+  const warnOfNoDatabase = lazy(async () =>
+    log.warn(
+      { subscription: owner.subscription },
+      "there is no database, so Pub/Sub redelivers a message until its retry is due, within the subscription's retention and delivery attempts; create a Firestore database to store waits",
+    ),
+  );
+
+  const store = async (message: Message, verdict: Verdict, place: QueuePlace | undefined): Promise<Verdict> => {
+    const parts = await open();
+    if (!parts) return warnOfNoDatabase().then(() => verdict);
+    const { id, dueAtMs } = await recordWait(parts, message, verdict, place);
+    const reason = place?.last ? 'queued' : verdict.reason;
+    meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
+    log.debug({ messageId: message.messageId, traceId: traceIdOf(message), reason, dueAtMs }, 'stored until its retry is due');
+    // The messages before it may have finished while it was being written.
+    if (place?.last) schedulers[0]?.offer(id);
+    else schedulers[0]?.expect(dueAtMs);
+    return ack('scheduled');
+  };
+
+  const placeOf = async (message: Message): Promise<QueuePlace | undefined> => {
+    const queue = queueOf(owner, message.orderingKey);
+    const parts = await open();
+    return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
+  };
+
+  const notStored = (message: Message, error: unknown) =>
+    log.warn(
+      { messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) },
+      'retry not stored; the message is nacked',
+    );
+
+  return {
+    /** Goes in front of the layers. */
+    storing:
+      (layers: VerdictHandler): VerdictHandler =>
+      async (message, given) => {
+        try {
+          const place = isOrdered && message.orderingKey !== '' && !isInStream(message) ? await placeOf(message) : undefined;
+          if (place?.last) queued.add(message);
+          const verdict = await layers(message, given);
+          if (verdict.kind !== 'nack' || !(waitOf(verdict) || place?.last)) return verdict;
+          const limited = unlessExpired(verdict, message);
+          return limited === verdict ? await store(message, verdict, place) : limited;
+        } catch (error) {
+          notStored(message, error);
+          return nack('storeUnavailable', 1_000);
+        }
+      },
+    /** Goes behind the layers: a message does not run while an earlier one of its ordering key is stored. */
+    inTurn:
+      (sink: Sink): Sink =>
+      (message, given) =>
+        queued.has(message) ? Promise.resolve(nack('early')) : sink(message, given),
+    /** Has a stream swept when its wait is over. After a failure the periodic sweep finds it. */
+    async wake(stream: string, wait: Wait): Promise<void> {
+      try {
+        const parts = await open();
+        if (parts) schedulers[0]?.expect((await recordTimer(parts, stream, wait)).dueAtMs);
+      } catch (error) {
+        log.warn({ stream, reason: textOf(error) }, 'timer of a stream not stored; a sweep runs its retry');
+      }
+    },
+    start(given: Running): void {
+      running = given;
+      if (config.hasDatabase) void this.open();
+    },
+    /** Starts to run what is stored. A program with Redis alone calls it once it has found a database. */
+    open: (): Promise<unknown> =>
+      open().catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'stored retries not started')),
+    /** Runs what is due, and waits for it. @returns whether there was anything */
+    settle: async (): Promise<boolean> => (await Promise.all(schedulers.map((one) => one.settle()))).includes(true),
+    async stop(): Promise<void> {
+      running = undefined;
+      await Promise.all(schedulers.map((one) => one.stop()));
+    },
+  };
+}
+
+const isInStream = ({ attributes }: Message): boolean => attributes[attribute.stream] !== undefined;
+
+/** An emulator in another process does not report that its clock was advanced. */
+const emulatorPollMs = 500;
+
+function alarmOf({ emulator, config, system: { clock } }: Pick<Context, 'emulator' | 'config' | 'system'>): Alarm | undefined {
+  if (emulator) return (dueAtMs, run) => emulator.time.at(dueAtMs, () => void emulator.time.track(run()));
+  return config.emulators.firestore ? (_, run) => clock.after(emulatorPollMs, () => void run()) : undefined;
+}

@@ -1,0 +1,16 @@
+import type { Log, PayloadStore, System } from '../core/ports.ts';
+import type { RetryOwner } from '../dead-letters/store.ts';
+import type { RetryStore } from './store.ts';
+
+/** What storing and running waiting messages share. Each call of `store` and `payloads` must have a time limit. */
+export type WaitParts = {
+  readonly owner: RetryOwner;
+  readonly store: RetryStore;
+  readonly payloads: PayloadStore;
+  readonly system: System;
+  readonly storeTimeoutMs: number;
+  readonly log: Log;
+};
+
+/** How long from now a large body is kept: beyond its due time by the longest time for which a consumer may be down. */
+export const bodyKeepMs = (dueAtMs: number, nowMs: number): number => Math.max(dueAtMs - nowMs, 0) + 90 * 86_400_000;

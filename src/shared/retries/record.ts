@@ -1,0 +1,57 @@
+import type { Verdict } from '../core/delivery.ts';
+import type { Message } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
+import { firstRev, refuseUnreadable, settledPut } from '../core/records.ts';
+import { endOfWait, type Wait } from '../core/wait.ts';
+import { storeMessage } from '../dead-letters/messages.ts';
+import { queuedSlackMs, rescheduled, retryIdOf, timerIdOf } from './decide.ts';
+import { bodyKeepMs, type WaitParts } from './parts.ts';
+import type { RetryRecord } from './store.ts';
+
+/** Where a message of an ordering key goes: behind `last`, or to the head of an empty queue. */
+export type QueuePlace = { readonly queue: string; readonly last: RetryRecord | undefined };
+
+/** The id of a stored record, and when it is due. */
+export type Recorded = { readonly id: string; readonly dueAtMs: number };
+
+const fresh = ({ owner, system }: WaitParts, dueAtMs: number): RetryRecord => ({
+  ...{ v: 1, rev: firstRev(system.clock.nowMs()), runId: '', opId: system.randomId(), leaseMs: 0, ...owner, dueAtMs },
+  ...{ stream: '', message: null, failures: 0, deferrals: 0, agedFromMs: 0, queue: '', position: 0, isQueued: false },
+});
+
+/**
+ * Stores a nacked message, so that it can be acked. The record of an earlier delivery stays as it is.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function recordWait(parts: WaitParts, message: Message, verdict: Verdict, place?: QueuePlace): Promise<Recorded> {
+  const { owner, store, payloads, system } = parts;
+  const id = retryIdOf(owner, message);
+  const nowMs = store.nowMs();
+  const unscheduled = { failures: 0, deferrals: 0, agedFromMs: message.publishTimeMs ?? nowMs };
+  const schedule = place?.last
+    ? { ...unscheduled, isQueued: true, dueAtMs: Math.max(place.last.dueAtMs, Math.ceil(nowMs) + queuedSlackMs) }
+    : rescheduled(unscheduled, verdict, nowMs, system.random());
+  const record: RetryRecord = {
+    ...fresh(parts, schedule.dueAtMs),
+    ...schedule,
+    ...(place && { queue: place.queue, position: (place.last?.position ?? 0) + 1 }),
+    message: await storeMessage(payloads, `retry-${id}`, message, bodyKeepMs(schedule.dueAtMs, nowMs)),
+  };
+  const put = await settledPut(parts, id, record, 'absent', 'forever');
+  return { id, dueAtMs: (put.kind === 'lost' ? put.current?.record.dueAtMs : undefined) ?? record.dueAtMs };
+}
+
+/** Sets the timer of a stream. @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
+export async function recordTimer(parts: WaitParts, stream: string, wait: Wait): Promise<Recorded> {
+  const id = timerIdOf(parts.owner, stream);
+  const timer = { ...fresh(parts, Math.ceil(endOfWait(wait, parts.store.nowMs()))), stream };
+  for (let current: Stored<RetryRecord> | undefined; ; ) {
+    if (current) refuseUnreadable(current.record, `the timer of stream ${stream}`);
+    // A timer that fires early is set again; one that fires late delays its stream.
+    if (current && current.record.dueAtMs <= timer.dueAtMs && current.record.dueAtMs > current.nowMs)
+      return { id, dueAtMs: current.record.dueAtMs };
+    const put = await settledPut(parts, id, timer, current?.version ?? 'absent', 'forever');
+    if (put.kind === 'applied') return { id, dueAtMs: timer.dueAtMs };
+    ({ current } = put);
+  }
+}

@@ -1,0 +1,128 @@
+import { startDueWork } from '../core/due-work.ts';
+import { textOf } from '../core/errors.ts';
+import type { SweepPlaces } from '../core/ports.ts';
+import { inTimeOf } from '../core/time.ts';
+import { claim, type RunParts } from './run.ts';
+
+/** A timer on an emulator's clock, which may jump. @returns cancels it */
+export type Alarm = (dueAtMs: number, run: () => Promise<unknown>) => () => void;
+
+export type SchedulerParts = Omit<RunParts, 'signal'> & { readonly places: SweepPlaces; readonly alarm?: Alarm | undefined };
+
+export type Scheduler = {
+  /** Starts a queued message if its turn has come. */
+  offer(id: string): void;
+  /** Reports a due time that this process has just written. */
+  expect(dueAtMs: number): void;
+  /** Runs what is due, and waits for it. @returns whether there was anything */
+  settle(): Promise<boolean>;
+  /** Starts nothing more. What is running ends with its transport. */
+  stop(): Promise<void>;
+};
+
+const pageSize = 100;
+/** The store reports each change, so this only covers a report that was lost. */
+const pollMs = 1_800_000;
+
+/** Runs the stored messages and stream timers of one subscription when they are due, each in a place of the transport. It holds one page of ids. */
+export function startScheduler(given: SchedulerParts): Scheduler {
+  const { store, owner, places, log, alarm } = given;
+  const parts = { ...given, signal: places.signal };
+  const onStop = new Set<(result: false) => void>();
+  let isStopped = false;
+  const inFlight = new Set<Promise<unknown>>();
+  /** Due records that wait for a place or for their claim. Each resolves to whether its record was changed. */
+  const starting = new Map<string, Promise<boolean>>();
+
+  const start = (id: string): Promise<boolean> => {
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const work = async () => {
+      const claimed = !isStopped && (await claim(parts, id));
+      resolve(claimed !== false);
+      if (typeof claimed === 'boolean') return;
+      const { next, dueAtMs } = await claimed();
+      if (next !== undefined) void start(next);
+      if (dueAtMs !== undefined) expect(dueAtMs);
+    };
+    const done: Promise<unknown> = places
+      .inPlace(work)
+      .catch((error: unknown) => log.warn({ id, ...owner, reason: textOf(error) }, 'retry interrupted; it is started again'))
+      .finally(() => {
+        inFlight.delete(done);
+        resolve(false);
+      });
+    inFlight.add(done);
+    return promise;
+  };
+
+  const startOnce = (id: string): Promise<boolean> => {
+    const started = starting.get(id) ?? start(id).finally(() => starting.delete(id));
+    starting.set(id, started);
+    return started;
+  };
+
+  /** Handlers that hang may never free a place. */
+  const unlessStopped = (work: Promise<boolean>): Promise<boolean> => {
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    if (isStopped) resolve(false);
+    onStop.add(resolve);
+    void work.then(resolve);
+    return promise.finally(() => onStop.delete(resolve));
+  };
+
+  const pass = async (): Promise<boolean> => {
+    const ids = await store.due(owner, pageSize);
+    return ids.length > 0 && unlessStopped(Promise.all(ids.map(startOnce)).then((changed) => changed.includes(true)));
+  };
+
+  const settle = async (): Promise<boolean> => {
+    let hasRun = false;
+    while (!isStopped) {
+      const dueAtMs = await store.nextDueAtMs(owner);
+      const hasStarted = dueAtMs !== undefined && dueAtMs <= store.nowMs() && (await pass());
+      if (dueAtMs !== undefined) expect(dueAtMs);
+      if (!hasStarted && inFlight.size === 0) break;
+      hasRun = true;
+      await unlessStopped(Promise.all(inFlight).then(() => true));
+    }
+    return hasRun;
+  };
+
+  let armed: { readonly dueAtMs: number; readonly cancel: () => void } | undefined;
+  const expect = (dueAtMs: number): void => {
+    if (!alarm || isStopped || dueAtMs <= store.nowMs() || (armed && armed.dueAtMs <= dueAtMs)) return;
+    armed?.cancel();
+    const ring = () => {
+      armed = undefined;
+      return settle().catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'due retries not looked up'));
+    };
+    armed = { dueAtMs, cancel: alarm(dueAtMs, ring) };
+  };
+
+  const work = startDueWork({
+    name: `the retries of ${owner.subscription}`,
+    pass,
+    watch(_, onNext, onError) {
+      const report = (dueAtMs: number | undefined) => {
+        if (dueAtMs !== undefined) expect(dueAtMs);
+        onNext(dueAtMs);
+      };
+      return store.watch(owner, report, onError);
+    },
+    pollMs: () => pollMs,
+    clock: inTimeOf(store, given.system).clock,
+    log,
+  });
+
+  return {
+    offer: (id) => void start(id),
+    expect,
+    settle,
+    stop() {
+      isStopped = true;
+      armed?.cancel();
+      for (const resolve of onStop) resolve(false);
+      return work.stop();
+    },
+  };
+}

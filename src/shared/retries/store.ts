@@ -1,0 +1,46 @@
+import type { RecordStore, Stored, Version } from '../core/ports.ts';
+import type { RetryOwner, StoredMessage } from '../dead-letters/store.ts';
+
+/** An acked message that waits for its next attempt, or the timer of a stream whose parked message does (**wire**). Every field is always present. */
+export type RetryRecord = RetryOwner & {
+  readonly v: 1;
+  readonly rev: number;
+  /** The run that holds the lease; empty if there is none. */
+  readonly runId: string;
+  readonly opId: string;
+  readonly leaseMs: number;
+  /** By the store's clock. */
+  readonly dueAtMs: number;
+  /** Set for a timer, whose `message` is `null`. */
+  readonly stream: string;
+  readonly message: StoredMessage | null;
+  /** Failed attempts so far. The dedup record counts them too, where there is one. */
+  readonly failures: number;
+  /** Nacks in a row that asked for no wait. */
+  readonly deferrals: number;
+  /** The publish time, or the end of the last wait that the handler asked for. Without an attempt limit, retention counts from here. */
+  readonly agedFromMs: number;
+  /** The messages of one ordering key run in the order of their positions. Empty and 0 for other messages. */
+  readonly queue: string;
+  readonly position: number;
+  /** It waits only for the messages before it in its queue. */
+  readonly isQueued: boolean;
+};
+
+export type ListedRetry = Stored<RetryRecord> & { readonly id: string };
+
+/** Waiting messages by id. They never expire. Every call throws STORE_UNAVAILABLE if the database does not answer. */
+export interface RetryStore extends RecordStore<RetryRecord> {
+  /** The store's clock, as far as its responses have shown it. It sends no request. */
+  nowMs(): number;
+  /** Deletes a record if it still has this version. @returns whether this call deleted it */
+  remove(id: string, version: Version): Promise<boolean>;
+  /** The ids of up to `limit` of the owner's records that are due by the store's clock, earliest first. */
+  due(owner: RetryOwner, limit: number): Promise<readonly string[]>;
+  /** When the owner's earliest record is due. */
+  nextDueAtMs(owner: RetryOwner): Promise<number | undefined>;
+  /** Reports `nextDueAtMs`, at once and after each change. @returns stops the reports */
+  watch(owner: RetryOwner, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void): () => void;
+  /** The record with the lowest or highest position of a queue. */
+  endOf(queue: string, end: 'first' | 'last'): Promise<ListedRetry | undefined>;
+}
