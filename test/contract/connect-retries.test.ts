@@ -238,6 +238,22 @@ test('a message whose wait cannot be stored is nacked, and still does not run ea
   await ran('a1');
 });
 
+test('the example of the manual backs off, pauses, and gives up on an unknown customer', async () => {
+  const { syncToCrm } = await import(new URL('../../examples/retries.mjs', import.meta.url).href);
+  const ptk = await connectedAnew();
+  const statuses = [503, 429, 422];
+  const attempts: number[] = [];
+  await syncToCrm(ptk, async (_: unknown, { attempt }: { attempt: number }) => ({ status: statuses[attempts.push(attempt) - 1] }));
+  await ptk.publish('orders', { json: { id: 7 } });
+  for (const [index, waitMs] of [1_250, 10 * minute].entries()) {
+    await expect.poll(() => attempts).toHaveLength(index + 1);
+    await quiet(ptk, 1);
+    await time.advance(waitMs);
+  }
+  await expect.poll(() => ptk.deadLetters.count({ reason: 'refused' })).toBe(1);
+  expect(attempts).toEqual([1, 2, 2]);
+});
+
 test.each<[SubscribeOptions, string]>([
   [{ retry: { attempts: 0 } }, 'retry.attempts is 0; it must be a whole number from 1 to 1000'],
   [{ retry: { minMs: -1 } }, 'retry.minMs is -1; it must be a whole number from 0 to 31622400000'],
