@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Toolkit, TransactionHandler } from '../../src/connect/api.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { connections } from '../support/connected.ts';
@@ -41,6 +41,25 @@ describe('a failure of the handler, and no dead letter, is', () => {
     ['a failed send that was not awaited', (_, __, { send }) => void send({ topic: 'invoices', stream: 'order-17', json: {} })],
     ['a publish without a key in the transaction', (ptk, _, { transaction }) => ptk.publish('invoices', { json: {} }, { transaction })],
   ])('%s', async (_, fail) => expect(await fateOf(fail, true)).toBe('failure'));
+});
+
+test("STORE_UNAVAILABLE of a handler's own publish uses up an attempt", async () => {
+  const unavailable = Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
+  const codes: unknown[] = [];
+  const fail: Failing = async (ptk) => {
+    const getAll = ptk.firestore.getAll.bind(ptk.firestore);
+    const reads = vi
+      .spyOn(ptk.firestore, 'getAll')
+      .mockImplementation((...refs) =>
+        refs.some((ref) => 'id' in ref && ref.id === 'invoice-17') ? Promise.reject(unavailable) : getAll(...refs),
+      );
+    await ptk.publish('invoices', { key: 'i', stream: 'invoice-17', json: {} }).catch((error: ToolkitError) => {
+      reads.mockRestore();
+      codes.push(error.code);
+      throw error;
+    });
+  };
+  expect([await fateOf(fail, false), codes]).toEqual(['failure', ['STORE_UNAVAILABLE']]);
 });
 
 describe('a dead letter at once is', () => {

@@ -61,10 +61,19 @@ export function asHandlerFailure(error: unknown): Error {
   return Object.defineProperty(copy, handlerFailure, { value: true });
 }
 
-/** Rethrows the error of a call that a handler may make, such as `publish`. It is not about the incoming message, so it must not dead-letter that. */
+/**
+ * Rethrows the error of a call that a handler may make, such as `publish`. It is not about the incoming message, so its code must neither dead-letter
+ * that message nor have it retried without a counted attempt and its back-off.
+ */
 export function failOwnCall(error: unknown): never {
+  throw errorCodeOf(error) && !isHandlerFailure(error) ? asHandlerFailure(error) : error;
+}
+
+/** Rethrows the error of the toolkit's write of what a handler has sent. A refusal is a failure of that handler; an outage is not. */
+export function failOwnWrite(error: unknown): never {
   const code = errorCodeOf(error);
-  throw code && errorCodes[code].fate === 'deadLetter' && !isHandlerFailure(error) ? asHandlerFailure(error) : error;
+  if (code && errorCodes[code].fate === 'deadLetter') failOwnCall(error);
+  throw error;
 }
 
 export const invalid = (message: string): ToolkitError => new ToolkitError('INVALID_SETTINGS', message);

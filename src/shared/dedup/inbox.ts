@@ -1,6 +1,6 @@
 import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
 import { ack, nack, neverThrowing, telemetry, verdictOf } from '../core/delivery.ts';
-import { errorCodeOf, failOwnCall, isHandlerFailure, keptFailureOf, ToolkitError } from '../core/errors.ts';
+import { errorCodeOf, failOwnCall, failOwnWrite, isHandlerFailure, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { checkedKey, isTombstone } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
@@ -225,6 +225,6 @@ export function sendingOf<Transaction>(
       if (!outgoing) throw new ToolkitError('INVALID_SETTINGS', 'a handler that sends needs an inbox with an outbox');
       return outgoing.send({ ...draft, key: sentKeyOf(key, sent++) }).catch(failOwnCall);
     },
-    write: async () => outgoing?.write().catch(failOwnCall),
+    write: async () => outgoing?.write().catch(failOwnWrite),
   };
 }

@@ -1,5 +1,5 @@
 import type { DocumentSnapshot, Firestore, Transaction } from '@google-cloud/firestore';
-import { failOwnCall } from '../core/errors.ts';
+import { failOwnWrite } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
@@ -66,7 +66,7 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
         if (error === nothing) return 'nothing';
         if (isConflict(error) || isHandling) throw error;
         // Firestore does not say which write it refused, and it may be what the handler published.
-        if (hasPublished) failOwnCall(writeError(error));
+        if (hasPublished) failOwnWrite(writeError(error));
         throw writeError(error);
       }
     },
