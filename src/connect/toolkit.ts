@@ -161,7 +161,7 @@ function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Trans
     const sweep = here?.sweep;
     return streamCommands(
       here?.consumer ?? shortName(subscription),
-      { options: here?.fifoOptions ?? {}, ...(sweep && { sweep: (stream) => sweep(stream) }) },
+      { options: here?.fifoOptions ?? {}, ...(sweep && { sweep }) },
       here?.name ?? subscription,
     );
   };

@@ -5,6 +5,7 @@ import { type Options, readOptions } from '../shared/core/options.ts';
 import { asPublished, startRetries } from '../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
+import type { Sweep } from '../shared/fifo/sweep.ts';
 import { longestRetentionSeconds } from '../shared/google/safe-resources.ts';
 import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
@@ -17,7 +18,7 @@ import { withLazyStreams } from './lazy-streams.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import { expiryOf, guardingRetention } from './retention.ts';
 import { storeTimeOf, streamRulesOf } from './subscription-streams.ts';
-import { skippingIdleSweeps } from './sweeps.ts';
+import { skippingIdleSweeps, sweepingInPull } from './sweeps.ts';
 
 export type SubscriptionConfig = {
   readonly name: string;
@@ -27,10 +28,12 @@ export type SubscriptionConfig = {
   readonly pull: Partial<Options<typeof pullOptions>>;
 };
 
-export type RunningSubscription = Pick<Consumer, 'sweep'> & {
+export type RunningSubscription = {
   readonly name: string;
   readonly consumer: string;
   readonly fifoOptions: FifoConfig['options'];
+  /** Runs what a command has freed in a stream. Absent if the consumer keeps no streams in order. */
+  readonly sweep?: (stream: string) => Promise<Sweep>;
   /** Starts the retry of one of its dead letters. */
   offerRetry(id: string): void;
   close(): Promise<void>;
@@ -65,7 +68,6 @@ export async function subscribe<Transaction>(
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
-  const sweeping = layers.sweep && { sweep: layers.sweep };
   const periodic = layers.sweep && skippingIdleSweeps(context, consumer.name, layers.sweep);
   const guarded = guardingRetention(isExpiring, layers);
   const deliver = deadLetters.refuses ? keepingDeadLetters(context, guarded) : guarded;
@@ -79,7 +81,7 @@ export async function subscribe<Transaction>(
   const retries = retryParts && startRetries({ ...retryParts, owner, handle: layers, places: pull.places, leaseMs, maxRunMs });
   return {
     ...described,
-    ...sweeping,
+    ...(layers.sweep && { sweep: sweepingInPull(context, pull, layers.sweep) }),
     offerRetry: (id) => retries?.offer(id),
     close: async () => void (await Promise.all([periodic?.stop(), retries?.stop(), pull.close()])),
   };

@@ -1,5 +1,7 @@
+import { textOf } from '../shared/core/errors.ts';
 import type { FifoHandler } from '../shared/fifo/fifo.ts';
 import type { Sweep } from '../shared/fifo/sweep.ts';
+import type { SharedPull } from '../shared/transports/pull.ts';
 import type { Context } from './context.ts';
 
 /** While nothing is parked, a sweep only covers a listener that has gone silent. */
@@ -49,3 +51,20 @@ export function skippingIdleSweeps<Transaction>(
     },
   };
 }
+
+/**
+ * The sweep of one stream that follows an operator's command. It takes a place of the pull, so it counts against the concurrency and ends with the pull.
+ * The command does not wait for a place: its caller may be the handler that has the last one.
+ */
+export const sweepingInPull =
+  ({ log }: Pick<Context, 'log'>, { places, hasFreePlace }: SharedPull, sweep: FifoHandler['sweep']) =>
+  async (stream: string): Promise<Sweep> => {
+    const startsAtOnce = hasFreePlace();
+    let found = noSweep;
+    const swept = places.inPlace(async () => {
+      found = await sweep(stream, places);
+    });
+    if (startsAtOnce) await swept;
+    else swept.catch((error: unknown) => log.error({ stream, reason: textOf(error) }, 'stream not swept'));
+    return found;
+  };

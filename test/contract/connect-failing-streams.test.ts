@@ -1,6 +1,9 @@
-import { expect, test, vi } from 'vitest';
+import { once } from 'node:events';
+import { describe, expect, test, vi } from 'vitest';
 import type { SubscribeOptions } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
+import type { Delivered } from '../../src/runtime/message.ts';
+import type { Context } from '../../src/shared/core/delivery.ts';
 import { connections, recorder } from '../support/connected.ts';
 
 const time = manualTime();
@@ -66,4 +69,54 @@ test('a parked message runs only in the handler of its own subscription, though 
   await time.advance(2 * minute);
   await ptk.subscribe('refunds', refunds.handle, shared);
   await expect.poll(() => [orders.got, refunds.got]).toEqual([[], ['refund']]);
+});
+
+type Handler = (message: Delivered, context: Context) => Promise<void>;
+
+/** Blocks the stream `s` at its first message. From then on the subscription runs `handle`. */
+async function blockedStream(handle: Handler, options?: Omit<SubscribeOptions, 'transaction'>) {
+  const ptk = await connectedAnew();
+  const handler = vi.fn(handle).mockRejectedValueOnce(new Error('down'));
+  const subscription = await ptk.subscribe('billing', handler, { topic: 'orders', fifo: { maxAttempts: 1 }, ...options });
+  await ptk.publish('orders', step('pay'));
+  await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ state: 'blocked', heldMs: 0 });
+  await expect.poll(() => backlog('billing')).toBe(0);
+  return { ptk, subscription, handler };
+}
+
+describe('a handler that a command starts', () => {
+  test('has ended when close resolves: its signal aborts after closeTimeoutMs', async () => {
+    let hasEnded = false;
+    const untilAborted: Handler = async (_, { signal }) => {
+      await once(signal, 'abort');
+      hasEnded = true;
+    };
+    const { ptk, subscription, handler } = await blockedStream(untilAborted, { pull: { closeTimeoutMs: 0 } });
+    const resumed = ptk.streams.resume('billing', 's');
+    await expect.poll(() => handler.mock.calls.length).toBe(2);
+    const closed = subscription.close();
+    await time.advance(1);
+    await closed;
+    expect(hasEnded).toBe(true);
+    expect(await resumed).toMatchObject({ kind: 'done' });
+  });
+
+  test('does not begin once close was called', async () => {
+    const { ptk, subscription, handler } = await blockedStream(async () => {});
+    const [resumed] = await Promise.all([ptk.streams.resume('billing', 's'), subscription.close()]);
+    expect([resumed.kind, handler.mock.calls.length]).toEqual(['done', 1]);
+  });
+
+  test('waits for a place of the concurrency, and the command does not wait with it', async () => {
+    const events: string[] = [];
+    const { ptk } = await blockedStream(
+      async (message) => {
+        if (message.text() === 'resume') await ptk.streams.resume('billing', 's');
+        events.push(message.text());
+      },
+      { concurrency: 1 },
+    );
+    await ptk.publish('orders', { text: 'resume' });
+    await expect.poll(() => events).toEqual(['resume', 'pay']);
+  });
 });

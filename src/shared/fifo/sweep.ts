@@ -112,8 +112,8 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       signal: new AbortController().signal,
       inPlace: async (work) => void (await work()),
     };
-    // Without a transport's places a request waits for the sweep, and ends it.
-    const untilMs = places ? Number.POSITIVE_INFINITY : clock.monotonicMs() + requestRunMs;
+    // A request waits for the sweep of one stream, and for one without a transport's places, and ends it.
+    const untilMs = places && only === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + requestRunMs;
     const mayContinue = () => clock.monotonicMs() < untilMs && !signal.aborted;
     if (only !== undefined) {
       await sweepStream(only, found, { context: { signal }, mayContinue });

@@ -99,8 +99,10 @@ export function startPull(parts: PullParts): Pull {
   return { close: startSharedPull(parts).close };
 }
 
+export type SharedPull = Pull & { readonly places: SweepPlaces; hasFreePlace(): boolean };
+
 /** `startPull`, with `places` for other work that counts against its concurrency and ends with it. */
-export function startSharedPull(parts: PullParts): Pull & { readonly places: SweepPlaces } {
+export function startSharedPull(parts: PullParts): SharedPull {
   checkParts('startPull', parts, { subscription: 'subscription', deadLetters: 'deadLetters', system: 'system', log: 'log' });
   checkHandler('startPull', parts.handle);
   checkClient(parts.subscription);
@@ -132,10 +134,11 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
 
+  const hasFreePlace = () => running.size - asides.count() + sweepPlaces < concurrency;
   const toResume = () => asides.nextReturning() ?? toSweep.shift();
   /** New deliveries take turns with those that want their place back and the work of a sweep: neither waits for the whole backlog of the other. */
   const fillPlaces = () => {
-    while (running.size - asides.count() + sweepPlaces < concurrency) {
+    while (hasFreePlace()) {
       const next = isSweepsTurn ? (toResume() ?? waiting.shift()) : (waiting.shift() ?? toResume());
       isSweepsTurn = typeof next !== 'function';
       if (!next) break;
@@ -276,6 +279,7 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
   subscription.on('message', receive);
   return {
     places: { signal: stopSweep.signal, inPlace },
+    hasFreePlace,
     close({ timeoutMs = closeTimeoutMs } = {}) {
       isClosing = true;
       closed ??= shutDown(timeoutMs);
