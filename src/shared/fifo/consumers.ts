@@ -6,7 +6,7 @@ export type Subscribed = {
   /** The full name; empty if the subscription may not be read. */
   readonly topic: string;
   readonly filter: string;
-  /** It did not exist yet at this instant; 0 if somebody else created it. */
+  /** It did not exist yet at this instant; 0 if somebody else created it, or it was not recorded at once. */
   readonly absentMs: number;
   /** It existed at this instant: `beganMs`, or the earliest publish time that it has delivered. */
   readonly existedMs: number;

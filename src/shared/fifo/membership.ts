@@ -48,6 +48,8 @@ export function createMembership(parts: MembershipParts) {
     }
   };
 
+  /** Once a registration has failed, the next one may be long after the creation, and the subscription may have a backlog from between. */
+  let isLate = false;
   const register = lazy(() =>
     update(async (listed) => {
       const others = listed.filter((one) => !isOwn(one));
@@ -61,7 +63,11 @@ export function createMembership(parts: MembershipParts) {
       if (isSame) return gone.length === 0 ? undefined : [...kept, replacing(before, gone)];
       const beganMs = await parts.readClock();
       const replaces = before?.topic === topic ? before.replaces : undefined;
-      return [...kept, replacing({ ...subscription, beganMs, existedMs: beganMs, ...(replaces && { replaces }) }, gone)];
+      const times = { absentMs: isLate ? 0 : absentMs, beganMs, existedMs: beganMs };
+      return [...kept, replacing({ ...subscription, ...times, ...(replaces && { replaces }) }, gone)];
+    }).catch((error: unknown) => {
+      isLate = true;
+      throw error;
     }),
   );
 

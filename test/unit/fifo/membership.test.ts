@@ -1,0 +1,36 @@
+import { expect, test, vi } from 'vitest';
+import { system } from '../../../src/entry/index.ts';
+import type { ConsumerRecord } from '../../../src/shared/fifo/consumers.ts';
+import { createMembership } from '../../../src/shared/fifo/membership.ts';
+import { memoryRecordStore, silentLog } from '../../../src/testing/doubles.ts';
+
+/** A consumer of one subscription. @returns the membership of a process that created the subscription at `absentMs` */
+function consumer() {
+  const store = memoryRecordStore<ConsumerRecord>(system.clock);
+  return (absentMs: number, readClock: () => Promise<number>) =>
+    createMembership({
+      ...{ consumer: 'audit', store, system, log: silentLog, storeTimeoutMs: 10_000, readClock, isDeleted: async () => false },
+      subscription: { name: 'projects/p/subscriptions/audit', topic: 'projects/p/topics/orders', filter: '', absentMs },
+    });
+}
+
+const failingOnce = (nowMs: number) => vi.fn(async () => nowMs).mockRejectedValueOnce(new Error('no answer'));
+
+test('a subscription that is recorded at once is known as just created', async () => {
+  const { subscriptions } = await consumer()(1_000, async () => 1_100).read();
+  expect(subscriptions).toMatchObject([{ absentMs: 1_000, existedMs: 1_100 }]);
+});
+
+test('a subscription that is recorded only after a failure may have a backlog, as one that somebody else created', async () => {
+  const membership = consumer()(1_000, failingOnce(60_000));
+  await expect(membership.register()).rejects.toThrow('no answer');
+  expect((await membership.read()).subscriptions).toMatchObject([{ absentMs: 0, existedMs: 60_000 }]);
+});
+
+test('such a subscription still replaces the record of a deleted one of its name', async () => {
+  const joining = consumer();
+  await joining(100, async () => 200).register();
+  const membership = joining(1_000, failingOnce(60_000));
+  await expect(membership.register()).rejects.toThrow('no answer');
+  expect((await membership.read()).subscriptions).toMatchObject([{ absentMs: 0, existedMs: 60_000 }]);
+});
