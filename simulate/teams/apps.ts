@@ -45,12 +45,13 @@ export function startApp(world: World, place: number): App {
     const path = subscriptionPath(subscriber.name);
     const handle = handlerOf(world, process, place, subscriber);
     const options = optionsOf(plan.setup, subscriber);
+    const mayCreate = !world.created.has(subscriber.name);
     subscribing += 1;
     await (subscriber.transaction
       ? toolkit.subscribe(path, handle, { ...options, transaction: true })
       : toolkit.subscribe(path, handle, options)
     ).finally(() => subscribing--);
-    if (!isClosing && !seen.subscribedAtMs.has(subscriber.name)) seen.subscribedAtMs.set(subscriber.name, sinceMs());
+    if (!isClosing && (mayCreate || !seen.subscribedAtMs.has(subscriber.name))) seen.subscribedAtMs.set(subscriber.name, sinceMs());
   };
   for (const subscriber of plan.setup.subscribers.filter((one) => one.service === service)) {
     const { atMs = 0, aheadMs = 0 } = subscriber.late ?? {};

@@ -27,6 +27,9 @@ const hasEnded = (outcome: Outcome, delivery: Delivery): boolean =>
 /** No copy of a message comes that could run beside a retry, or become a dead letter again. */
 const hasNoCopies = (plan: Plan): boolean => isCalm(plan) && plan.broker.duplicate === 0 && plan.broker.lostAck === 0;
 
+/** An earlier message that leaves the outbox so soon after `subscribe` has created a subscription counts as published before that (protocol 4.13). */
+const creationLagMs = 10_000;
+
 /** Whether a message could be handled, and must not have become a dead letter for this reason. */
 function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): boolean {
   const { plan, unblockings, subscribedAtMs, publications } = outcome;
@@ -37,7 +40,10 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): bo
     (one) => one.kind === 'skip' && one.consumer === consumer && copies.some(({ stream, seq }) => stream === one.stream && seq === one.seq),
   );
   if (reason === 'skipped' && isSkipped) return false;
-  const isFromBefore = late !== undefined && (copies[0]?.atMs ?? 0) <= (subscribedAtMs.get(subscription) ?? 0);
+  const sinceMs = subscribedAtMs.get(subscription) ?? 0;
+  const wasUnderWay = plan.publishings.some(({ atMs, items }) => atMs <= sinceMs && items.some((item) => item.id === id));
+  const lagMs = late?.by === 'subscribe' && wasUnderWay ? creationLagMs : 0;
+  const isFromBefore = late !== undefined && (copies[0]?.atMs ?? 0) <= sinceMs + lagMs;
   return !(isFromBefore && (reason === 'skipped' || reason === 'beforeStart'));
 }
 
@@ -122,7 +128,7 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
       ),
   },
   {
-    row: "With `connect`, the attempts of a stream's message are spaced by a back-off",
+    row: 'Attempts of a message in a stream are spaced by a back-off',
     check: (outcome) =>
       each(attemptsIn(outcome), ({ failed, next, failures }) => {
         // Where things go wrong, earlier failures may not have been counted.

@@ -90,11 +90,11 @@ export type Seen = {
   readonly closed: Closed[];
   readonly letters: Letter[];
   readonly unblockings: Unblocking[];
-  /** When a `subscribe` first resolved, by subscription. */
+  /** By subscription, when the last `subscribe` resolved that may have created it; else the first one. */
   readonly subscribedAtMs: Map<string, number>;
   /** Calls that an account was not allowed to make. */
   readonly denials: ('topic' | 'queue')[];
-  /** Keys whose outbox entry in a stream has counted a failed attempt. */
+  /** Keys whose outbox entry in a stream has counted a failed attempt, while no publish had failed except by a denial. */
   readonly backedOff: Set<string>;
   /** Every process that there was, and its service by its name. */
   readonly machines: Machine[];

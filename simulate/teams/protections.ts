@@ -12,7 +12,7 @@ export const teamsProtections: readonly Protection[] = [
   {
     name: 'close finishes what its process wrote',
     file: 'runtime/background.ts',
-    line: 'config.relays ? flush(closeFlushMs, pending) : pending',
+    line: 'config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending',
     without: 'pending',
   },
   {

@@ -123,17 +123,13 @@ export const publishingPromises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: "Services that share a database do each other's work only with the owner's settings",
-    check: ({ tasks, denials, backedOff, plan }) =>
+    check: ({ tasks, denials, backedOff }) =>
       together(
         each(tasks, ({ queue, release, creator }) => {
           const called = 'service' in release ? release.service : undefined;
           return called !== basename(queue) && `${creator} created a task of ${basename(queue)} that calls ${called}`;
         }),
-        // In a calm run nothing fails but what is denied.
-        {
-          tests: isCalm(plan) ? denials.length : 0,
-          broken: isCalm(plan) ? [...backedOff].map((key) => `a relay that may not publish ${key} put it off`) : [],
-        },
+        { tests: denials.length, broken: [...backedOff].map((key) => `a relay that may not publish ${key} put it off`) },
       ),
   },
   {

@@ -93,8 +93,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   }
 }
 
-/** Writes down the effects of transactions as they commit, and the outbox entries that a relay has put off. */
-function watchCommits({ documents, all, seen, sinceMs }: World): void {
+/** Writes down the effects of transactions as they commit, and the outbox entries that a relay has put off for no other reason than a denial. */
+function watchCommits({ documents, broker, all, seen, sinceMs }: World): void {
   let known = 0;
   documents.onCommit(effectsCollection, () => {
     const committed = all<{ index: number }>(effectsCollection).slice(known);
@@ -102,9 +102,17 @@ function watchCommits({ documents, all, seen, sinceMs }: World): void {
     for (const run of committed.flatMap(({ index }) => seen.runs[index] ?? [])) seen.effects.push({ ...run, atMs: sinceMs() });
   });
   documents.onCommit('ptk-outbox', () => {
-    for (const { key, stream, attempts } of all<Entry>('ptk-outbox')) if (stream !== '' && attempts > 0) seen.backedOff.add(key);
+    if (seen.machines.some(mayHaveFailedToPublish)) return;
+    // A relay also puts off an entry that it has published and could not mark.
+    const isPublished = (key: string) => broker.log.some(({ outgoing }) => outgoing.attributes[attribute.key] === key);
+    for (const { key, stream, attempts } of all<Entry>('ptk-outbox'))
+      if (stream !== '' && attempts > 0 && !isPublished(key)) seen.backedOff.add(key);
   });
 }
+
+/** Whether a publish of this machine went wrong, or it was frozen, so that one may have timed out. */
+const mayHaveFailedToPublish = ({ badCalls, stops, isAlive }: Machine): boolean =>
+  badCalls.some(({ what }) => what === 'a call of publish') || stops.length > (isAlive() ? 0 : 1);
 
 const leftIn = ({ plan, seen, apps, broker, queue, all }: World) => ({
   'messages to publish': plan.publishings.length - seen.done.length,
