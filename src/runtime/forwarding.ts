@@ -2,6 +2,7 @@ import { attribute, fingerprintOf, fittingKey, hash, type Message } from '../sha
 import { bytesOf } from '../shared/core/message-limits.ts';
 import { onwardAttributes } from '../shared/core/onward.ts';
 import type { Draft } from '../shared/core/publishing.ts';
+import { isTraceAttribute } from '../shared/core/trace-context.ts';
 import type { Outgoing } from './message.ts';
 
 type Attributes = Message['attributes'];
@@ -12,11 +13,17 @@ const settable: readonly string[] = [attribute.key, attribute.deliverAt, attribu
 const isOurs = (name: string): boolean => name.startsWith('ptk-');
 const isStamp = (name: string): boolean => isOurs(name) && !settable.includes(name);
 
+/** A trace context differs from one publish to the next, so it does not tell a copy from an original. */
+const namesIn = (attributes: Attributes): string[] => Object.keys(attributes).filter((name) => !isTraceAttribute(name));
+
 /** The `attributes` objects that handlers were given, by any connection. */
 const deliveredAttributes = new WeakSet<object>();
 
-/** Tells the attributes of a received message from those that a publisher has set on purpose, and keeps the toolkit's own out of a new message. */
-export function createForwarding() {
+/**
+ * Tells the attributes of a received message from those that a publisher has set on purpose, and keeps the toolkit's own out of a new message.
+ * @param withoutReceivedTrace removes the trace context that a handler passes on
+ */
+export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
   const running = new Set<Received>();
 
   /** The received attributes that a draft's are a copy of, perhaps with changes; `undefined` if its publisher has set them on purpose. */
@@ -25,7 +32,7 @@ export function createForwarding() {
     const stamps = Object.keys(attributes).filter(isStamp);
     if (stamps.length === 0) {
       if (deliveredAttributes.has(Object(given.attributes))) return attributes;
-      const copied = withKey.find((message) => Object.keys(message.attributes).every((name) => name in attributes));
+      const copied = withKey.find((message) => namesIn(message.attributes).every((name) => name in attributes));
       return copied && !mayBeRetry({ data: bytesOf(data), attributes }, given, copied) ? copied.attributes : undefined;
     }
     // An origin time identifies a message even if the handler has replaced its key.
@@ -50,8 +57,9 @@ export function createForwarding() {
      * The draft without the toolkit's attributes of a received message. Without a key of its own it gets one that is derived from the received key and its
      * content: the same when the handler runs again, and different for each message that the handler publishes.
      */
-    cleaned(draft: Draft, topic: string, given: Outgoing): Draft {
-      const { attributes } = draft;
+    cleaned(copy: Draft, topic: string, given: Outgoing): Draft {
+      const attributes = copy.attributes && withoutReceivedTrace(copy.attributes);
+      const draft = attributes ? { ...copy, attributes } : copy;
       const source = attributes && Object.keys(attributes).some(isOurs) && sourceOf(draft, attributes, given);
       if (!source) return draft;
       const { stream, orderingKey, id, delayMs, deliverAt } = given;
@@ -73,5 +81,5 @@ export function createForwarding() {
 /** A message that equals one that is being handled may be its publisher's retry, which must keep its key. */
 const mayBeRetry = (draft: Received, { stream, id, delayMs, deliverAt }: Outgoing, message: Received): boolean =>
   [stream, id, delayMs, deliverAt].every((one) => one === undefined) &&
-  Object.keys(draft.attributes).length === Object.keys(message.attributes).length &&
+  namesIn(draft.attributes).length === namesIn(message.attributes).length &&
   fingerprintOf(draft) === fingerprintOf(message);

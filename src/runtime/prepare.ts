@@ -3,7 +3,7 @@ import { malformed } from '../shared/core/errors.ts';
 import { dataFingerprintOf, fittingKey, fullTopicName } from '../shared/core/message.ts';
 import { mostMessageBytes } from '../shared/core/message-limits.ts';
 import type { Unnumbered } from '../shared/outbox/decide.ts';
-import { keyed, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
+import { keyed, messageBytes, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
 import { draftOf, type Outgoing } from './message.ts';
 
@@ -13,8 +13,13 @@ export type Delay = {
   readonly when: { readonly inMs: number } | { readonly at: Date | string | number };
   readonly name: string;
 };
-/** `draft` is the message as it was given, with its key. */
-export type Prepared = { readonly draft: SequencedDraft; readonly unnumbered: Unnumbered; readonly delay: Delay | undefined };
+/** `draft` is the message as it was given, with its key. `mostBytes` is the size limit of its route. */
+export type Prepared = {
+  readonly draft: SequencedDraft;
+  readonly unnumbered: Unnumbered;
+  readonly delay: Delay | undefined;
+  readonly mostBytes: number;
+};
 
 /** Room for the attributes that a delayed message gets later: its sequence number, epoch, origin time and delay count. */
 const addedToDelayedBytes = 200;
@@ -35,15 +40,16 @@ export function prepared(
   const rules = isDelayed(given)
     ? { system, mostBytes: mostMessageBytes - addedToDelayedBytes }
     : { system, mode, ...(!isInOutbox && { mostBytes: mostMessageBytes }) };
+  const { mostBytes = messageBytes } = rules;
   const unnumbered = stream === undefined ? plain(draft, rules) : sequenced({ ...draft, stream }, rules);
   const keyedDraft = { ...draft, stream: stream ?? '', key: unnumbered.key };
   const delay = isDelayed(given) ? delayOf(given, topic, unnumbered.key) : undefined;
   // Other data under the key must reach the subscriber, which reports the conflict. They would replace an entry without a fingerprint.
   const digest = isInTransaction && stream === undefined && { fingerprint: dataFingerprintOf(unnumbered.message) };
-  if (!delay) return { draft: keyedDraft, unnumbered: { ...unnumbered, ...digest }, delay };
+  if (!delay) return { draft: keyedDraft, unnumbered: { ...unnumbered, ...digest }, delay, mostBytes };
   // The ledger uses the store's clock. This due time is for a consumer that waits for the sequence number.
   const dueAtMs = instantOf(delay.when, system.clock.nowMs(), delay.name);
-  return { draft: keyedDraft, unnumbered: { ...unnumbered, dueAtMs }, delay };
+  return { draft: keyedDraft, unnumbered: { ...unnumbered, dueAtMs }, delay, mostBytes };
 }
 
 const isDelayed = ({ id, delayMs, deliverAt }: Outgoing): boolean => id !== undefined || delayMs !== undefined || deliverAt !== undefined;

@@ -1,6 +1,6 @@
 import { ToolkitError } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
-import { keyHashOf } from '../shared/core/message.ts';
+import { fullTopicName, keyHashOf } from '../shared/core/message.ts';
 import { within } from '../shared/core/time.ts';
 import type { DelaysWithin, LookedUp } from '../shared/delay/transactional.ts';
 import { createBatches } from '../shared/outbox/batches.ts';
@@ -14,6 +14,7 @@ import { createOrderingKeys } from './ordering-keys.ts';
 import { type Prepared, prepared, refuseSameId } from './prepare.ts';
 import { checkTopicName } from './resources.ts';
 import { createSchemaCheck } from './schemas.ts';
+import { createStartOrder } from './start-order.ts';
 import { type Route, stepsOf } from './steps.ts';
 import { createTransactionWriter } from './transaction-writer.ts';
 
@@ -32,11 +33,12 @@ export function createPublishing<Transaction>(
   delays: () => Promise<DelaysWithin<Transaction>>,
 ) {
   const {
-    config: { numbering: mode },
+    config: { numbering: mode, projectId },
     publisher,
     resources,
     system,
     log,
+    tracing,
   } = context;
   const { clock } = system;
   const publishAtOnce = createBatches(publisher);
@@ -53,6 +55,7 @@ export function createPublishing<Transaction>(
   const checkSchema = createSchemaCheck(context);
   const writer = createTransactionWriter(context, { startRelay: outbox, delays, orderingKeys, checkSchema });
   const inOrder = createCallOrder();
+  const inStartOrder = createStartOrder();
   const limited = createLimiter(clock, transactionsAtOnce, transactionMs);
 
   /** Writes delayed messages in a transaction of the toolkit's own. After its commit they are delivered even if this process dies. */
@@ -119,17 +122,13 @@ export function createPublishing<Transaction>(
     },
   };
 
-  const publish = async (topic: string, given: readonly Outgoing[], transaction: Transaction | undefined): Promise<Published[]> => {
-    checkTopicName(topic);
-    // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
-    const messages = given.map((one) => prepared(context, topic, one, Boolean(transaction)));
-    if (transaction) return writer.publish(transaction, topic, messages);
+  const publishOutside = async (topic: string, messages: readonly Prepared[]): Promise<Published[]> => {
     refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
     for (const one of messages) orderingKeys.check(one, false);
     const calledAtMs = clock.monotonicMs();
     const checked = resources.topic(topic);
     const outcomes = new Map<Prepared, Outcome | undefined>();
-    // Before the first await too: each step takes its place behind those of earlier calls.
+    // Before the first await: each step takes its place behind those of earlier calls.
     const steps = stepsOf(messages).map(async ({ route, group, ...place }) => {
       const ready = checked.then(() => routes[route](group, calledAtMs));
       const settled = await inOrder(ready, place).catch((reason: unknown) => group.map((): Outcome => ({ status: 'rejected', reason })));
@@ -140,6 +139,22 @@ export function createPublishing<Transaction>(
     // An error that asks for a retry comes first: after any other, the caller may assume that the rest was published.
     const failure = inList.find(isRetryable);
     return (failure ? [failure] : inList).map(publishedOf);
+  };
+
+  /** @param given a promise while the messages are being validated; the call keeps its place among the others meanwhile */
+  const publish = async (
+    topic: string,
+    given: readonly Outgoing[] | Promise<readonly Outgoing[]>,
+    transaction: Transaction | undefined,
+  ): Promise<Published[]> => {
+    checkTopicName(topic);
+    const prepare = (list: readonly Outgoing[]) => list.map((one) => prepared(context, topic, one, Boolean(transaction)));
+    // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
+    const messages = given instanceof Promise ? given.then(prepare) : prepare(given);
+    if (transaction) return writer.publish(transaction, topic, messages);
+    return inStartOrder(fullTopicName(topic, projectId), messages, (group) =>
+      tracing.sending(group, (traced) => publishOutside(topic, traced)),
+    );
   };
   return {
     publish,

@@ -36,7 +36,7 @@ type WriterParts<Transaction> = {
 /** Writes prepared messages into a transaction. */
 export function createTransactionWriter<Transaction>(context: Context<Transaction>, parts: WriterParts<Transaction>) {
   const { startRelay, delays, orderingKeys, checkSchema } = parts;
-  const { resources, system } = context;
+  const { resources, system, tracing } = context;
 
   /** Writes sequence numbers, outbox entries and ledger entries, all in one transaction. */
   const publishWithin = async (transaction: Transaction, group: readonly Prepared[], checkOwn?: CheckEntries, sender = '') => {
@@ -120,14 +120,19 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
     /** For the toolkit's own transaction, whose caller creates the tasks of `written` after the commit. */
     writeOwn: (transaction: Transaction, group: readonly Prepared[], check: CheckEntries) => publishWithin(transaction, group, check),
     /** For a transaction of the user or of a handler. */
-    publish: (transaction: Transaction, topic: string, group: readonly Prepared[]): Promise<Published[]> =>
-      inTurn(transaction, () => write(transaction, topic, group)),
+    publish(transaction: Transaction, topic: string, group: readonly Prepared[] | Promise<readonly Prepared[]>): Promise<Published[]> {
+      const preparing = Promise.resolve(group);
+      preparing.catch(() => undefined);
+      return inTurn(transaction, async () => tracing.sending(await preparing, (traced) => write(transaction, topic, traced)));
+    },
     /** For a handler's `send`. */
     send(transaction: Transaction, sender: string, prepare: () => Prepared): Promise<Published> {
       // The executor runs at once, so the message is copied before the call returns.
       const preparing = new Promise<Prepared>((resolve) => resolve(prepare()));
       preparing.catch(() => undefined);
-      return inTurn(transaction, () => preparing.then((one) => writeSent(transaction, sender, one)).catch(failOwnCall));
+      const writeAll = (group: readonly Prepared[]) => Promise.all(group.map((one) => writeSent(transaction, sender, one)));
+      const traced = async (one: Prepared) => (await tracing.sending([one], writeAll))[0] as Published;
+      return inTurn(transaction, () => preparing.then(traced).catch(failOwnCall));
     },
   };
 }

@@ -121,6 +121,16 @@ export function sequenceRefOf({ attributes }: Pick<Message, 'attributes'>): Sequ
   return { stream, epoch: wholeNumber(attributes, attribute.epoch), sequence };
 }
 
+/** The stream and sequence number of a message; neither where it has no valid ones, as a dead letter may. */
+export function positionOf(message: Pick<Message, 'attributes'>): { stream: string | undefined; sequence: number | undefined } {
+  try {
+    const ref = sequenceRefOf(message);
+    return { stream: ref?.stream, sequence: ref?.sequence };
+  } catch {
+    return { stream: undefined, sequence: undefined };
+  }
+}
+
 /**
  * Whether a message is a tombstone: it takes the place of a number whose own message has ended, and no handler runs for it.
  * @throws MALFORMED_MESSAGE as `sequenceRefOf`
@@ -170,10 +180,12 @@ export function instantMsOf(value: unknown): number | undefined {
 export const originIdOf = ({ messageId, attributes }: Message): string => attributes[attribute.originId] ?? messageId;
 
 /** From the trace context that the publisher's tracing put into the message; for logs. */
-export function traceIdOf({ attributes }: Message): string | undefined {
-  const parent = attributes.googclient_traceparent ?? attributes.traceparent;
-  return parent === undefined ? undefined : /^[\da-f]{2}-([\da-f]{32})-/.exec(parent)?.[1];
+export function traceIdOf({ attributes }: Pick<Message, 'attributes'>): string | undefined {
+  return traceIdIn(attributes.googclient_traceparent) ?? traceIdIn(attributes.traceparent);
 }
+
+const traceIdIn = (parent: string | undefined): string | undefined =>
+  parent === undefined ? undefined : /^[\da-f]{2}-(?!0{32})([\da-f]{32})-/.exec(parent)?.[1];
 
 /** The full name of a topic; a short one is of the project given. */
 export const fullTopicName = (topic: string, projectId: string): string =>

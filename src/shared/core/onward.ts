@@ -3,6 +3,7 @@ import { textOf } from './errors.ts';
 import { attribute, fittingKey, keyOrIdOf, type Message, type OutgoingMessage, type SequenceRef, sequenceRefOf } from './message.ts';
 import { checkedAttributes, refuseUnpublishable } from './message-limits.ts';
 import type { Log, Publisher } from './ports.ts';
+import { onwardTraceAttributes } from './trace-context.ts';
 
 /** At the end of the key of what runs in place of another message (protocol 0.13). */
 const inPlace = /~[\da-f]{16}$/;
@@ -16,13 +17,18 @@ export function keyOnward(stamped: string, key: string): string {
   return stamped.endsWith(mark) ? stamped : fittingKey(`${stamped}${mark}`);
 }
 
+/** The dedup key of a message, from the key by which its effects are known. */
+export function keyBehind(message: Message, effectKey: string | undefined): string {
+  if (effectKey === undefined) return keyOrIdOf(message);
+  return inPlace.test(effectKey) && effectKey !== keyOrIdOf(message) ? effectKey.replace(inPlace, '') : effectKey;
+}
+
 /** What the Pub/Sub client and the service write about one publish try and the schema of one topic. */
 const ofOnePublish = 'googclient_';
 
 /** A received message's attributes as it is published again with: the trace goes on, and what was true of the last publish alone does not. */
 export function onwardAttributes(attributes: Message['attributes']): Record<string, string> {
-  const onward: Record<string, string> = {};
-  if (attributes.googclient_traceparent !== undefined) onward.traceparent = attributes.googclient_traceparent;
+  const onward: Record<string, string> = { ...onwardTraceAttributes(attributes) };
   for (const [name, value] of Object.entries(attributes))
     if (!name.startsWith(ofOnePublish) && name !== attribute.numberedOnce && name !== attribute.formerSequence) onward[name] = value;
   return onward;

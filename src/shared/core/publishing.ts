@@ -27,7 +27,7 @@ export type Draft = {
 export type WithBody<D extends Draft> = D | (Omit<D, 'data' | 'json'> & { readonly data?: undefined; readonly json: Json });
 
 /** Pub/Sub allows 100 attributes; the toolkit needs room for its own on every hop. */
-const ownAttributes = 85;
+export const ownAttributes = 85;
 
 /**
  * The message of a draft, with its key and its due instant. Make it before the first try to publish, so that every copy carries the same ones. What the

@@ -135,6 +135,14 @@ describe('forwarded', () => {
       traceparent: 'own',
     });
   });
+
+  test('keeps a trace that has both forms readable for Google’s clients, and the state of one that has only theirs', () => {
+    const google = { googclient_traceparent: 'parent', googclient_tracestate: 'a=1' };
+    const onward = (attributes: Record<string, string>) => forwarded({ ...message, attributes }, 'k').attributes;
+    expect(onward({ ...google, traceparent: 'parent' })).toMatchObject({ ...google, traceparent: 'parent' });
+    expect(onward(google)).toMatchObject({ traceparent: 'parent', tracestate: 'a=1' });
+    expect(onward({ ...google, traceparent: 'other' })).not.toHaveProperty('googclient_traceparent');
+  });
 });
 
 test('the trace of a message is the one that its own publish try is part of', () => {

@@ -1,0 +1,162 @@
+import {
+  type Attributes,
+  context as contexts,
+  createContextKey,
+  createTraceState,
+  isSpanContextValid,
+  type Link,
+  type ProxyTracerProvider,
+  ROOT_CONTEXT,
+  type Span,
+  type SpanContext,
+  SpanKind,
+  SpanStatusCode,
+  type Tracer,
+  trace,
+} from '@opentelemetry/api';
+import type { Prepared } from '../runtime/prepare.ts';
+import { shortName } from '../runtime/resources.ts';
+import { type Tracing, withTraceContext } from '../runtime/tracing.ts';
+import { type Context, verdictOf } from '../shared/core/delivery.ts';
+import { keptFailureOf } from '../shared/core/errors.ts';
+import { type Message, positionOf } from '../shared/core/message.ts';
+import { parseTraceparent, type TraceContext, traceContextIn, withoutContextsOf } from '../shared/core/trace-context.ts';
+
+const scope = 'pubsub-toolkit';
+
+/** Holds the attributes of the messages whose handler is running. */
+const receivedKey = createContextKey('pubsub-toolkit received messages');
+
+/** `undefined` while no SDK is registered. Asked for each message, because an SDK may be started after `connect`. */
+function registeredTracer(): Tracer | undefined {
+  const provider: Partial<ProxyTracerProvider> = trace.getTracerProvider();
+  return provider.getDelegateTracer ? provider.getDelegateTracer(scope) : trace.getTracer(scope);
+}
+
+/** Spans by OpenTelemetry's semantic conventions for messaging. As in Google's clients, the format is W3C Trace Context whatever propagator is set. */
+export function otelTracing(projectId: string): Tracing {
+  const operation = (name: 'send' | 'process', destination: string): Attributes => ({
+    'messaging.system': 'gcp_pubsub',
+    'messaging.operation.name': name,
+    'messaging.operation.type': name,
+    'messaging.destination.name': shortName(destination),
+    ...(name === 'process' && { 'messaging.destination.subscription.name': shortName(destination) }),
+    'gcp.project_id': /^projects\/([^/]+)\//.exec(destination)?.[1] ?? projectId,
+  });
+
+  return {
+    sending(messages, write) {
+      const tracer = registeredTracer();
+      const [first] = messages;
+      if (!tracer || !first) return write(messages);
+      const { topic } = first.unnumbered;
+      const isSingle = messages.length === 1;
+      const span = tracer.startSpan(`send ${shortName(topic)}`, {
+        kind: SpanKind.PRODUCER,
+        attributes: {
+          ...operation('send', topic),
+          ...(isSingle ? aboutSent(first) : { 'messaging.batch.message_count': messages.length }),
+        },
+        links: messages.flatMap(({ unnumbered }) => linkTo(unnumbered.message)),
+      });
+      const context = traceContextOf(span.spanContext());
+      // The span is not made active: timers and listeners that this publish happens to start would stay in it.
+      return ending(span, async () => {
+        const published = await write(context ? messages.map((one) => withTraceContext(one, context)) : messages);
+        const [{ messageId, sequence, dueAt } = {}] = isSingle ? published : [];
+        span.setAttributes({ 'messaging.message.id': messageId, 'ptk.sequence': sequence, 'ptk.deliver_at': dueAt?.toISOString() });
+        return published;
+      });
+    },
+
+    processing: (subscription, handle) => (message, context) => {
+      const tracer = registeredTracer();
+      if (!tracer) return handle(message, context);
+      const links = linkTo(message);
+      const attributes = { ...operation('process', subscription), ...aboutReceived(message), ...aboutRun(context) };
+      // Never the active context: a parked message runs in the turn of another one.
+      const parent = links[0] ? trace.setSpanContext(ROOT_CONTEXT, links[0].context) : ROOT_CONTEXT;
+      const span = tracer.startSpan(`process ${shortName(subscription)}`, { kind: SpanKind.CONSUMER, attributes, links }, parent);
+      return handleIn(span, [message], () => handle(message, context));
+    },
+
+    processingBatch: (subscription, handle) => (messages, context) => {
+      const tracer = registeredTracer();
+      if (!tracer) return handle(messages, context);
+      const links = messages.flatMap((message) => linkTo(message, aboutReceived(message)));
+      const attributes = { ...operation('process', subscription), 'messaging.batch.message_count': messages.length };
+      const span = tracer.startSpan(`process ${shortName(subscription)}`, { kind: SpanKind.CONSUMER, attributes, links }, ROOT_CONTEXT);
+      return handleIn(span, messages, () => handle(messages, context));
+    },
+
+    withoutReceived(attributes) {
+      const received = contexts.active().getValue(receivedKey) as readonly Message['attributes'][] | undefined;
+      return received ? withoutContextsOf(received, attributes) : attributes;
+    },
+  };
+}
+
+/** Runs a handler with its span active, and records its verdict. */
+function handleIn(span: Span, messages: readonly Message[], handle: () => Promise<unknown>): Promise<unknown> {
+  const received = messages.map(({ attributes }) => attributes);
+  return ending(span, async () => {
+    const returned = await contexts.with(trace.setSpan(ROOT_CONTEXT, span).setValue(receivedKey, received), handle);
+    const verdict = verdictOf(returned);
+    span.setAttribute('ptk.verdict', verdict.kind);
+    if (verdict.kind === 'deadLetter') markFailed(span, verdict.reason);
+    return returned;
+  });
+}
+
+/** Ends a span with its work. An error's message is not recorded, because it may quote the payload. */
+async function ending<T>(span: Span, work: () => Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    const { name, code, place } = keptFailureOf(error);
+    const type = (error instanceof Error && (code || name)) || '_OTHER';
+    markFailed(span, type);
+    span.addEvent('exception', { 'exception.type': type, ...(place && { 'exception.stacktrace': `at ${place}` }) });
+    throw error;
+  } finally {
+    span.end();
+  }
+}
+
+const markFailed = (span: Span, type: string) => span.setAttribute('error.type', type).setStatus({ code: SpanStatusCode.ERROR });
+
+const aboutSent = ({ unnumbered: { message, stream } }: Prepared): Attributes => ({
+  'messaging.message.body.size': message.data.length,
+  ...(message.orderingKey && { 'messaging.gcp_pubsub.message.ordering_key': message.orderingKey }),
+  ...(stream && { 'ptk.stream': stream }),
+});
+
+function aboutReceived(message: Message): Attributes {
+  const { messageId, data, orderingKey, deliveryAttempt } = message;
+  const { stream, sequence } = positionOf(message);
+  return {
+    'messaging.message.id': messageId,
+    'messaging.message.body.size': data.length,
+    ...(orderingKey && { 'messaging.gcp_pubsub.message.ordering_key': orderingKey }),
+    ...(deliveryAttempt && { 'messaging.gcp_pubsub.message.delivery_attempt': deliveryAttempt }),
+    ...(stream && { 'ptk.stream': stream, 'ptk.sequence': sequence }),
+  };
+}
+
+const aboutRun = ({ attempt }: Context & { readonly attempt?: number }): Attributes => (attempt ? { 'ptk.attempt': attempt } : {});
+
+/** A link to the span whose context a message carries, if it carries one. */
+function linkTo(message: Pick<Message, 'attributes'>, attributes?: Attributes): Link[] {
+  const { traceparent, tracestate } = traceContextIn(message.attributes) ?? {};
+  const ids = parseTraceparent(traceparent);
+  if (!ids) return [];
+  const context = { ...ids, isRemote: true, ...(tracestate && { traceState: createTraceState(tracestate) }) };
+  return [{ context, ...(attributes && { attributes }) }];
+}
+
+/** A span that is not sampled has a context too, which tells subscribers not to sample. One that is suppressed has none. */
+function traceContextOf(context: SpanContext): TraceContext | undefined {
+  if (!isSpanContextValid(context)) return undefined;
+  const flags = (context.traceFlags & 0xff).toString(16).padStart(2, '0');
+  return { traceparent: `00-${context.traceId}-${context.spanId}-${flags}`, tracestate: context.traceState?.serialize() };
+}
