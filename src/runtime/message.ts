@@ -1,5 +1,5 @@
 import { malformed } from '../shared/core/errors.ts';
-import type { Message } from '../shared/core/message.ts';
+import { keyOrIdOf, type Message, positionOf } from '../shared/core/message.ts';
 import { bytesOf, checkedAttributes, typeNameOf } from '../shared/core/message-limits.ts';
 import { nearestName } from '../shared/core/nearest-name.ts';
 import { type Draft, type Json, jsonTextOf } from '../shared/core/publishing.ts';
@@ -34,10 +34,21 @@ export type Published = {
   readonly dueAt?: Date;
 };
 
-type Parsed = ReturnType<JSON['parse']>;
+/** JSON that no schema has validated. */
+export type Parsed = ReturnType<JSON['parse']>;
 
-/** A message as a handler receives it. */
-export type Delivered = Message & {
+/** A message as a handler receives it. `Value` is the output of the subscription's schema. */
+export type Delivered<Value = Parsed> = Message & {
+  /**
+   * What the schema made of the body. Without a schema it is the body as JSON, parsed when it is first read, and left out of `{ ...message }`.
+   * @throws MALFORMED_MESSAGE without a schema, as `json` does
+   */
+  readonly value: Value;
+  /** The deduplication key. */
+  readonly key: string;
+  /** The message's stream and its sequence number there; `undefined` without a stream. */
+  readonly stream: string | undefined;
+  readonly sequence: number | undefined;
   /** Parses the body as JSON. @throws MALFORMED_MESSAGE, which dead-letters the message */
   json<T = Parsed>(): T;
   /** Decodes the body as a string. @throws MALFORMED_MESSAGE if the body is not valid UTF-8 */
@@ -100,17 +111,31 @@ function decodeBody({ data }: Message): string {
   }
 }
 
-/** Adds the body accessors that `subscribe` handlers use. */
-export const delivered = (message: Message): Delivered => ({
-  ...message,
-  text: () => decodeBody(message),
-  json: () => {
-    const text = decodeBody(message);
-    try {
-      return JSON.parse(text);
-    } catch {
-      // The error from `JSON.parse` is not passed on, because it quotes the body.
-      throw malformed(text.trim() === '' ? 'the body of the message is empty, and no JSON' : 'the body of the message is no JSON');
-    }
+function parseBody(message: Message): Parsed {
+  const text = decodeBody(message);
+  try {
+    return JSON.parse(text);
+  } catch {
+    // The error from `JSON.parse` is not passed on, because it quotes the body.
+    throw malformed(text.trim() === '' ? 'the body of the message is empty, and no JSON' : 'the body of the message is no JSON');
+  }
+}
+
+/** Not enumerable, so that copying or logging a message does not parse a body that may be no JSON. */
+const lazyValue: PropertyDescriptor = {
+  configurable: true,
+  get(this: Message) {
+    const value = parseBody(this);
+    Reflect.defineProperty(this, 'value', { value, writable: true });
+    return value;
   },
-});
+  set(this: Message, value: unknown) {
+    Object.defineProperty(this, 'value', { value, writable: true, enumerable: true });
+  },
+};
+
+/** Adds what the handlers of `subscribe` use. */
+export function delivered(message: Message, key = keyOrIdOf(message)): Delivered {
+  const eager = { ...message, key, ...positionOf(message), text: () => decodeBody(message), json: () => parseBody(message) };
+  return Object.defineProperty(eager, 'value', lazyValue) as Delivered;
+}

@@ -1,0 +1,94 @@
+import type { Outgoing } from '../runtime/message.ts';
+import { checkTopicName } from '../runtime/resources.ts';
+import type { Runtime } from '../runtime/runtime.ts';
+import { schemaRule, validated } from '../runtime/validation.ts';
+import { invalid, malformed } from '../shared/core/errors.ts';
+import { checkedAttributes, checkedText } from '../shared/core/message-limits.ts';
+import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
+import { jsonTextOf } from '../shared/core/publishing.ts';
+import type { SubscribeOptions, Toolkit, Topic } from './api.ts';
+import { ofConnect, refusingSurplus, transactionIn } from './options.ts';
+import type { TopicOptions, TopicPublishOptions } from './topic-api.ts';
+
+type Rules = TopicOptions<unknown>;
+type Head = Omit<TopicPublishOptions<unknown>, 'transaction'>;
+
+const topicShape: Shape<Rules> = { schema: schemaRule, key: is.function, stream: is.function };
+
+/** The values are checked where those of any other message are. */
+const publishShape: Shape<TopicPublishOptions<unknown>> = {
+  key: is.any,
+  stream: is.any,
+  attributes: is.any,
+  orderingKey: is.any,
+  delayMs: is.any,
+  deliverAt: is.any,
+  id: is.any,
+  transaction: is.any,
+};
+
+/** `topic` of a toolkit. */
+export function topicCallOf<Transaction>(
+  runtime: Pick<Runtime<Transaction>, 'publish'>,
+  subscribe: Toolkit<Transaction>['subscribe'],
+): Toolkit<Transaction>['topic'] {
+  const topic = (name: string, given?: Rules) => {
+    checkTopicName(name);
+    const rules = checkedOptions('topic', given, topicShape, ofConnect);
+    const calls = {
+      async publish(values: unknown, options?: TopicPublishOptions<Transaction>) {
+        const isList = Array.isArray(values);
+        const { transaction: within, ...head } = checkedOptions('topic.publish', options, publishShape, ofConnect);
+        const transaction = transactionIn({ transaction: within });
+        const shared = isList && values.length > 1 ? (['key', 'id'] as const).find((option) => option in head) : undefined;
+        if (shared)
+          throw invalid(`topic.publish: ${shared} identifies one message, and ${Object(values).length} were given; publish each alone`);
+        const messages = messagesOf(rules, values, head);
+        // A closed connection refuses the call without looking at its messages.
+        messages.catch(() => undefined);
+        const published = await runtime.publish(name, messages, transaction);
+        return isList ? published : published[0];
+      },
+      async subscribe(subscription: string, handle: never, options?: SubscribeOptions) {
+        const preset = (['topic', 'schema'] as const).find((option) => (options?.[option] ?? undefined) !== undefined);
+        if (preset) throw invalid(`topic.subscribe has no option ${preset}; it takes that from ptk.topic(name, { schema })`);
+        // What is no plain object is passed on, to be refused.
+        const isOptions = (options ?? undefined) === undefined || Object.prototype.toString.call(options) === '[object Object]';
+        return subscribe(subscription, handle, (isOptions ? { ...options, topic: name, schema: rules.schema } : options) as never);
+      },
+    };
+    return { name, ...refusingSurplus('topic.', calls, { publish: 2, subscribe: 3 }) } as Topic<unknown, unknown, Transaction>;
+  };
+  return topic as Toolkit<Transaction>['topic'];
+}
+
+/** Copies values and options before its first await: the caller may reuse them as soon as `publish` returns. */
+async function messagesOf(rules: Rules, given: unknown, options: Head): Promise<Outgoing[]> {
+  const { attributes, deliverAt } = options;
+  const head = {
+    ...options,
+    ...(attributes && { attributes: checkedAttributes(attributes) }),
+    ...(deliverAt instanceof Date && { deliverAt: new Date(deliverAt) }),
+  };
+  const isList = Array.isArray(given);
+  const texts = Array.from(isList ? given : [given], (value) => {
+    if (value === undefined) throw malformed('the value is undefined, which is no JSON');
+    return jsonTextOf(value);
+  });
+  // The input is sent, since subscribers run the schema too and its output need not be valid input. It is validated as they will see it.
+  const values: unknown[] = texts.map((text) => JSON.parse(text));
+  const { schema } = rules;
+  const results = schema ? await Promise.all(values.map((value) => validated(schema, value))) : values.map((value) => ({ value }));
+  return results.map((result, index) => {
+    if ('paths' in result) throw misfit(result.paths, isList ? index : undefined);
+    const derived = (name: 'key' | 'stream') =>
+      head[name] ?? (rules[name] && checkedText(rules[name](result.value), `the ${name} of the value`));
+    return { ...head, text: texts[index], key: derived('key'), stream: derived('stream') };
+  });
+}
+
+function misfit(paths: string, index: number | undefined) {
+  if (index === undefined) return malformed(`the value does not fit the schema at ${paths}`);
+  const advice = paths === '$' ? '. An array is a list of messages; publish a value that is an array as [value]' : '';
+  return malformed(`the value at index ${index} of the list does not fit the schema at ${paths}${advice}`);
+}

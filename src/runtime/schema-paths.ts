@@ -1,0 +1,96 @@
+import type { SchemaIssue, StandardSchema } from './standard-schema.ts';
+
+// Says where a value breaks a schema without quoting the value. An issue's message quotes it, so it is never used. A path may quote it too: the keys of
+// a record, and unexpected keys, are data. So a path shows only names that the schema itself declares.
+
+const mostPaths = 5;
+const mostSegments = 12;
+
+/** The paths of some issues, such as `$.items[2].price, $.balances.*`. */
+export function pathsOf(schema: StandardSchema, issues: readonly SchemaIssue[], value: unknown): string {
+  const isShown = nameTestOf(schema);
+  const paths = [...new Set(Array.from(issues, ({ path = [] }) => pathOf(path, value, isShown)))];
+  const more = paths.length > mostPaths ? ` and ${paths.length - mostPaths} more` : '';
+  return `${paths.slice(0, mostPaths).join(', ') || '$'}${more}`;
+}
+
+function pathOf(path: NonNullable<SchemaIssue['path']>, value: unknown, isShown: NameTest): string {
+  let text = '$';
+  let parent = value;
+  for (const segment of [...path].slice(0, mostSegments)) {
+    const key = typeof segment === 'object' ? segment.key : segment;
+    // A number that is the key of a record may be an account number.
+    if (Array.isArray(parent) && typeof key === 'number') text += `[${key}]`;
+    else if (typeof key !== 'string' || !isShown(key)) text += '.*';
+    else text += /^[a-z_$][\w$]*$/i.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
+    parent = Reflect.get(Object(parent), key);
+  }
+  return text;
+}
+
+type NameTest = (name: string) => boolean;
+
+const nameTests = new WeakMap<StandardSchema, NameTest>();
+
+/** For a schema that does not reveal its names: a short word in camel or snake case, which no id, number or address is. */
+const looksLikeField: NameTest = (name) => /^[a-z][a-zA-Z_]{0,31}$/.test(name);
+
+function nameTestOf(schema: StandardSchema): NameTest {
+  const known = nameTests.get(schema);
+  if (known) return known;
+  const definitions = definitionsOf(schema);
+  const names = namesIn(definitions);
+  const test = definitions.length === 0 ? looksLikeField : (name: string) => names.has(name);
+  nameTests.set(schema, test);
+  return test;
+}
+
+/** Standard Schema has no reflection. These are the libraries' own descriptions of a schema, and its Standard JSON Schema. */
+function definitionsOf(schema: object): unknown[] {
+  const { '~standard': standard, _zod: zod4, _def: zod3, json } = Object(schema);
+  if (standard.vendor === 'zod') return [zod4?.def ?? zod3];
+  if (standard.vendor === 'valibot') return [{ ...schema, '~standard': undefined }];
+  // ArkType's `json` omits recursive types, and its JSON Schema what comes after a transformation.
+  const libraryOptions = standard.vendor === 'arktype' ? { fallback: ({ base }: { base: unknown }) => base } : undefined;
+  const jsonSchema = orNothing(() => standard.jsonSchema.input({ target: 'draft-2020-12', libraryOptions }));
+  if (standard.vendor === 'arktype') return [json, jsonSchema];
+  return jsonSchema ? [jsonSchema] : [];
+}
+
+/** A recursive schema may create new objects at each level. */
+const mostNodes = 20_000;
+
+/** The property names in definitions: the keys of Zod's `shape`, Valibot's `entries` and JSON Schema's `properties`, and ArkType's `key`. */
+function namesIn(definitions: readonly unknown[]): ReadonlySet<string> {
+  const names = new Set<string>();
+  const nodes = new Set(definitions);
+  for (const node of nodes) {
+    if (nodes.size > mostNodes) break;
+    if (Object(node) !== node) continue;
+    for (const child of orNothing(() => childrenOf(Object(node), names)) ?? []) nodes.add(child);
+  }
+  return names;
+}
+
+/** Adds the names that a node declares. @returns what it contains */
+function childrenOf(node: Readonly<Record<string, unknown>>, names: Set<string>): unknown[] {
+  if (node['~standard']) return definitionsOf(node);
+  const { key, shape, entries, properties, getter } = node;
+  if (typeof key === 'string') names.add(key);
+  // Zod 3's `shape` is a function, and so is the `getter` of a lazy schema.
+  const fields = [typeof shape === 'function' ? shape() : shape, entries, properties].filter(
+    (one) => typeof one === 'object' && one !== null,
+  );
+  for (const name of fields.flatMap(Object.keys)) names.add(name);
+  const others = Object.values(node).filter((child) => !fields.includes(child));
+  return [...fields.flatMap(Object.values), ...others, typeof getter === 'function' ? orNothing(() => getter()) : undefined];
+}
+
+/** Names that cannot be read stay hidden. */
+function orNothing<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
