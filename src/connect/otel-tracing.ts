@@ -143,7 +143,7 @@ function aboutReceived(message: Message): Attributes {
   };
 }
 
-const aboutRun = ({ attempt }: Context & { readonly attempt?: number }): Attributes => (attempt ? { 'ptk.attempt': attempt } : {});
+const aboutRun = ({ attempt }: Context): Attributes => (attempt ? { 'ptk.attempt': attempt } : {});
 
 /** A link to the span whose context a message carries, if it carries one. */
 function linkTo(message: Pick<Message, 'attributes'>, attributes?: Attributes): Link[] {
