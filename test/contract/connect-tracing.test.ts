@@ -12,8 +12,7 @@ import { pubsubSettings } from '../../src/shared/google/broker.ts';
 import { testMessage } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 
-const time = manualTime();
-const { connectedAnew, connected, emulator, waitingKeys } = connections({ time });
+const { connectedAnew, connected, emulator, waitingKeys } = connections();
 const exporter = new InMemorySpanExporter();
 const register = () => trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }));
 
@@ -59,7 +58,6 @@ const traceNames = ({ attributes }: Delivered) => Object.keys(attributes).filter
 describe('one trace', () => {
   test('runs through the delay of the example into the handler’s own span', async () => {
     await checkOut(await connectedAnew());
-    await time.advance(100);
     await expect.poll(linesOf('charge')).toEqual(['checkout > send orders > process billing > charge']);
     const common = { 'messaging.system': 'gcp_pubsub', 'messaging.message.body.size': 12 };
     expect(spans('send orders')).toMatchObject([
@@ -77,10 +75,10 @@ describe('one trace', () => {
   test.each(['outbox', 'compact'] as const)('runs through parking, and not into that of the predecessor (%s)', async (numbering) => {
     const ptk = await connectedAnew({ numbering });
     await received(ptk, 'orders', { fifo: { holdMs: 0 } });
-    await inTrace('head', () => ptk.publish('orders', { stream: 's', text: '1', delayMs: 3_600_000 }));
+    await inTrace('head', () => ptk.publish('orders', { stream: 's', text: '1', id: 'head', delayMs: 3_600_000 }));
     await inTrace('parked', () => ptk.publish('orders', { stream: 's', text: '2' }));
     await expect.poll(async () => (await ptk.firestore.collection('ptk-parked').get()).size).toBe(1);
-    await time.advance(3_600_000);
+    await ptk.delays.reschedule('head', { delayMs: 0 });
     await expect.poll(linesOf('process orders')).toEqual(['head > send orders > process orders', 'parked > send orders > process orders']);
   });
 
@@ -105,7 +103,7 @@ describe('one trace', () => {
       return runs === 2 ? deadLetter('refused', 'secret') : undefined;
     });
     await inTrace('web', () => ptk.publish('orders', { stream: 's', text: 'secret' }));
-    await expect.poll(() => time.advance(1_000).then(() => ptk.deadLetters.retry({}))).toBe(1);
+    await expect.poll(() => ptk.deadLetters.retry({})).toBe(1);
     const all = await ended('process orders', 3);
     expect(all.map(lineOf)).toEqual(Array(3).fill('web > send orders > process orders'));
     expect(all.map(({ status, attributes }) => [status.code, attributes['error.type']])).toEqual([
@@ -119,20 +117,6 @@ describe('one trace', () => {
       [about, 'handler failed'],
       [about, 'dead letter'],
     ]);
-  });
-
-  test.each([undefined, 's'])('runs through a stored retry into another process (stream: %s)', async (stream) => {
-    const first = await connectedAnew();
-    await first.subscribe('orders', () => retry({ delayMs: 3_600_000 }));
-    await inTrace('web', () => first.publish('orders', { stream, text: 'a' }));
-    await expect.poll(async () => (await first.firestore.collection('ptk-retries').get()).size).toBe(1);
-    await first.close();
-    await received(await connected());
-    await time.advance(3_600_000);
-    const all = await ended('process orders', 2);
-    expect(all.map((span) => [lineOf(span), span.attributes['ptk.attempt'], span.status.code])).toEqual(
-      Array(2).fill(['web > send orders > process orders', 1, SpanStatusCode.UNSET]),
-    );
   });
 
   test('is joined from either form of attribute, with its state and its sampling decision', async () => {
@@ -166,6 +150,26 @@ describe('one trace', () => {
     await inTrace('ours', () => ptk.publish('mails', { json: {} }));
     await expect.poll(linesOf('process orders')).toEqual(['theirs > orders create > process orders']);
     await expect.poll(linesOf('mails subscribe')).toEqual(['ours > send mails > mails subscribe']);
+  });
+});
+
+describe('one trace, in manual time,', () => {
+  const time = manualTime();
+  const manual = connections({ time });
+
+  test.each([undefined, 's'])('runs through a stored retry into another process (stream: %s)', async (stream) => {
+    const first = await manual.connectedAnew();
+    await first.subscribe('orders', () => retry({ delayMs: 3_600_000 }));
+    await inTrace('web', () => first.publish('orders', { stream, text: 'a' }));
+    await expect.poll(async () => (await first.firestore.collection('ptk-retries').get()).size).toBe(1);
+    await expect.poll(() => manual.backlog('orders')).toBe(0);
+    await first.close();
+    await received(await manual.connected());
+    await time.advance(3_600_000);
+    const all = await ended('process orders', 2);
+    expect(all.map((span) => [lineOf(span), span.attributes['ptk.attempt'], span.status.code])).toEqual(
+      Array(2).fill(['web > send orders > process orders', 1, SpanStatusCode.UNSET]),
+    );
   });
 });
 
