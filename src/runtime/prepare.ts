@@ -2,9 +2,11 @@ import { instantOf } from '../shared/core/due.ts';
 import { malformed } from '../shared/core/errors.ts';
 import { dataFingerprintOf, fittingKey, fullTopicName } from '../shared/core/message.ts';
 import { mostMessageBytes } from '../shared/core/message-limits.ts';
+import type { System } from '../shared/core/ports.ts';
 import type { Unnumbered } from '../shared/outbox/decide.ts';
 import { keyed, messageBytes, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
-import type { Context } from './context.ts';
+import type { Config } from './config.ts';
+import type { createForwarding } from './forwarding.ts';
 import { draftOf, type Outgoing } from './message.ts';
 
 /** When a message is due. `name` is the member that says so, for errors. */
@@ -26,7 +28,7 @@ const addedToDelayedBytes = 200;
 
 /** Validates and copies a message. @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
 export function prepared(
-  context: Pick<Context<unknown>, 'config' | 'system' | 'forwarding'>,
+  context: { readonly config: Config; readonly system: System; readonly forwarding: ReturnType<typeof createForwarding> },
   topic: string,
   given: Outgoing,
   isInTransaction: boolean,
