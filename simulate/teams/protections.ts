@@ -36,8 +36,8 @@ export const teamsProtections: readonly Protection[] = [
   {
     name: 'publish copies its messages at the call',
     file: 'runtime/publisher.ts',
-    line: 'const messages = given.map(',
-    without: 'await resources.topic(topic);\n    const messages = given.map(',
+    line: 'const messages = given instanceof',
+    without: 'await resources.topic(topic);\n    const messages = given instanceof',
   },
   {
     name: "an error of a handler's publish is a failure of the handler",

@@ -2,8 +2,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Firestore, Transaction as FirestoreTransaction } from '@google-cloud/firestore';
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
-import type { Delivered, Outgoing, Published } from '../runtime/message.ts';
+import type { Delivered, Outgoing, Parsed, Published } from '../runtime/message.ts';
 import type { SentMessage } from '../runtime/send.ts';
+import type { StandardSchema } from '../runtime/standard-schema.ts';
 import type { Context } from '../shared/core/delivery.ts';
 import type { Options } from '../shared/core/options.ts';
 import type { Log, Meter, RecordStore, Recurrence } from '../shared/core/ports.ts';
@@ -20,6 +21,7 @@ import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
 import type { RedisClient } from '../shared/redis/client.ts';
 import type { pullOptions } from '../shared/transports/pull.ts';
 import type { RetryOptions } from './retry-option.ts';
+import type { TopicOptions, TopicPublish } from './topic-api.ts';
 
 /** Every option has a default: a variable of the environment, as the deployables have it, or a client that `connect` makes. */
 export type ConnectOptions = {
@@ -36,6 +38,8 @@ export type ConnectOptions = {
   readonly store?: 'firestore' | 'redis' | 'two-tier' | RecordStore<DedupRecord> | undefined;
   readonly log?: Log | undefined;
   readonly meter?: Meter | undefined;
+  /** `false`: no spans and no trace attributes, even if an OpenTelemetry SDK is registered (`docs/tracing.md`). */
+  readonly trace?: boolean | undefined;
   /** A topic that gets a copy of each dead letter. With the keys in Redis alone it is their only place: without it they stay on their subscription. */
   readonly deadLetterTopic?: string | undefined;
   /** How long a dead letter stays in the store if nobody retries or discards it: 1 to 3650 days, 90 by default. */
@@ -53,9 +57,11 @@ export type ConnectOptions = {
 };
 
 /** How a subscription is handled; every option has a default. */
-export type SubscribeOptions = {
+export type SubscribeOptions<Value = Parsed> = {
   /** The topic that the subscription must be of; made by the name of the subscription where none is given. */
   readonly topic?: string | undefined;
+  /** Validates each body, and makes `message.value` of it. A message that does not fit becomes a dead letter. */
+  readonly schema?: StandardSchema<unknown, Value> | undefined;
   /** The handler's writes and the record that its message is done commit together: context has `transaction` and `send`. */
   readonly transaction?: boolean | undefined;
   /** Under whose name keys and positions are kept; by default the name of the subscription. */
@@ -79,14 +85,35 @@ export type Subscribed = {
 export type HandlerContext = Context & { readonly attempt: number; readonly idempotencyKey: string };
 
 /** A handler whose writes commit with the record that its message is done. */
-export type TransactionHandler<Transaction = FirestoreTransaction> = (
-  message: Delivered,
+export type TransactionHandler<Transaction = FirestoreTransaction, Value = Parsed> = (
+  message: Delivered<Value>,
   context: Omit<InboxContext<Transaction>, 'send'> &
     HandlerContext & {
       /** `publish` in this transaction, under a key that is the same in every run: the incoming message's, and the number of earlier calls. */
       send(message: SentMessage): Promise<Published>;
     },
 ) => unknown;
+
+/** The forms of `subscribe`. `Default` is the type of `message.value` without a schema, and `Preset` names the options that a typed topic sets. */
+export type Subscribe<Transaction = FirestoreTransaction, Default = Parsed, Preset extends keyof SubscribeOptions = never> = {
+  <Value = Default>(
+    subscription: string,
+    handle: (message: Delivered<NoInfer<Value>>, context: HandlerContext) => unknown,
+    options?: Omit<SubscribeOptions<Value>, Preset> & { readonly transaction?: false | undefined },
+  ): Promise<Subscribed>;
+  <Value = Default>(
+    subscription: string,
+    handle: TransactionHandler<Transaction, NoInfer<Value>>,
+    options: Omit<SubscribeOptions<Value>, Preset> & { readonly transaction: true },
+  ): Promise<Subscribed>;
+};
+
+/** What `topic` returns: `publish` takes the schema's input, and handlers get its output. */
+export type Topic<Input = Parsed, Output = Input, Transaction = FirestoreTransaction> = {
+  readonly name: string;
+  readonly publish: TopicPublish<Input, Transaction>;
+  readonly subscribe: Subscribe<Transaction, Output, 'topic' | 'schema'>;
+};
 
 type PublishWithin<Transaction> = { readonly transaction?: Transaction | undefined };
 type When = Date | string | number | { readonly delayMs: number } | { readonly deliverAt: Date | string | number };
@@ -114,16 +141,12 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
    * Handles each message once, and those of a stream in order, until it is closed.
    * @throws NOT_FOUND for a subscription that is not there; INVALID_SETTINGS for one that does not fit
    */
-  subscribe(
-    subscription: string,
-    handle: (message: Delivered, context: HandlerContext) => unknown,
-    options?: SubscribeOptions & { readonly transaction?: false | undefined },
-  ): Promise<Subscribed>;
-  subscribe(
-    subscription: string,
-    handle: TransactionHandler<Transaction>,
-    options: SubscribeOptions & { readonly transaction: true },
-  ): Promise<Subscribed>;
+  subscribe: Subscribe<Transaction>;
+  /**
+   * A topic whose messages are JSON values of one type (`docs/types.md`).
+   * @throws INVALID_SETTINGS
+   */
+  topic<Input = Parsed, Output = Input>(name: string, options?: TopicOptions<Input, Output>): Topic<Input, Output, Transaction>;
   readonly delays: {
     /** `cancelled`: it is never published, and never was. `tooLate`: it was published, or is about to be. */
     cancel(id: string): Promise<'cancelled' | 'tooLate'>;

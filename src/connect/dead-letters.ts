@@ -16,7 +16,7 @@ export function deadLetterCallsOf<Transaction>({ deadLetterCommands: open, while
       for (;;) {
         const next = await whileOpen(() => letters.next());
         if (next.done) return;
-        yield { ...next.value, message: delivered(next.value.message) };
+        yield { ...next.value, message: delivered(next.value.message, next.value.key) };
       }
     },
     async count(filter) {

@@ -12,6 +12,7 @@ import { checkCredentials } from '../shared/google/credentials.ts';
 import { publishingClient } from '../shared/google/pubsub-internals.ts';
 import type { ConnectOptions, Toolkit } from './api.ts';
 import { checkedConnect } from './options.ts';
+import { otelTracing } from './otel-tracing.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';
 
 /** Starts the emulator that is asked for, finds the project, and connects. */
@@ -63,7 +64,8 @@ export async function loadConnect() {
     };
     const { meter, redis } = options;
     const log = options.log ?? ownLog(config);
-    const runtime = openRuntime(config, { log, meter, emulator, pubsub, database, redis });
+    const tracing = options.trace === false ? undefined : otelTracing(config.projectId);
+    const runtime = openRuntime(config, { log, meter, tracing, emulator, pubsub, database, redis });
     const connection = toolkitOf(runtime, {
       pubsub,
       firestore: database,

@@ -1,4 +1,5 @@
 import { queueName, topicName } from '../runtime/settings.ts';
+import { schemaRule } from '../runtime/validation.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { typeNameOf } from '../shared/core/message-limits.ts';
 import { checkedOptions, checkValue, type Hints, is, type Shape, shapeOf } from '../shared/core/option-checks.ts';
@@ -28,6 +29,7 @@ const connectShape: Shape<ConnectOptions> = {
   store: is.either(is.oneOf('firestore', 'redis', 'two-tier'), is.having('a record store', 'get', 'put')),
   log: is.having('a logger with debug, info, warn and error', 'debug', 'info', 'warn', 'error'),
   meter: is.having('a meter with record, such as otelMeter returns', 'record'),
+  trace: is.boolean,
   deadLetterTopic: topic,
   deadLetterRetentionDays: is.integer(1, 3_650),
   queues: is.listOf(is.matching(queueName, 'a full name, projects/P/locations/L/queues/Q')),
@@ -43,6 +45,7 @@ const connectShape: Shape<ConnectOptions> = {
 
 const subscribeShape: Shape<SubscribeOptions> = {
   topic,
+  schema: schemaRule,
   transaction: is.boolean,
   consumer: name,
   concurrency: is.integer(pullOptions.concurrency.min, pullOptions.concurrency.max),

@@ -1,11 +1,12 @@
 import { type Config, configOf } from '../runtime/config.ts';
 import type { Sink } from '../runtime/consumer.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/dead-letters.ts';
-import { delivered, draftOf, type Outgoing } from '../runtime/message.ts';
+import { draftOf, type Outgoing } from '../runtime/message.ts';
 import { defaultDelayId } from '../runtime/prepare.ts';
 import { shortName } from '../runtime/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { SubscriptionConfig } from '../runtime/subscribe.ts';
+import { validating } from '../runtime/validation.ts';
 import { failOwnCall, invalid, malformed } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
@@ -25,6 +26,7 @@ import {
   transactionIn,
 } from './options.ts';
 import { retryPolicyOf } from './retry-option.ts';
+import { topicCallOf } from './topic.ts';
 
 /** @throws INVALID_SETTINGS */
 export const configOfOptions = (options: ConnectOptions, environment: Environment): Config =>
@@ -55,9 +57,9 @@ export function toolkitOf<Transaction>(
       const options = checkedSubscribe(name, given);
       for (const [variable, option] of Object.entries(ignoredVariables(clients.environment ?? {}, options)))
         runtime.log.warn({ subscription: name, variable }, `connect ignores ${variable}; give subscribe the option ${option}`);
-      // A handler in plain JavaScript may throw synchronously.
-      const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => handle(delivered(message), context as never));
-      return runtime.subscribe(subscriptionOf(name, options), sink);
+      const typed = validating(options.schema, (message, context) => handle(message, context as never));
+      const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => typed(message, context));
+      return runtime.subscribe(subscriptionOf(name, options), runtime.tracing.processing(name, sink));
     },
     flush: runtime.flush,
   };
@@ -68,6 +70,7 @@ export function toolkitOf<Transaction>(
       return clients.firestore();
     },
     ...refusingSurplus('', calls, { publish: 3, subscribe: 3, flush: 0 }),
+    topic: topicCallOf(runtime, calls.subscribe),
     delays: refusingSurplus('delays.', withOwnCallErrors(delaysOf(runtime)), { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 }),
     streams: refusingSurplus('streams.', streamsOf(runtime), { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 }),
     deadLetters: refusingSurplus('deadLetters.', deadLetterCallsOf(runtime), { list: 1, count: 1, retry: 1, discard: 1 }),

@@ -1,9 +1,11 @@
-export type { ConnectOptions, HandlerContext, Subscribed, SubscribeOptions, Toolkit, TransactionHandler } from '../connect/api.ts';
+export type { ConnectOptions, HandlerContext, Subscribed, SubscribeOptions, Toolkit, Topic, TransactionHandler } from '../connect/api.ts';
 export { connect } from '../connect/connect.ts';
 export type { RetryOptions } from '../connect/retry-option.ts';
+export type { TopicOptions, TopicPublishOptions } from '../connect/topic-api.ts';
 export type { ProcessedEvents } from '../documents/versioned.ts';
 export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
 export type { Delivered, Outgoing, Published } from '../runtime/message.ts';
+export type { StandardSchema } from '../runtime/standard-schema.ts';
 export { ack, type Context, deadLetter, type Handler, nack, type Verdict, type VerdictHandler } from '../shared/core/delivery.ts';
 export { dueOf, type When } from '../shared/core/due.ts';
 export { type ErrorCode, errorCodeOf, errorCodes, ToolkitError } from '../shared/core/errors.ts';

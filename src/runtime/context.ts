@@ -13,13 +13,14 @@ import { createOwnWrites } from './own-writes.ts';
 import type { Ports } from './ports.ts';
 import { restoringResources } from './restoring.ts';
 import { createStoreSetup } from './store-setup.ts';
+import { noTracing } from './tracing.ts';
 
 export type Context<Transaction = unknown> = ReturnType<typeof createContext<Transaction>>;
 
 /** What the parts of a runtime share: its configuration, and its ports with each store opened at most once. */
 export function createContext<Transaction>(config: Config, ports: Ports<Transaction>) {
   const { keyStore, preset } = config;
-  const { system, log } = ports;
+  const { system, log, tracing = noTracing } = ports;
   const ownWrites = createOwnWrites();
   const store = lazy(async () => {
     const opened = await ports.store();
@@ -49,7 +50,8 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     system,
     log,
     emulator: ports.emulator,
-    forwarding: createForwarding(),
+    tracing,
+    forwarding: createForwarding(tracing.withoutReceived),
     store,
     readTerraformStore: ports.readTerraformStore,
     ownWrites,

@@ -18,7 +18,7 @@ import { type Config, terraformDatabase } from './config.ts';
 import type { Ports } from './ports.ts';
 import { createRuntime } from './runtime.ts';
 
-export type Given = Pick<Ports<unknown>, 'log' | 'meter' | 'emulator'> & {
+export type Given = Pick<Ports<unknown>, 'log' | 'meter' | 'tracing' | 'emulator'> & {
   /** Clients that the caller closes. */
   readonly pubsub?: PubSub | undefined;
   readonly database?: (() => FirestoreClient) | undefined;
@@ -32,7 +32,7 @@ export type OpenRuntime = ReturnType<typeof openRuntime>;
 /** A runtime on Google's services, or on their emulators. Each client is loaded and created at its first use. */
 export function openRuntime(config: Config, given: Given) {
   const { projectId, settings, emulators, preset } = config;
-  const { log, meter, emulator, restIn } = given;
+  const { log, meter, tracing, emulator, restIn } = given;
   const { COLLECTION_PREFIX: prefix, RELEASE_ACCOUNT: account } = settings;
   // Timestamps are the emulator's; timeouts run in real time.
   const system = emulator ? { ...machine, clock: { ...machine.clock, nowMs: () => emulator.time.nowMs() } } : machine;
@@ -92,7 +92,7 @@ export function openRuntime(config: Config, given: Given) {
   const broker = pubsubBroker({ projectId, client: pubsub, rest: restIn && restOf('pubsub', restIn), system: machine });
   const close = async () => void (await Promise.all([tasks.close(), broker.close(), ...closers.map((closeClient) => closeClient())]));
   return Object.assign(
-    createRuntime(config, { store, lightStore, readTerraformStore, redis, broker, tasks, system, log, meter, emulator, close }),
+    createRuntime(config, { store, lightStore, readTerraformStore, redis, broker, tasks, system, log, meter, tracing, emulator, close }),
     { pubsub },
   );
 }

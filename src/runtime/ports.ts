@@ -3,6 +3,7 @@ import type { Broker } from '../shared/google/broker.ts';
 import type { TaskQueues } from '../shared/google/task-queues.ts';
 import type { RedisStore } from '../shared/redis/store.ts';
 import type { KeyStore, Store } from '../shared/store/store.ts';
+import type { Tracing } from './tracing.ts';
 
 /** The world outside a runtime. A store is asked for once, when the runtime first needs it. */
 export type Ports<Transaction> = {
@@ -17,6 +18,7 @@ export type Ports<Transaction> = {
   readonly system: System;
   readonly log: Log;
   readonly meter?: Meter | undefined;
+  readonly tracing?: Tracing | undefined;
   /** An emulator in this process. */
   readonly emulator?: EmbeddedEmulator | undefined;
   /** Closes the clients, after the runtime's last call. */

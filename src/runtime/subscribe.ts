@@ -1,6 +1,6 @@
 import { nack, type VerdictHandler } from '../shared/core/delivery.ts';
 import { invalid } from '../shared/core/errors.ts';
-import type { Message } from '../shared/core/message.ts';
+import { type Message, traceIdOf } from '../shared/core/message.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import { asPublished, startRetries } from '../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
@@ -156,7 +156,7 @@ const keepingDeadLetters =
     if (verdict.kind !== 'deadLetter') return verdict;
     const { reason, detail } = verdict;
     log.error(
-      { messageId: message.messageId, reason, detail },
+      { messageId: message.messageId, traceId: traceIdOf(message), reason, detail },
       `message kept on its subscription: it can never be handled, and ${noTopic}`,
     );
     return nack('failed', keptMs);

@@ -30,7 +30,11 @@ function privateNamesIn(text: string): string[] {
 }
 
 /** Names of that form that belong to no client. */
-const unrelated: Readonly<Record<string, readonly string[]>> = { 'src/shared/core/onward.ts': ['googclient_'] };
+const unrelated: Readonly<Record<string, readonly string[]>> = {
+  'src/shared/core/onward.ts': ['googclient_'],
+  // Where Zod documents a schema's definition, for library authors.
+  'src/runtime/schema-paths.ts': ['_def', '_zod'],
+};
 
 test('private members of Google’s clients are used in one file per client, and only those that are listed', () => {
   const files = ['src', 'functions', 'appengine', 'scripts', 'demo'].flatMap((folder) => ourFiles(folder));

@@ -9,7 +9,7 @@ import {
   keptFailureOf,
   textOf,
 } from './errors.ts';
-import { attribute, type Message } from './message.ts';
+import { attribute, type Message, traceIdOf } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
 import type { Wait } from './wait.ts';
@@ -154,7 +154,8 @@ export const neverThrowing =
   (log: Log, deliver: VerdictHandler): VerdictHandler =>
   (message, context) => {
     const judged = (error: unknown) => {
-      log.warn({ messageId: message.messageId, stream: message.attributes[attribute.stream], ...failureOf(error) }, 'delivery not handled');
+      const about = { messageId: message.messageId, traceId: traceIdOf(message), stream: message.attributes[attribute.stream] };
+      log.warn({ ...about, ...failureOf(error) }, 'delivery not handled');
       return verdictOfError(error);
     };
     try {

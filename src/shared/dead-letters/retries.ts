@@ -2,7 +2,7 @@ import { ack, anySignal, deadLetter, failureBehind, lazyContext, nack, type Verd
 import { startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
-import { attribute, type Message } from '../core/message.ts';
+import { attribute, type Message, traceIdOf } from '../core/message.ts';
 import type { RecordStore, SweepPlaces } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { decideRedrive, decideResend } from '../dedup/redrive.ts';
@@ -167,5 +167,6 @@ async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Ver
 
 function reportDeadAgain({ log, meter }: RetryParts, id: string, { consumer, reason, detail, message }: DeadLetterRecord): void {
   meter.record('ptk.dead_letters', { consumer, reason });
-  log.warn({ id, messageId: message?.messageId, reason, detail }, 'dead letter');
+  const traceId = message ? traceIdOf({ attributes: JSON.parse(message.attributes) }) : undefined;
+  log.warn({ id, messageId: message?.messageId, traceId, reason, detail }, 'dead letter');
 }

@@ -128,7 +128,7 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
   const deliverWithoutKey = async (handle: Handler, message: Message, context: Context, error: unknown): Promise<Verdict> => {
     if (errorCodeOf(error) !== 'KEY_MISSING' || parts.onMissingKey !== 'run') throw error;
     count('ptk.dedup.unguarded', { reason: 'key missing' });
-    log.warn({ messageId: message.messageId, reason: textOf(error) }, 'run without dedup');
+    log.warn({ messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) }, 'run without dedup');
     return (await unclaimed(handle, message, context)).value;
   };
 

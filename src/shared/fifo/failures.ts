@@ -1,6 +1,6 @@
 import { ack, type DeadLetter, failedDeadLetter, failureBehind, nack, type Verdict, waitOf } from '../core/delivery.ts';
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
-import { keyOrIdOf } from '../core/message.ts';
+import { keyOrIdOf, traceIdOf } from '../core/message.ts';
 import { forwarded } from '../core/onward.ts';
 import type { Wait } from '../core/wait.ts';
 import { withBackOff } from '../retries/decide.ts';
@@ -49,7 +49,8 @@ export function createFailures(layer: FifoLayer) {
       await publish();
       return { kind: 'passes', verdict: ack('skipped'), blocked } satisfies Passes;
     } catch (error) {
-      log.error({ messageId: message.messageId, stream: place.stream, reason: textOf(error) }, `${what} not published`);
+      const about = { messageId: message.messageId, traceId: traceIdOf(message), stream: place.stream };
+      log.error({ ...about, reason: textOf(error) }, `${what} not published`);
       return stops(nack('failed'), released);
     }
   };
@@ -73,7 +74,7 @@ export function createFailures(layer: FifoLayer) {
       );
     const why = { sinceMs: clock.nowMs(), ...(failure && { failure }) };
     count('ptk.fifo.blocked', { reason: 'attempts' });
-    const fields = { stream, epoch, seq, messageId: item.message.messageId, attempts: maxAttempts };
+    const fields = { stream, epoch, seq, messageId: item.message.messageId, traceId: traceIdOf(item.message), attempts: maxAttempts };
     if (onPoison === 'block') {
       log.error(fields, 'stream blocked');
       return stops(ack('parked'), (cursor) => stopped(cursor, why), true);

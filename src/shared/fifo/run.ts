@@ -2,7 +2,7 @@ import type { Context, Handler, Verdict } from '../core/delivery.ts';
 import { ack, anySignal, lazyContext, nack, verdictOf, verdictOfError, waiting } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, ToolkitError, textOf } from '../core/errors.ts';
 import type { Lease } from '../core/lease.ts';
-import { attribute, type Message } from '../core/message.ts';
+import { attribute, type Message, traceIdOf } from '../core/message.ts';
 import { writtenLater } from '../core/records.ts';
 import type { StreamDedup, StreamTurn } from '../dedup/dedup.ts';
 import { type Cursor, failed, keptFor, moved, released } from './cursor.ts';
@@ -83,7 +83,7 @@ export function createPerform(layer: FifoLayer) {
     try {
       if (message.attributes[attribute.tombstone] === undefined) verdict = verdictOf(await handle(message, context));
     } catch (error) {
-      layer.log.warn({ messageId: message.messageId, ...failureOf(error) }, 'handler failed');
+      layer.log.warn({ messageId: message.messageId, traceId: traceIdOf(message), ...failureOf(error) }, 'handler failed');
       verdict = verdictOfError(error);
     }
     return verdict.kind === 'ack' ? { kind: 'passes', verdict, blocked } : await failures.afterRun(item, head, verdict);

@@ -164,7 +164,7 @@ function outgoing(
 }
 
 /** A document holds 1 MiB with its names and its own fields (`docs/facts.md` B.8). */
-const messageBytes = 1_000_000;
+export const messageBytes = 1_000_000;
 
 /** @throws MESSAGE_TOO_LARGE for a message above `mostBytes`, by default for one that an entry does not hold */
 export function refuseTooLarge(message: Unnumbered['message'], mostBytes?: number): void {

@@ -1,7 +1,7 @@
 import type { DeadLetter } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import { attribute, deadAttempts, keyOrIdOf, type Message } from '../core/message.ts';
+import { attribute, deadAttempts, keyOrIdOf, type Message, traceIdOf } from '../core/message.ts';
 import { most, mostMessageBytes, sizeOf } from '../core/message-limits.ts';
 import { forwarded } from '../core/onward.ts';
 import type { DeadLetters, Log, Publisher } from '../core/ports.ts';
@@ -94,8 +94,9 @@ function withinSize(message: Message, attributes: Record<string, string>): Recor
 export function rejectedDeadLetters(log: Log): DeadLetters {
   checkParts('rejectedDeadLetters', { log }, { log: 'log' });
   return {
-    async publish({ messageId, subscription }, { reason, detail }) {
-      log.error({ messageId, subscription, reason, detail }, 'message rejected: it can never be handled, and no dead-letter topic is set');
+    async publish({ messageId, subscription, attributes }, { reason, detail }) {
+      const about = { messageId, traceId: traceIdOf({ attributes }), subscription };
+      log.error({ ...about, reason, detail }, 'message rejected: it can never be handled, and no dead-letter topic is set');
     },
   };
 }
