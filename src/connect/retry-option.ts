@@ -1,7 +1,7 @@
 import { invalid } from '../shared/core/errors.ts';
 import { is } from '../shared/core/option-checks.ts';
+import { defaultBackOff, type RetryPolicy } from '../shared/core/retry-policy.ts';
 import { longestWaitMs } from '../shared/core/wait.ts';
-import { defaultBackOff, type RetryPolicy } from '../shared/retries/decide.ts';
 
 /** Exponential back-off with jitter, whatever the subscription's own retry policy. */
 export type RetryOptions = {

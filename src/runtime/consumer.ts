@@ -1,5 +1,6 @@
 import { type Handler, type VerdictHandler, verdictOf, verdictOfError } from '../shared/core/delivery.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
+import type { RetryPolicy } from '../shared/core/retry-policy.ts';
 import { createDedup, type DedupParts, type KeyRules } from '../shared/dedup/dedup.ts';
 import { createInbox } from '../shared/dedup/inbox.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
@@ -9,7 +10,6 @@ import { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
 import { createInboxFifo } from '../shared/fifo/inbox-fifo.ts';
 import { type FifoParts, fifoOptions, type Gaps } from '../shared/fifo/options.ts';
 import { createOutbox } from '../shared/outbox/outbox.ts';
-import type { RetryPolicy } from '../shared/retries/decide.ts';
 import type { Context } from './context.ts';
 import { type DeadLetterRoute, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
 import { gapsOf } from './gaps.ts';

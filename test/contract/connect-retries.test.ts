@@ -115,7 +115,11 @@ describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, tra
     }
     await ran('a1', 'a2', 'a3');
     await expect.poll(() => ptk.deadLetters.count()).toBe(1);
-    expect(await Array.fromAsync(ptk.deadLetters.list())).toMatchObject([{ key: 'a', reason: 'attempts', attempts: 3 }]);
+    expect((await ptk.deadLetters.list()[Symbol.asyncIterator]().next()).value).toMatchObject({
+      key: 'a',
+      reason: 'attempts',
+      attempts: 3,
+    });
     await quiet(ptk, 0);
     await ptk.deadLetters.retry({});
     await ran('a1', 'a2', 'a3', 'a1');

@@ -18,7 +18,7 @@ import {
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore, System } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
-import { decideRetry, type RetryPolicy } from '../retries/decide.ts';
+import { decideRetry, type RetryPolicy } from '../core/retry-policy.ts';
 import type { Claim, DedupRecord } from './decide.ts';
 import { dedupOptions } from './options.ts';
 import type { Delivery } from './outcomes.ts';

@@ -7,10 +7,10 @@ import { type Options, readOptions } from '../core/options.ts';
 import type { Stored } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
 import { patientGet, writtenLater } from '../core/records.ts';
+import { decideRetry, type RetryPolicy } from '../core/retry-policy.ts';
 import { jittered, pause } from '../core/time.ts';
 import { endOfWait, type Wait } from '../core/wait.ts';
 import type { Outbox, OutboxDraft, Sent } from '../outbox/outbox.ts';
-import { decideRetry, type RetryPolicy } from '../retries/decide.ts';
 import {
   type Attempt,
   type AttemptDecision,

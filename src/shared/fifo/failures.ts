@@ -2,8 +2,8 @@ import { ack, type DeadLetter, failedDeadLetter, failureBehind, nack, type Verdi
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { keyOrIdOf, traceIdOf } from '../core/message.ts';
 import { forwarded } from '../core/onward.ts';
+import { withBackOff } from '../core/retry-policy.ts';
 import type { Wait } from '../core/wait.ts';
-import { withBackOff } from '../retries/decide.ts';
 import { type Blocked, type Cursor, failed, released, stopped, waitingFor } from './cursor.ts';
 import { isUsedUp } from './decide.ts';
 import type { FifoLayer, Lane } from './options.ts';

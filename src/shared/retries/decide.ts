@@ -1,48 +1,10 @@
-import { failedDeadLetter, failureBehind, type Verdict, waitOf, withWait } from '../core/delivery.ts';
+import { type Verdict, waitOf } from '../core/delivery.ts';
 import { hash, type Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import { endOfWait, waitFor } from '../core/wait.ts';
+import { backOffAfter, defaultBackOff, isFailure } from '../core/retry-policy.ts';
+import { endOfWait } from '../core/wait.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import type { RetryRecord } from './store.ts';
-
-export type RetryPolicy = {
-  /** How often a message is tried in all; 0: no limit. */
-  readonly attempts: number;
-  readonly minMs: number;
-  readonly maxMs: number;
-};
-
-/** For a message without a policy that must wait all the same. */
-export const defaultBackOff: RetryPolicy = { attempts: 0, minMs: 1_000, maxMs: 600_000 };
-
-const jitter = 1.25;
-
-/**
- * `minMs`, doubled after each failure, and up to a quarter more; never outside of the policy's limits.
- * @param random from 0 to 1
- */
-export function backOffMs({ minMs, maxMs }: RetryPolicy, failures: number, random: number): number {
-  // A policy that starts at 0 still grows.
-  const doubledMs = failures === 1 ? minMs : Math.max(minMs, 1) * 2 ** (failures - 1);
-  const mostMs = Math.min(doubledMs * jitter, maxMs);
-  const leastMs = Math.max(minMs, mostMs / jitter);
-  return leastMs + (mostMs - leastMs) * random;
-}
-
-const isFailure = (verdict: Verdict): boolean => verdict.kind === 'nack' && verdict.reason === 'failed';
-
-/** Adds the back-off to a failure. A longer wait that the handler asked for stays. */
-export const withBackOff = (policy: RetryPolicy | undefined, verdict: Verdict, attempt: number, random: number): Verdict =>
-  policy && isFailure(verdict)
-    ? withWait(verdict, waitFor(Math.max(backOffMs(policy, attempt, random), waitOf(verdict)?.forMs ?? 0)))
-    : verdict;
-
-/** What a failure means outside of a stream: a back-off, or after the last attempt a dead letter. */
-export function decideRetry(policy: RetryPolicy | undefined, verdict: Verdict, attempt: number, random: number): Verdict {
-  const isLast = policy !== undefined && policy.attempts > 0 && attempt >= policy.attempts;
-  if (isLast && isFailure(verdict)) return failedDeadLetter('attempts', `${attempt} attempts failed`, failureBehind(verdict));
-  return withBackOff(policy, verdict, attempt, random);
-}
 
 const digestOf = ({ consumer, subscription }: RetryOwner, ...parts: string[]): string =>
   hash(JSON.stringify([consumer, subscription, ...parts])).slice(0, 32);
@@ -74,6 +36,6 @@ export function rescheduled(before: Omit<Schedule, 'dueAtMs'>, verdict: Verdict,
   const deferrals = before.deferrals + 1;
   // The rest of another run's lease says little about when that run ends.
   const askedMs = verdict.kind === 'nack' && verdict.reason !== 'inProgress' ? (verdict.retryAfterMs ?? 0) : 0;
-  const dueAtMs = Math.ceil(nowMs + Math.max(askedMs, backOffMs(defaultBackOff, deferrals, random)));
+  const dueAtMs = Math.ceil(nowMs + Math.max(askedMs, backOffAfter(defaultBackOff, deferrals, random)));
   return { dueAtMs, failures, deferrals, agedFromMs: before.agedFromMs };
 }
