@@ -4,6 +4,7 @@ import type { Publisher } from '../src/shared/core/ports.ts';
 import type { SubscriptionMetadata } from '../src/shared/core/pubsub-client.ts';
 import type { Dice } from './chance.ts';
 import type { Machine } from './machine.ts';
+import { createOrderedDelivery } from './ordered-delivery.ts';
 import type { VirtualTime } from './time.ts';
 
 /** A streaming pull or a push endpoint on one machine. */
@@ -45,6 +46,10 @@ export type Subscription = {
   readonly filterText?: string;
   /** Pub/Sub counts deliveries only under a dead-letter policy. */
   readonly hidesAttempts?: boolean;
+  /** It has message ordering. */
+  readonly isOrdered?: boolean;
+  /** Its metadata show no retry policy. */
+  readonly hasNoPolicy?: boolean;
 };
 
 /** After so many deliveries a nacked message has a longer back-off. */
@@ -76,66 +81,91 @@ export type Published = {
   readonly takenBy: Set<string>;
 };
 
-/** Topics and subscriptions that deliver at least once, in any order. */
+/** A message in one subscription. */
+export type Taken = { readonly subscription: Subscription; readonly published: Published; attempts: number; isAcked: boolean };
+
+/** Topics and subscriptions that deliver at least once: in any order, unless a subscription has message ordering. */
 export function createBroker({ time, dice, trouble, isDown, onAck, tell }: BrokerParts): Broker {
   const subscriptions: Subscription[] = [];
   const log: Published[] = [];
   let attached: { readonly subscription: string; readonly receiver: Receiver }[] = [];
   let waiting = 0;
 
-  const take = (subscription: Subscription, { topic, outgoing, messageId, publishTimeMs, takenBy }: Published) => {
-    if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false) return;
+  const receiverOf = ({ name }: Subscription): Receiver | undefined => {
+    const alive = attached.filter((one) => one.subscription === name && one.receiver.machine.isAlive());
+    return alive[dice.below(alive.length)]?.receiver;
+  };
+
+  /** Starts the ack deadline of one delivery. @returns hands it to the receiver, on its machine */
+  const lease = (taken: Taken, receiver: Receiver, onEnd: (isAcked: boolean) => void): (() => void) => {
+    const { subscription } = taken;
+    const { outgoing, messageId, publishTimeMs } = taken.published;
     const key = outgoing.attributes[attribute.key] ?? '';
-    let isOver = false;
-    let attempts = 0;
+    const { machine, extendsForMs = 0 } = receiver;
+    taken.attempts += 1;
+    const message: Message = {
+      deliveryAttempt: subscription.hidesAttempts ? undefined : taken.attempts,
+      ...{ subscription: subscription.name, messageId, publishTimeMs },
+      ...{ data: outgoing.data, attributes: { ...outgoing.attributes }, orderingKey: outgoing.orderingKey ?? '' },
+    };
+    const extendedUntilMs = time.nowMs() + extendsForMs;
+    let isExpired = false;
+    const atDeadline = () => {
+      const isExtending = time.nowMs() < extendedUntilMs && machine.isRunning() && !isDown();
+      isExpired = !isExtending || dice.strikes('extension lost', trouble().lostAck);
+      if (isExpired) onEnd(false);
+      else cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
+    };
+    let cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
+    const answer: Parameters<Receiver['receive']>[1] = (kind, reason) => {
+      if (!machine.isAlive()) return;
+      const route = extendsForMs > 0 ? 'pull' : 'push';
+      tell(() => `${machine.name}: ${key} from ${basename(subscription.name)} by ${route} ends with ${kind} (${reason})`);
+      cancel();
+      // Without its answer a delivery is no longer extended either.
+      const isLost = dice.strikes('ack lost', trouble().lostAck);
+      if (isLost && !isExpired) time.at(time.nowMs() + subscription.ackDeadlineMs, () => onEnd(false));
+      if (isLost) return;
+      // An expired delivery has been repeated already. Its ack may still count.
+      if (kind === 'ack' && !taken.isAcked) {
+        taken.isAcked = true;
+        waiting -= 1;
+        onAck(subscription.name, key, reason);
+      }
+      if (!isExpired) onEnd(kind === 'ack');
+    };
+    return () => receiver.receive(message, answer);
+  };
+
+  const backOffMs = ({ attempts, subscription }: Taken) => 100 + dice.below(attempts > quickAttempts ? longestBackOffMs : subscription.hasNoPolicy ? 100 : 5_000);
+  const onItsWayMs = () => (dice.strikes('detour', trouble().detour) ? dice.below(20_000) : dice.below(50));
+  const isDuplicated = () => dice.strikes('duplicate', trouble().duplicate);
+
+  const deliver = (taken: Taken, afterMs: number): void =>
+    void time.at(time.nowMs() + afterMs, () => {
+      if (taken.isAcked) return;
+      const receiver = receiverOf(taken.subscription);
+      if (!receiver) return deliver(taken, 1_000);
+      receiver.machine.here(lease(taken, receiver, (isAcked) => isAcked || deliver(taken, backOffMs(taken))));
+    });
+
+  const deliverInOrder = createOrderedDelivery({
+    ...{ time, dice, receiverOf, lease, backOffMs, onItsWayMs, isDuplicated },
+    takeBack(taken) {
+      if (taken.isAcked) waiting += 1;
+      taken.isAcked = false;
+    },
+  });
+
+  const take = (subscription: Subscription, published: Published) => {
+    const { topic, outgoing, takenBy } = published;
+    if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false) return;
+    const taken: Taken = { subscription, published, attempts: 0, isAcked: false };
     waiting += 1;
     takenBy.add(subscription.name);
-    const deliver = (afterMs: number) =>
-      void time.at(time.nowMs() + afterMs, () => {
-        if (isOver) return;
-        const alive = attached.filter((one) => one.subscription === subscription.name && one.receiver.machine.isAlive());
-        const receiver = alive[dice.below(alive.length)]?.receiver;
-        if (!receiver) return deliver(1_000);
-        const { machine, extendsForMs = 0 } = receiver;
-        attempts += 1;
-        const about = {
-          deliveryAttempt: subscription.hidesAttempts ? undefined : attempts,
-          subscription: subscription.name,
-          messageId,
-          publishTimeMs,
-        };
-        const message: Message = { ...about, data: outgoing.data, attributes: { ...outgoing.attributes }, orderingKey: '' };
-        const extendedUntilMs = time.nowMs() + extendsForMs;
-        let isExpired = false;
-        const atDeadline = () => {
-          const isExtending = time.nowMs() < extendedUntilMs && machine.isRunning() && !isDown();
-          isExpired = !isExtending || dice.strikes('extension lost', trouble().lostAck);
-          if (isExpired) redeliver();
-          else cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
-        };
-        let cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
-        const answer: Parameters<Receiver['receive']>[1] = (kind, reason) => {
-          if (!machine.isAlive()) return;
-          const route = extendsForMs > 0 ? 'pull' : 'push';
-          tell(() => `${machine.name}: ${key} from ${basename(subscription.name)} by ${route} ends with ${kind} (${reason})`);
-          cancel();
-          // Without its answer a delivery is no longer extended either.
-          const isLost = dice.strikes('ack lost', trouble().lostAck);
-          if (isLost && !isExpired) time.at(time.nowMs() + subscription.ackDeadlineMs, redeliver);
-          if (isLost) return;
-          // An expired delivery has been repeated already. Its ack may still count.
-          if (kind === 'nack') return isExpired ? undefined : redeliver();
-          if (isOver) return;
-          isOver = true;
-          waiting -= 1;
-          onAck(subscription.name, key, reason);
-        };
-        machine.here(() => receiver.receive(message, answer));
-      });
-    const redeliver = () => deliver(100 + dice.below(attempts > quickAttempts ? longestBackOffMs : 5_000));
-    const onItsWay = () => (dice.strikes('detour', trouble().detour) ? dice.below(20_000) : dice.below(50));
-    deliver(onItsWay());
-    if (dice.strikes('duplicate', trouble().duplicate)) deliver(onItsWay());
+    if (subscription.isOrdered && outgoing.orderingKey) return deliverInOrder(taken);
+    deliver(taken, onItsWayMs());
+    if (isDuplicated()) deliver(taken, onItsWayMs());
   };
 
   return {
@@ -164,7 +194,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
         topic: found.topic,
         filter: found.filterText ?? '',
         ackDeadlineSeconds: found.ackDeadlineMs / 1_000,
-        retryPolicy: { minimumBackoff: { nanos: 100e6 }, maximumBackoff: { seconds: longestBackOffMs / 1_000 } },
+        retryPolicy: found.hasNoPolicy ? null : { minimumBackoff: { nanos: 100e6 }, maximumBackoff: { seconds: longestBackOffMs / 1_000 } },
+        enableMessageOrdering: found.isOrdered ?? false,
         pushConfig: found.isPush ? { pushEndpoint: 'https://function.invalid' } : {},
       };
     },

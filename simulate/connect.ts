@@ -13,7 +13,7 @@ import type { Releaser } from './tasks.ts';
 /** `connect` on the ports of a simulated machine. The app runs on App Engine, so its tasks need no token. */
 export function connectOn(
   { ports, firestore }: Host,
-  { store, ...options }: Pick<ConnectOptions, 'store' | 'relay' | 'numbering' | 'queues' | 'release' | 'create'>,
+  { store, ...options }: Pick<ConnectOptions, 'store' | 'relay' | 'numbering' | 'queues' | 'release' | 'create' | 'deadLetterTopic'>,
   variables: Environment = environment,
 ): Toolkit {
   // The runtime reaches Redis and Pub/Sub through its ports, and calls neither of these clients.

@@ -37,6 +37,8 @@ type Asked = {
   readonly collection: string;
   readonly conditions: readonly Condition[];
   readonly orders: readonly string[];
+  /** Applies to all orders. Not supported together with bounds. */
+  readonly isDescending?: boolean;
   readonly from?: Bound;
   readonly to?: Bound;
   readonly most?: number;
@@ -111,7 +113,7 @@ export function createDocuments(nowMs: () => number): Documents {
         const ends = to ? comparedAll(key.slice(0, to.values.length), to.values) : -1;
         return (begins > 0 || (begins === 0 && from?.isInclusive)) && (ends < 0 || (ends === 0 && to?.isInclusive));
       });
-      return within
+      return (asked.isDescending ? within.toReversed() : within)
         .slice(0, most)
         .map(({ id, kept }) => ({ id, kept: selected ? { ...kept, fields: picked(kept.fields, selected) } : kept }));
     },
@@ -240,7 +242,7 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
           ...(isRange && asked.orders.length === 0 && { orders: [field] }),
         });
       },
-      orderBy: (field: string) => but({ orders: asked.orders.includes(field) ? asked.orders : [...asked.orders, field] }),
+      orderBy: (field: string, direction?: 'asc' | 'desc') => but({ orders: asked.orders.includes(field) ? asked.orders : [...asked.orders, field], isDescending: direction === 'desc' }),
       limit: (most: number) => but({ most }),
       select: (...selected: string[]) => but({ selected }),
       startAt: (...values: unknown[]) => but({ from: bound(values, true) }),

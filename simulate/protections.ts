@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { cutsOf, type Protection } from './protection.ts';
+import { retriesProtections } from './retries/protections.ts';
 import { teamsProtections } from './teams/protections.ts';
 
 const shopProtections: readonly Protection[] = [
@@ -388,6 +389,7 @@ const shopProtections: readonly Protection[] = [
 export const protections: readonly Protection[] = [
   ...shopProtections,
   ...teamsProtections.map((one): Protection => ({ ...one, scenario: 'teams' })),
+  ...retriesProtections.map((one): Protection => ({ ...one, scenario: 'retries' })),
 ];
 
 /** Has this thread load the toolkit without a protection. To be called before anything of it is loaded. */

@@ -2,6 +2,10 @@ import type { Checked, SimulatedPromise } from './checks.ts';
 import type { Machine } from './machine.ts';
 import { planOf, type Troubles } from './plan.ts';
 import { promises } from './promises.ts';
+import { planOf as retriesPlanOf } from './retries/plan.ts';
+import { promises as retriesPromises } from './retries/promises.ts';
+import { situations as retriesSituations } from './retries/situations.ts';
+import { simulate as simulateRetries } from './retries/world.ts';
 import { type ScenarioName, scenarioNameOf } from './seeds.ts';
 import { type Cuts, shortened } from './shorten.ts';
 import { planOf as teamsPlanOf } from './teams/plan.ts';
@@ -82,6 +86,14 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     situations,
     lists: ['publishings', 'disasters'],
     leastPlaces: 2,
+  }),
+  retries: scenario({
+    planOf: retriesPlanOf,
+    simulate: simulateRetries,
+    promises: retriesPromises,
+    situations: retriesSituations,
+    lists: ['items', 'disasters', 'pauses'],
+    leastPlaces: 1,
   }),
 };
 

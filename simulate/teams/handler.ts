@@ -4,6 +4,8 @@ import type { Context } from '../../src/shared/core/delivery.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { pause } from '../../src/shared/core/time.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
+import { handlerStops } from '../disasters.ts';
+import { effectsCollection } from '../once.ts';
 import type { Run } from './outcome.ts';
 import type { Item, Subscriber } from './plan.ts';
 import type { Process } from './process.ts';
@@ -11,22 +13,13 @@ import type { World } from './world.ts';
 
 type Given = Context & Partial<Pick<Parameters<TransactionHandler>[1], 'transaction' | 'send'>>;
 
-/** The collection in which a handler with a transaction has its effect: a document with the index of its run. */
-export const effectsCollection = 'effects';
-
 /** The user's handler of one subscription in one process. It takes its time, fails, publishes replies, and its process is stopped around its effect. */
 export function handlerOf(world: World, { machine, toolkit, firestore }: Process, place: number, subscriber: Subscriber) {
-  const { plan, seen, items, sinceMs, isTroubled, strike, tell } = world;
+  const { plan, seen, items, sinceMs, isTroubled, tell } = world;
   const { clock } = machine.system;
   const dice = world.diceOf(`handler of ${subscriber.name} in ${machine.name}`);
   const strikes = (what: string, chance: number) => isTroubled() && dice.strikes(what, chance);
-
-  const mayStop = async (when: string) => {
-    if (strikes(`killed ${when}`, plan.handler.killed / 2)) strike({ kind: 'kill', place, forMs: dice.below(60_000) }, machine);
-    else if (strikes(`frozen ${when}`, plan.handler.frozen / 2)) strike({ kind: 'freeze', place, forMs: dice.below(150_000) }, machine);
-    // Nothing goes on at once in a process that is stopped.
-    await pause(clock, 0);
-  };
+  const mayStop = handlerStops(world, { machine, place }, dice);
 
   /** A handler is not told that it runs a retry, so this looks at who holds the dead letter. */
   const retryOf = (key: string | undefined): number =>

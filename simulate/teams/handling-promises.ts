@@ -1,8 +1,8 @@
 import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
 import { startMs } from '../plan.ts';
-import { mayRepeat } from '../repeats.ts';
-import { byDelivery, firstPublicationOf, type Letter, lettersOf, nameOf, type Outcome, type Run } from './outcome.ts';
-import { isCalm, type Plan } from './plan.ts';
+import { byDelivery, nameOf, oncePromises } from '../once.ts';
+import { firstPublicationOf, type Letter, lettersOf, type Outcome, type Run } from './outcome.ts';
+import { hasNoCopies, isCalm } from '../troubles.ts';
 import { repliesIn } from './publishing-promises.ts';
 
 type Delivery = Pick<Run, 'id' | 'subscriber'>;
@@ -23,9 +23,6 @@ const isOf =
 
 const hasEnded = (outcome: Outcome, delivery: Delivery): boolean =>
   outcome.effects.some(isOf(delivery)) || lettersOf(outcome, delivery).some(({ action }) => action === 'discard');
-
-/** No copy of a message comes that could run beside a retry, or become a dead letter again. */
-const hasNoCopies = (plan: Plan): boolean => isCalm(plan) && plan.broker.duplicate === 0 && plan.broker.lostAck === 0;
 
 /** An earlier message that leaves the outbox so soon after `subscribe` has created a subscription counts as published before that (protocol 4.13). */
 const creationLagMs = 10_000;
@@ -81,22 +78,7 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
         each(deliveriesIn(outcome), (delivery) => !hasEnded(outcome, delivery) && `${nameOf(delivery)} was neither handled nor discarded`),
       ),
   },
-  {
-    row: 'The handler of a finished message has run once',
-    check: ({ effects, plan }) =>
-      each(byDelivery(effects.filter(({ subscriber }) => !subscriber.transaction)), (same) => {
-        const [repeated] = pairsOf(same).find(([before]) => isCalm(plan) || !mayRepeat(before, plan)) ?? [];
-        return repeated !== undefined && `${nameOf(repeated)} was handled ${same.length} times`;
-      }),
-  },
-  {
-    row: 'With `transaction: true` effect and record commit together, once',
-    check: ({ effects }) =>
-      each(
-        byDelivery(effects.filter(({ subscriber }) => subscriber.transaction)),
-        ({ 1: again, length }) => again !== undefined && `${nameOf(again)} was handled ${length} times`,
-      ),
-  },
+  ...oncePromises,
   {
     row: 'Messages of a stream are handled in the order of their numbers',
     check(outcome) {

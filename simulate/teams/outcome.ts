@@ -119,11 +119,6 @@ export type Outcome = Seen & {
   readonly story: readonly string[];
 };
 
-/** Groups runs or effects by subscription and message. */
-export const byDelivery = <T extends Run>(all: readonly T[]): T[][] => [...Map.groupBy(all, nameOf).values()];
-
-export const nameOf = ({ id, subscriber }: Pick<Run, 'id' | 'subscriber'>): string => `${id} in ${subscriber.name}`;
-
 export const firstPublicationOf = ({ publications }: Outcome, id: string): Publication | undefined =>
   publications.find((one) => one.id === id);
 

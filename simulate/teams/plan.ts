@@ -1,6 +1,5 @@
-import { createDice, type Dice } from '../chance.ts';
-import { type HandlerTrouble, minute, type Troubles } from '../plan.ts';
-import { calmBroker, calmCalls } from '../stage.ts';
+import { minute } from '../plan.ts';
+import { type Choices, choicesOf, type TroubledPlan, troublesOf } from '../troubles.ts';
 import type { ServiceName, TopicName } from './names.ts';
 
 export type Region = 'eu' | 'us';
@@ -72,50 +71,18 @@ export type Setup = {
   readonly maxAttempts: number;
 };
 
-/** A `restart` calls `close`. After it, and after a kill, another process takes the place in `forMs`. */
-export type Disaster = {
-  readonly kind: 'kill' | 'freeze' | 'outage' | 'restart';
-  readonly atMs: number;
-  readonly place: number;
-  readonly forMs: number;
-};
-
-export type Plan = Troubles & {
-  readonly setup: Setup;
-  readonly publishings: readonly Publishing[];
-  readonly disasters: readonly Disaster[];
-  readonly handler: Omit<HandlerTrouble, 'failover'>;
-};
+export type Plan = TroubledPlan & { readonly setup: Setup; readonly publishings: readonly Publishing[] };
 
 /** The messages of publishers and of handlers. */
 export const itemsOf = ({ publishings }: Plan): Item[] =>
   publishings.flatMap(({ items }) => items.flatMap((item) => [item, ...item.replies]));
-
-/** No call fails, no clock is wrong, and no process stops without `close`. Such a run is held to exact counts and times. */
-export const isCalm = ({ calls, disasters, handler, skewsMs }: Plan): boolean =>
-  [...Object.values(calls), ...skewsMs, handler.killed, handler.frozen].every((value) => value === 0) &&
-  disasters.every(({ kind }) => kind === 'restart');
-
-type Choices = Dice & {
-  pick<T>(...all: readonly [T, ...T[]]): T;
-  some<T>(least: number, most: number, make: (index: number) => T): T[];
-};
-
-function choicesOf(seed: number, name: string): Choices {
-  const dice = createDice(seed, name, { spared: new Set(), struck: [] });
-  return {
-    ...dice,
-    pick: (...all) => all[dice.below(all.length)] ?? all[0],
-    some: (least, most, make) => Array.from({ length: least + dice.below(most - least + 1) }, (_, index) => make(index)),
-  };
-}
 
 /** Each part has dice of its own, so that a new choice in one leaves the others as they are. */
 export function planOf(seed: number): Plan {
   const troubledMs = (2 + choicesOf(seed, 'length').below(4)) * minute;
   const setup = setupOf(choicesOf(seed, 'setup'), troubledMs);
   const publishings = publishingsOf(choicesOf(seed, 'publishings'), setup, troubledMs);
-  return { seed, troubledMs, spared: [], setup, publishings, ...troublesOf(choicesOf(seed, 'troubles'), setup, troubledMs) };
+  return { seed, troubledMs, spared: [], setup, publishings, ...troublesOf(choicesOf(seed, 'troubles'), setup.places, troubledMs) };
 }
 
 function setupOf({ pick, isBelow, below }: Choices, troubledMs: number): Setup {
@@ -198,30 +165,3 @@ function publishingsOf(
   });
 }
 
-type Trouble = Pick<Plan, 'disasters' | 'broker' | 'calls' | 'handler' | 'skewsMs'>;
-
-function troublesOf({ pick, some, isBelow, below, next }: Choices, { places }: Setup, troubledMs: number): Trouble {
-  const chance = (most: number) => (isBelow(0.5) ? 0 : next() * most);
-  const disasters = some(0, 4, (): Disaster[] => {
-    const kind = pick('restart', 'restart', 'restart', 'kill', 'kill', 'freeze', 'outage');
-    const first: Disaster = { kind, atMs: below(troubledMs), place: below(places.length), forMs: below(pick(2_000, minute)) };
-    // The next process is closed while it still subscribes.
-    return kind === 'restart' && isBelow(0.3) ? [first, { ...first, atMs: first.atMs + first.forMs + below(80) }] : [first];
-  }).flat();
-  const troubled: Trouble = {
-    disasters,
-    broker: { duplicate: chance(0.5), detour: chance(0.5), lostAck: chance(0.2) },
-    calls: { refused: chance(0.08), lost: chance(0.08), late: chance(0.08), slow: chance(0.12), frozen: chance(0.005) },
-    // The longer one outlasts the time for which `close` waits.
-    handler: { fails: chance(0.3), slow: chance(0.5), slowMs: pick(10_000, 50_000), killed: chance(0.1), frozen: chance(0.1) },
-    skewsMs: places.map(() => (isBelow(0.2) ? below(2 * minute) - minute : 0)),
-  };
-  if (isBelow(0.65)) return troubled;
-  return {
-    disasters: disasters.filter(({ kind }) => kind === 'restart'),
-    broker: isBelow(0.6) ? { ...calmBroker, detour: troubled.broker.detour } : troubled.broker,
-    calls: calmCalls,
-    handler: { ...troubled.handler, killed: 0, frozen: 0 },
-    skewsMs: places.map(() => 0),
-  };
-}

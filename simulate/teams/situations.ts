@@ -1,7 +1,8 @@
 import { basename } from 'node:path';
 import { attemptsIn } from './handling-promises.ts';
 import { firstPublicationOf, type Outcome } from './outcome.ts';
-import { isCalm, type Publishing, type Subscriber } from './plan.ts';
+import { isCalm } from '../troubles.ts';
+import type { Publishing, Subscriber } from './plan.ts';
 import { repliesIn } from './publishing-promises.ts';
 
 const count = <T>(all: readonly T[], fits: (one: T) => unknown): number => all.filter(fits).length;

@@ -11,11 +11,12 @@ import { createStage, type Stage } from '../stage.ts';
 import { createQueue, type Queue } from '../tasks.ts';
 import { createSubscription } from './accounts.ts';
 import { type App, startApp } from './apps.ts';
-import { effectsCollection } from './handler.ts';
+import { type Strike, strikesOn } from '../disasters.ts';
+import { watchEffects } from '../once.ts';
 import type { ServiceName } from './names.ts';
 import { startOperators } from './operators.ts';
 import { nothingSeen, type Outcome, type Publication, type Seen } from './outcome.ts';
-import { type Disaster, type Item, itemsOf, type Plan } from './plan.ts';
+import { type Item, itemsOf, type Plan } from './plan.ts';
 import { startPublishers } from './publishers.ts';
 
 /** What the processes, publishers and operators of one run of the two teams share. */
@@ -30,8 +31,7 @@ export type World = Stage & {
   /** Every app that there was. */
   readonly apps: readonly App[];
   openApps(service?: ServiceName): readonly App[];
-  /** @param machine the one that is meant, where it may no longer be the latest of its place */
-  strike(disaster: Omit<Disaster, 'atMs'>, machine?: Machine): void;
+  readonly strike: Strike;
 };
 
 /** What is not over by then stands still. */
@@ -53,6 +53,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const broker = createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} });
   const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers });
   const openApps = (service?: ServiceName) => apps.filter((app) => app.isOpen() && (service === undefined || app.service === service));
+  const strike = strikesOn(stage, apps, (place) => startApp(world, place));
   const world: World = { ...stage, plan, items, seen, broker, queue, created: new Set(), apps, openApps, strike };
 
   watchCommits(world);
@@ -77,30 +78,12 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     tasks: queue.created,
     parked: all('ptk-parked'),
   };
-
-  function strike({ kind, place, forMs }: Omit<Disaster, 'atMs'>, machine?: Machine): void {
-    const app = apps.findLast((one) => (machine ? one.machine === machine : one.place === place));
-    if (kind === 'outage') stage.beginOutage(forMs);
-    else if (kind === 'freeze' && app?.machine.isAlive()) app.machine.freeze(time.nowMs() + forMs);
-    else if (app?.isOpen()) {
-      if (kind === 'restart') void app.shutDown();
-      else {
-        tell(() => `${app.machine.name} is killed`);
-        app.machine.kill();
-      }
-      time.at(time.nowMs() + forMs, () => apps.push(startApp(world, place)));
-    }
-  }
 }
 
 /** Writes down the effects of transactions as they commit, and the outbox entries that a relay has put off for no other reason than a denial. */
-function watchCommits({ documents, broker, all, seen, sinceMs }: World): void {
-  let known = 0;
-  documents.onCommit(effectsCollection, () => {
-    const committed = all<{ index: number }>(effectsCollection).slice(known);
-    known += committed.length;
-    for (const run of committed.flatMap(({ index }) => seen.runs[index] ?? [])) seen.effects.push({ ...run, atMs: sinceMs() });
-  });
+function watchCommits(world: World): void {
+  const { documents, broker, all, seen } = world;
+  watchEffects(world, seen);
   documents.onCommit('ptk-outbox', () => {
     if (seen.machines.some(mayHaveFailedToPublish)) return;
     // A relay also puts off an entry that it has published and could not mark.

@@ -1,0 +1,82 @@
+import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
+import type { Log } from '../../src/shared/core/ports.ts';
+import { pause } from '../../src/shared/core/time.ts';
+import { connectOn } from '../connect.ts';
+import type { Placed } from '../disasters.ts';
+import { untilStarted } from '../platform.ts';
+import { hostOf } from '../ports.ts';
+import { gapTimeoutMs, maxExtensionMs } from '../shop.ts';
+import { subscriptionPath } from '../teams/names.ts';
+import { handlerOf } from './handler.ts';
+import type { Setup, Subscriber } from './plan.ts';
+import type { World } from './world.ts';
+
+export type App = Placed & {
+  readonly toolkit: Toolkit;
+  /** Pauses the subscriptions that have started. */
+  pauseFor(ms: number): Promise<void>;
+};
+
+function optionsOf({ leaseMs, storeTimeoutMs }: Setup, { transaction, retry, batch, concurrency, perSecond }: Subscriber) {
+  return {
+    ...{ topic: 'orders', transaction, retry, concurrency, batch },
+    ...(perSecond && { rate: { perSecond } }),
+    dedup: { leaseMs, storeTimeoutMs },
+    fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison: 'deadLetter' },
+    pull: { maxExtensionMs },
+  };
+}
+
+/** A process that publishes, relays, and subscribes to every subscription. */
+export function startApp(world: World, place: number): App {
+  const { plan, seen, apps, documents, redis, broker, queue, sinceMs, tell } = world;
+  const { store, isCompact, subscribers } = plan.setup;
+  const name = `${'ABC'[place]}${apps.filter((app) => app.place === place).length + 1}`;
+  const skewMs = plan.skewsMs[place] ?? 0;
+  const machine = world.startMachine(name, skewMs);
+  const { clock } = machine.system;
+  seen.machines.push(machine);
+  tell(() => `${name} begins${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
+  const noted = (fields: object, text: string) => tell(() => `${name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
+  const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
+  const host = hostOf(machine, { documents, redis, broker, publisher: broker.publisher, queue }, log);
+  const toolkit = connectOn(host, { store, relay: true, numbering: isCompact ? 'compact' : 'outbox', deadLetterTopic: 'dead' }, {});
+
+  let isClosing = false;
+  let isPaused = false;
+  const subscriptions: { pause(): void; resume(): void }[] = [];
+  for (const subscriber of subscribers) {
+    const handle = handlerOf(world, host, place, subscriber);
+    // One handler serves every overload.
+    const options = optionsOf(plan.setup, subscriber) as SubscribeOptions;
+    void untilStarted(host, 'subscribe', async () => {
+      if (!isClosing) subscriptions.push(await toolkit.subscribe(subscriptionPath(subscriber.name), handle, options));
+    });
+  }
+
+  return {
+    ...{ machine, place, toolkit },
+    isOpen: () => machine.isAlive() && !isClosing,
+    async pauseFor(ms) {
+      await pause(clock, 0);
+      if (isPaused || subscriptions.length < subscribers.length || !subscriptions[0]?.pause) return;
+      isPaused = true;
+      const span = { machine, fromMs: sinceMs(), untilMs: Number.POSITIVE_INFINITY };
+      seen.paused.push(span);
+      tell(() => `${name} pauses for ${ms} ms`);
+      for (const subscription of subscriptions) subscription.pause();
+      await pause(clock, ms);
+      span.untilMs = sinceMs();
+      isPaused = false;
+      for (const subscription of subscriptions) subscription.resume();
+    },
+    async shutDown() {
+      isClosing = true;
+      // A frozen process gets its signal when it thaws.
+      await pause(clock, 0);
+      tell(() => `${name}: calls close`);
+      await toolkit.close();
+      machine.kill();
+    },
+  };
+}

@@ -1,0 +1,78 @@
+import type { Machine } from '../machine.ts';
+import { startMs } from '../plan.ts';
+import type { Item, Plan, Subscriber } from './plan.ts';
+
+/** A message in one subscription. */
+export type Delivery = { readonly subscriber: Subscriber; readonly id: string };
+
+/** One message in a call of a handler. Instants are counted from the beginning of the run. */
+export type Run = Delivery & {
+  /** The short name of the subscription that the message names. */
+  readonly source: string;
+  readonly stream: string | undefined;
+  readonly seq: number;
+  readonly attempt: number;
+  readonly machine: Machine;
+  readonly beganAtMs: number;
+  /** All runs of its call, in the order of the batch. */
+  readonly call: readonly Run[];
+  /** `split`: its batch failed. `waits`: its call returned `retry`, which is due at `untilMs`. */
+  end?: 'returned' | 'failed' | 'split' | 'waits' | 'deadLetter' | 'interrupted';
+  endedAtMs?: number;
+  untilMs?: number;
+};
+
+/** A run that had its effect: outside the database, or in a transaction that committed. */
+export type Effect = Run & { readonly atMs: number };
+
+export type Letter = { readonly subscription: string; readonly id: string; readonly reason: string; readonly atMs: number };
+
+export type Span = { readonly fromMs: number; untilMs: number };
+
+export type Seen = {
+  /** By id, the messages whose publisher was told that they are published. */
+  readonly accepted: Map<string, Item>;
+  readonly runs: Run[];
+  /** In the order in which they happened. */
+  readonly effects: Effect[];
+  readonly machines: Machine[];
+  readonly paused: (Span & { readonly machine: Machine })[];
+  /** When all processes were closed for a long wait. */
+  readonly asleep: Span[];
+  /** Messages whose effect has committed without the record that they are done. */
+  readonly unrecorded: Delivery[];
+};
+
+export const nothingSeen = (): Seen => ({ accepted: new Map(), runs: [], effects: [], machines: [], paused: [], asleep: [], unrecorded: [] });
+
+export type Outcome = Seen & {
+  readonly plan: Plan;
+  /** The ids of the messages in the topic, in its order and with copies. */
+  readonly published: readonly string[];
+  readonly letters: readonly Letter[];
+  readonly left: Readonly<Record<string, number>>;
+  readonly misfortunes: readonly string[];
+  readonly story: readonly string[];
+};
+
+export const isOf =
+  ({ id, subscriber }: Delivery) =>
+  (other: Delivery): boolean =>
+    other.id === id && other.subscriber === subscriber;
+
+export const deliveriesIn = ({ plan }: Outcome): (Delivery & { readonly item: Item })[] =>
+  plan.setup.subscribers.flatMap((subscriber) => plan.items.map((item) => ({ id: item.id, subscriber, item })));
+
+export const letterOf = ({ letters }: Outcome, { id, subscriber }: Delivery): Letter | undefined =>
+  letters.find((letter) => letter.id === id && letter.subscription === subscriber.name);
+
+/** When a message first had its effect or became a dead letter. */
+export const finishedAtMs = (outcome: Outcome, delivery: Delivery): number =>
+  Math.min(
+    outcome.effects.find(isOf(delivery))?.atMs ?? Number.POSITIVE_INFINITY,
+    letterOf(outcome, delivery)?.atMs ?? Number.POSITIVE_INFINITY,
+  );
+
+/** Whether a machine was stopped in a span of time, or one of its calls failed or was slow. */
+export const wasTroubled = ({ stops, badCalls }: Machine, fromMs: number, untilMs: number): boolean =>
+  [...stops, ...badCalls.map(({ atMs }) => atMs)].some((atMs) => atMs - startMs >= fromMs && atMs - startMs <= untilMs);

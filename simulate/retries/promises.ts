@@ -1,0 +1,105 @@
+import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
+import { byDelivery, nameOf, oncePromises } from '../once.ts';
+import { type Delivery, deliveriesIn, finishedAtMs, isOf, letterOf, type Outcome, type Run, wasTroubled } from './outcome.ts';
+import { faultOfLetter, waitingPromises } from './waiting-promises.ts';
+
+/** The neighbours among the messages of each ordering key, by their first copies in the topic. */
+export function keyPairsIn(outcome: Outcome): (readonly [Delivery, Delivery])[] {
+  const ordered = deliveriesIn(outcome)
+    .filter(({ subscriber, item }) => subscriber.isOrdered && item.orderingKey !== undefined)
+    .toSorted((a, b) => outcome.published.indexOf(a.id) - outcome.published.indexOf(b.id));
+  const keys = Map.groupBy(ordered, ({ subscriber, item }) => `${subscriber.name} ${item.orderingKey}`);
+  return [...keys.values()].flatMap((same) => same.flatMap((later, index) => same.slice(0, index).map((one) => [one, later] as const)));
+}
+
+export const callsIn = ({ runs }: Outcome): (readonly Run[])[] => [...new Set(runs.map(({ call }) => call))];
+
+const orderPromises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'A stream waits for the retry of its message',
+    check(outcome) {
+      const firsts = outcome.effects.filter((effect) => effect.stream !== undefined && outcome.effects.find(isOf(effect)) === effect);
+      return together(
+        each(
+          [...Map.groupBy(firsts, ({ subscriber, stream }) => `${subscriber.name} ${stream}`).values()].flatMap(pairsOf),
+          ([before, run]) => run.seq <= before.seq && `${nameOf(run)}, number ${run.seq}, was handled after number ${before.seq}`,
+        ),
+        each(
+          outcome.runs.filter(({ end, stream }) => stream !== undefined && (end === 'waits' || end === 'failed')),
+          (run) => {
+            const isLater = (other: Run) => other.subscriber === run.subscriber && other.stream === run.stream && other.seq > run.seq;
+            const passing = firsts.find((effect) => isLater(effect) && effect.atMs < finishedAtMs(outcome, run));
+            return passing !== undefined && `${nameOf(passing)} passed ${run.id}, which was to be retried`;
+          },
+        ),
+      );
+    },
+  },
+  {
+    row: 'The messages of one ordering key run one at a time',
+    check: (outcome) =>
+      each(keyPairsIn(outcome), ([earlier, later]) => {
+        const [first] = outcome.runs.filter(isOf(later));
+        if (!first) return false;
+        if (first.beganAtMs < finishedAtMs(outcome, earlier)) return `${nameOf(later)} began before ${earlier.id} was finished`;
+        return false;
+      }),
+  },
+];
+
+const batchPromises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'A batch has at most `size` messages',
+    check: (outcome) =>
+      each(
+        callsIn(outcome).filter(([first]) => first?.subscriber.batch),
+        (call) => {
+          const ids = call.map(({ id }) => id).join(', ');
+          if (call.length > (call[0]?.subscriber.batch?.size ?? 0)) return `the batch ${ids} is too large`;
+          if (byDelivery(call).length < call.length) return `the batch ${ids} has a duplicate`;
+          const streams = Map.groupBy(call, ({ stream }) => stream);
+          streams.delete(undefined);
+          const isApart = ([one, next]: readonly [Run, Run]) => next.seq <= one.seq || call.indexOf(next) !== call.indexOf(one) + 1;
+          return [...streams.values()].flatMap(pairsOf).some(isApart) && `the batch ${ids} has a stream out of order`;
+        },
+      ),
+  },
+  {
+    row: 'With `transaction: true` a batch commits as one',
+    check: (outcome) =>
+      each(
+        callsIn(outcome).filter(({ 0: first, length }) => length > 1 && first?.subscriber.transaction),
+        (call) => {
+          const effects = outcome.effects.filter((effect) => effect.call === call);
+          const torn = effects.find((effect) => effects.length < call.length || effect.atMs !== effects[0]?.atMs || outcome.unrecorded.some(isOf(effect)));
+          return torn !== undefined && `the batch of ${nameOf(torn)} did not commit as one`;
+        },
+      ),
+  },
+  {
+    row: 'One bad message makes no other message of its batch a dead letter',
+    check: (outcome) =>
+      each(
+        deliveriesIn(outcome).filter((delivery) => outcome.runs.some((run) => run.end === 'split' && isOf(delivery)(run))),
+        (delivery) => faultOfLetter(outcome, delivery),
+      ),
+  },
+];
+
+const controlPromises: readonly SimulatedPromise<Outcome>[] = [];
+
+export const promises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'No message is lost',
+    check: (outcome) =>
+      each(
+        deliveriesIn(outcome),
+        (delivery) => finishedAtMs(outcome, delivery) === Number.POSITIVE_INFINITY && `${nameOf(delivery)} is neither handled nor a dead letter`,
+      ),
+  },
+  ...oncePromises,
+  ...waitingPromises,
+  ...orderPromises,
+  ...batchPromises,
+  ...controlPromises,
+];

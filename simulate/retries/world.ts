@@ -1,0 +1,129 @@
+import { basename } from 'node:path';
+import { attribute } from '../../src/shared/core/message.ts';
+import { untilDone } from '../asking.ts';
+import { type Broker, createBroker } from '../broker.ts';
+import { type Strike, strikesOn } from '../disasters.ts';
+import { watchEffects } from '../once.ts';
+import { minute, startMs } from '../plan.ts';
+import { createStage, type Stage } from '../stage.ts';
+import { createQueue, type Queue } from '../tasks.ts';
+import { subscriptionPath, topicPath } from '../teams/names.ts';
+import { type App, startApp } from './apps.ts';
+import { type Delivery, type Letter, nothingSeen, type Outcome, type Seen } from './outcome.ts';
+import type { Item, Plan } from './plan.ts';
+
+export type World = Stage & {
+  readonly plan: Plan;
+  readonly seen: Seen;
+  readonly broker: Broker;
+  readonly queue: Queue;
+  /** Every app that there was. */
+  readonly apps: readonly App[];
+  readonly strike: Strike;
+  /** An entry for each step that a handler has taken. */
+  readonly stepsDone: Delivery[];
+};
+
+/** A run in which no handler was called for so long, and nothing is due later, stands still. */
+const stuckMs = 45 * minute;
+/** What is repeated is repeated once a lease is over, so a run goes on for some minutes in which nothing is left. */
+const quietMinutes = 3;
+/** After a long wait the processes start so long before its end. */
+const wakeMs = 2 * minute;
+
+/** One service whose handlers fail and wait, for up to a month at a time. */
+export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
+  const stage = createStage(plan, isTold);
+  const { time, diceOf, tell, isDown, deliveryTrouble: trouble } = stage;
+  const { subscribers, leaseMs: ackDeadlineMs, hidesAttempts } = plan.setup;
+  const seen = nothingSeen();
+  const apps: App[] = [];
+  const broker = createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} });
+  const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers: () => [] });
+  const strike = strikesOn(stage, apps, (place) => startApp(world, place));
+  const world: World = { ...stage, plan, seen, broker, queue, apps, strike, stepsDone: [] };
+
+  watchEffects(world, seen);
+  for (const { name, isOrdered, hasNoPolicy } of subscribers) {
+    const names = { name: subscriptionPath(name), topic: topicPath('orders') };
+    broker.subscribe({ ...names, isPush: false, ackDeadlineMs, hidesAttempts, isOrdered, hasNoPolicy });
+  }
+  for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
+  for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
+  for (const { atMs, place, forMs } of plan.pauses)
+    time.at(startMs + atMs, () => void apps.findLast((app) => app.place === place && app.isOpen())?.pauseFor(forMs));
+  for (const item of plan.items) time.at(startMs + item.atMs, () => void publish(world, item));
+
+  await time.runUntil(startMs + plan.troubledMs);
+  await runToEnd(world);
+  const inTopic = (name: string) => broker.log.filter(({ topic }) => basename(topic) === name);
+  const textOf = (data: Uint8Array) => Buffer.from(data).toString();
+  return {
+    ...{ ...seen, plan, story: stage.story, misfortunes: stage.misfortunes, left: leftIn(world) },
+    published: inTopic('orders').map(({ outgoing }) => textOf(outgoing.data)),
+    letters: inTopic('dead').map(
+      ({ outgoing: { data, attributes }, publishTimeMs }): Letter => ({
+        ...{ id: textOf(data), subscription: basename(attributes[attribute.deadSource] ?? '') },
+        ...{ reason: attributes[attribute.deadReason] ?? '', atMs: publishTimeMs - startMs },
+      }),
+    ),
+  };
+}
+
+async function publish(world: World, item: Item): Promise<void> {
+  const { id, stream, orderingKey, againAfterMs } = item;
+  const send = (publisher: string) =>
+    untilDone(
+      world,
+      publisher,
+      () => world.apps.filter((app) => app.isOpen()),
+      ({ toolkit, machine }) => {
+        world.tell(() => `${machine.name}: publishes ${id}${stream ? ` in stream ${stream}` : ''}${orderingKey ? ` with ordering key ${orderingKey}` : ''}`);
+        return toolkit.publish('orders', { key: id, text: id, stream, orderingKey });
+      },
+    );
+  await send(`publisher of ${id}`);
+  if (againAfterMs !== undefined) await world.time.pause(againAfterMs).then(() => send(`second publisher of ${id}`));
+  world.seen.accepted.set(id, item);
+}
+
+/** When the stored retries are due. */
+const dueTimesIn = ({ all }: World): number[] =>
+  all<{ readonly dueAt: { toMillis(): number } }>('ptk-retries').map(({ dueAt }) => dueAt.toMillis() - startMs);
+
+async function runToEnd(world: World): Promise<void> {
+  const { plan, seen, time, sinceMs, strike, tell } = world;
+  for (let quiet = 0, idleSinceMs = sinceMs(); quiet < quietMinutes && sinceMs() - idleSinceMs < stuckMs; ) {
+    const runs = seen.runs.length;
+    await time.runUntil(time.nowMs() + minute);
+    const { 'stored retries': stored, 'parked messages': parked, ...active } = leftIn(world);
+    const isIdle = seen.runs.length === runs && Object.values(active).every((count) => count === 0);
+    quiet = isIdle ? quiet + 1 : 0;
+    const waitsUntilMs = seen.runs.flatMap(({ untilMs = 0 }) => (untilMs > sinceMs() ? [untilMs] : []));
+    if (seen.runs.length > runs || waitsUntilMs.length > 0) idleSinceMs = sinceMs();
+    if (stored + parked === 0) continue;
+    const restMs = Math.min(...waitsUntilMs, ...dueTimesIn(world)) - sinceMs();
+    if (quiet >= 2 && restMs > plan.setup.awakeMs && Number.isFinite(restMs)) {
+      tell(() => `nothing is due for ${restMs} ms`);
+      const forMs = restMs - wakeMs;
+      seen.asleep.push({ fromMs: sinceMs(), untilMs: sinceMs() + forMs });
+      for (const place of plan.skewsMs.keys()) strike({ kind: 'restart', place, forMs });
+      await time.runUntil(time.nowMs() + forMs);
+      if (waitsUntilMs.length > 0 || seen.asleep.length < mostSleeps) idleSinceMs = sinceMs();
+    }
+    quiet = Math.min(quiet, quietMinutes - 1);
+  }
+}
+
+/** A record that is put off for ever must not keep a run going. */
+const mostSleeps = 100;
+
+const leftIn = ({ plan, seen, broker, all }: World) => ({
+  'messages to publish': plan.items.length - seen.accepted.size,
+  'messages in the outbox': all<{ readonly state: string }>('ptk-outbox').filter(({ state }) => state === 'pending').length,
+  'groups in counters': all<{ readonly carried?: unknown }>('ptk-streams').filter(({ carried }) => carried).length,
+  deliveries: broker.waiting(),
+  'handlers at work': seen.runs.filter(({ end, machine }) => !end && machine.isAlive()).length,
+  'parked messages': all('ptk-parked').length,
+  'stored retries': all('ptk-retries').length,
+});
