@@ -4,9 +4,10 @@ import { onwardAttributes } from '../shared/core/onward.ts';
 import type { Draft } from '../shared/core/publishing.ts';
 import { isTraceAttribute } from '../shared/core/trace-context.ts';
 import type { Outgoing } from './message.ts';
+import { shortName } from './resources.ts';
 
 type Attributes = Message['attributes'];
-type Received = Pick<Message, 'data' | 'attributes'>;
+type Received = Pick<Message, 'data' | 'attributes'> & Partial<Pick<Message, 'subscription'>>;
 
 /** The attributes that a publisher may set on purpose. Any other `ptk-*` attribute is a stamp, which only the toolkit sets. */
 const settable: readonly string[] = [attribute.key, attribute.deliverAt, attribute.delayMs, attribute.delayId, attribute.target];
@@ -25,6 +26,8 @@ const deliveredAttributes = new WeakSet<object>();
  */
 export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
   const running = new Set<Received>();
+  /** The full name of the topic of each subscription, by its short name. */
+  const topics = new Map<string, string>();
 
   /** The received attributes that a draft's are a copy of, perhaps with changes; `undefined` if its publisher has set them on purpose. */
   const sourceOf = ({ data }: Draft, attributes: Attributes, given: Outgoing): Attributes | undefined => {
@@ -42,6 +45,13 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
   };
 
   return {
+    subscribed: (subscription: string, topic: string): void => void topics.set(shortName(subscription), topic),
+    /** Whether a handler is running for the message with this key from this topic. */
+    isHandling: (key: string, topic: string): boolean =>
+      [...running].some(
+        ({ attributes, subscription = '' }) => attributes[attribute.key] === key && topics.get(shortName(subscription)) === topic,
+      ),
+
     /** Runs a handler, and remembers its message meanwhile. */
     async handling<T>(message: Received, handle: () => T): Promise<Awaited<T>> {
       running.add(message);

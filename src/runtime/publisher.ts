@@ -141,6 +141,19 @@ export function createPublishing<Transaction>(
     return (failure ? [failure] : inList).map(publishedOf);
   };
 
+  let hasWarnedOfCopy = false;
+  const warnIfOwnCopy = (one: Prepared): Prepared => {
+    const { key, topic } = one.unnumbered;
+    if (!one.delay || hasWarnedOfCopy || !context.forwarding.isHandling(key, topic)) return one;
+    hasWarnedOfCopy = true;
+    const fix = 'to run it again later, return retry({ delayMs }) from the handler';
+    context.log.warn(
+      { key, topic },
+      `a message that is being handled was delayed again under its key, so the copy will be a duplicate; ${fix}`,
+    );
+    return one;
+  };
+
   /** @param given a promise while the messages are being validated; the call keeps its place among the others meanwhile */
   const publish = async (
     topic: string,
@@ -148,7 +161,7 @@ export function createPublishing<Transaction>(
     transaction: Transaction | undefined,
   ): Promise<Published[]> => {
     checkTopicName(topic);
-    const prepare = (list: readonly Outgoing[]) => list.map((one) => prepared(context, topic, one, Boolean(transaction)));
+    const prepare = (list: readonly Outgoing[]) => list.map((one) => warnIfOwnCopy(prepared(context, topic, one, Boolean(transaction))));
     // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
     const messages = given instanceof Promise ? given.then(prepare) : prepare(given);
     if (transaction) return writer.publish(transaction, topic, messages);

@@ -58,6 +58,7 @@ export async function subscribe<Transaction>(
 ): Promise<RunningSubscription> {
   const { broker, resources, log, meter } = context;
   const known = await resources.subscription(name, topic, () => storeTimeOf(context));
+  if (known) context.forwarding.subscribed(name, known.topic);
   const deadLetters = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic });
   if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };

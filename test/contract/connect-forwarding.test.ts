@@ -1,6 +1,7 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import type { Delivered, Outgoing } from '../../src/runtime/message.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
@@ -74,4 +75,22 @@ test('a message that is delayed once more with the attributes that came runs aga
     await expect.poll(() => counts).toHaveLength(length);
   }
   expect(counts).toEqual(['1', '2', '3']);
+});
+
+test('a handler that delays its own message under the same key is told that the copy will be a duplicate', async () => {
+  const warn = vi.fn();
+  const ptk = await connectedAnew({ log: { ...silentLog, warn } });
+  const warnings: number[] = [];
+  await ptk.subscribe('orders', async ({ key, data }) => {
+    for (const [topic, copyKey] of [
+      ['mails', key],
+      ['orders', 'other'],
+      ['orders', key],
+    ] as const) {
+      await ptk.publish(topic, { key: copyKey, data, delayMs: 60_000 });
+      warnings.push(warn.mock.calls.filter(([, text]) => text.includes('return retry({ delayMs })')).length);
+    }
+  });
+  await ptk.publish('orders', { key: 'a', text: 'a' });
+  await expect.poll(() => warnings).toEqual([0, 0, 1]);
 });
