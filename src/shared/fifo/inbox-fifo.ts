@@ -46,13 +46,21 @@ export function createInboxFifo<Transaction>(
   parts: InboxFifoParts<Transaction>,
 ): (handle: Handler<InboxContext<Transaction>>) => FifoHandler {
   checkParts('createInboxFifo', parts, { ...fifoNeeds, inbox: 'inbox' });
+  const commitWith = createInboxCommits(parts);
+  const withRun = fifoWith(parts);
+  const alone = createInbox({ ...parts, store: parts.inbox, options: parts.dedup ?? {} });
+  return (handle) => withRun((layer) => createRunBy(layer, commitWith(layer, handle)), alone(handle));
+}
+
+/** @returns makes the commit of a stream's groups for a handler */
+export function createInboxCommits<Transaction>(
+  parts: InboxFifoParts<Transaction>,
+): (layer: FifoLayer, handle: Handler<InboxContext<Transaction>>) => Commit {
   const { consumer, outbox } = parts;
   const { maxResultBytes, ...options } = readOptions(dedupOptions, parts.dedup);
   // The cursor counts attempts, so the dedup record does not.
   const claimOf = createClaims(parts, { ...options, maxAttempts: 0 });
   const outcomeParts: OutcomeParts = { consumer, telemetry: telemetry(parts), maxResultBytes };
-  const withRun = fifoWith(parts);
-  const alone = createInbox({ ...parts, store: parts.inbox, options: parts.dedup ?? {} });
 
   /** Empty for a message without a key: that error is reported when the message has its turn. */
   const recordIdsOf = (message: Message, round: number | undefined): string[] => {
@@ -101,7 +109,7 @@ export function createInboxFifo<Transaction>(
       });
     };
 
-  return (handle) => withRun((layer) => createRunBy(layer, createInboxCommit(layer, parts.transactions, once(handle))), alone(handle));
+  return (layer, handle) => createInboxCommit(layer, parts.transactions, once(handle));
 }
 
 /** Runs the user's handler in a step, unless the message is a duplicate. A failure is recorded in a second step. */

@@ -50,7 +50,7 @@ export type LocalDeliveries = ReturnType<typeof createLocalDeliveries>;
 const pollMs = 250;
 
 type Entered = LocalDelivery & { state: 'looking' | 'waiting' | 'taken'; isWoken: boolean; wakeUp: () => void; aside?: Aside | undefined };
-type Stream = { readonly deliveries: Set<Entered>; runs: number; aheadBytes: number; movedAtMs: number };
+type Stream = { readonly deliveries: Set<Entered>; readonly bySeq: Map<number, readonly Entered[]>; runs: number; aheadBytes: number; movedAtMs: number };
 
 /** What all runs of a process together have read ahead from the park: a function has 512 MB by default. */
 const mostAheadBytes = 64_000_000;
@@ -65,10 +65,11 @@ const rememberedParked = 2_000;
  */
 export function createLocalDeliveries(clock: Clock) {
   const streams = new Map<string, Stream>();
+  const watchers = new Map<string, Set<() => void>>();
   const parkedHere = new Set<string>();
   let waiting = 0;
   const streamOf = (name: string): Stream => {
-    const known = streams.get(name) ?? { deliveries: new Set<Entered>(), runs: 0, aheadBytes: 0, movedAtMs: 0 };
+    const known = streams.get(name) ?? { deliveries: new Set<Entered>(), bySeq: new Map(), runs: 0, aheadBytes: 0, movedAtMs: 0 };
     streams.set(name, known);
     return known;
   };
@@ -120,6 +121,7 @@ export function createLocalDeliveries(clock: Clock) {
           if (!aside) waiting += 1;
           delivery.aside = aside;
           aside?.leave();
+          for (const watcher of watchers.get(place.stream) ?? []) watcher();
           try {
             for (;;) {
               const leftMs = untilMs - clock.monotonicMs();
@@ -142,17 +144,29 @@ export function createLocalDeliveries(clock: Clock) {
         isInLine: () => stream.runs > 0 || !isLowest(delivery, stream),
         leave() {
           stream.deliveries.delete(delivery);
+          const copies = stream.bySeq.get(place.seq)?.filter((other) => other !== delivery) ?? [];
+          if (copies.length > 0) stream.bySeq.set(place.seq, copies);
+          else stream.bySeq.delete(place.seq);
           forget(place.stream, stream);
         },
       };
       stream.deliveries.add(delivery);
+      stream.bySeq.set(place.seq, [...(stream.bySeq.get(place.seq) ?? []), delivery]);
       return delivery;
+    },
+    /** Calls back whenever a delivery of the stream begins to wait, so that a run can take it. @returns ends that */
+    watch(stream: string, onWaiting: () => void): () => void {
+      const ofStream = watchers.get(stream) ?? new Set();
+      watchers.set(stream, ofStream.add(onWaiting));
+      return () => {
+        if (ofStream.delete(onWaiting) && ofStream.size === 0) watchers.delete(stream);
+      };
     },
     /** The delivery of a number, if it waits; the caller answers it from here on. */
     take({ stream, epoch, seq }: Place): LocalDelivery | undefined {
-      for (const delivery of streams.get(stream)?.deliveries ?? []) {
+      for (const delivery of streams.get(stream)?.bySeq.get(seq) ?? []) {
         const { state, place, context } = delivery;
-        if (state !== 'waiting' || place.seq !== seq || place.epoch !== epoch || context.signal.aborted) continue;
+        if (state !== 'waiting' || place.epoch !== epoch || context.signal.aborted) continue;
         delivery.state = 'taken';
         delivery.aside?.inherit();
         delivery.wakeUp();
@@ -162,7 +176,7 @@ export function createLocalDeliveries(clock: Clock) {
     },
     /** The message of a number whose delivery is here, so that a run may yet take it. */
     messageOf: ({ stream, epoch, seq }: Place): Message | undefined =>
-      [...(streams.get(stream)?.deliveries ?? [])].find(({ place }) => place.seq === seq && place.epoch === epoch)?.message,
+      streams.get(stream)?.bySeq.get(seq)?.find(({ place }) => place.epoch === epoch)?.message,
     /** The lowest sequence number after the place whose delivery is here. */
     lowestAfter({ stream, epoch, seq }: Place): number | undefined {
       let lowest: number | undefined;

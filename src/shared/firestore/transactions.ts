@@ -1,4 +1,5 @@
 import type { DocumentSnapshot, Firestore, Transaction } from '@google-cloud/firestore';
+import type { BatchTransactions, BatchWrites } from '../batch/store.ts';
 import { failOwnCall } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -68,6 +69,57 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
         // Firestore does not say which write it refused, and it may be what the handler published.
         if (hasPublished) failOwnCall(writeError(error));
         throw writeError(error);
+      }
+    },
+  };
+}
+
+/** One transaction for the handler of a batch, with the dedup records of its messages and the cursors of their streams. */
+export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): BatchTransactions<Transaction> {
+  withWorkarounds(db);
+  const documentIn = (collection: string, id: string) => db.collection(`${prefix}${collection}`).doc(id);
+  const nothing = Symbol('nothing to commit');
+  return {
+    async transact(documentIds, work) {
+      let isWorking = false;
+      const reads: Reads = { areLost: false };
+      try {
+        await db.runTransaction(
+          async (transaction) => {
+            const ids = [...new Set(documentIds)];
+            const found = await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id)));
+            const markers = new Map(found.map((snapshot) => [snapshot.id, storedOf<DedupRecord>(snapshot)]));
+            isWorking = true;
+            const attempt = attemptIn(transaction, reads);
+            let writes: BatchWrites | undefined;
+            try {
+              writes = await work(
+                documentIds.map((id) => markers.get(id)),
+                watchedTransaction(transaction, reads, attempt),
+              );
+              if (writes) await attempt.calls.finish();
+            } finally {
+              await attempt.abandon();
+            }
+            // The handler may have caught the error of an aborted read, and continued without its data.
+            if (!writes || reads.areLost) throw nothing;
+            for (const one of attempt.end()) writeTo(transaction, one);
+            for (const { documentId, record, keepMs } of writes.records)
+              transaction.set(documentIn('ptk-dedup', documentId), fieldsOf(record, clock, keepMs));
+            for (const { key, cursor, expected, unpark } of writes.cursors) {
+              transaction.update(documentIn('ptk-cursors', key), fieldsOf(cursor, clock, 'forever'), unchangedSince(db, expected));
+              for (const place of unpark) transaction.delete(documentIn('ptk-parked', parkedId(place)));
+            }
+            isWorking = false;
+          },
+          { maxAttempts: 1 },
+        );
+        return 'committed';
+      } catch (error) {
+        if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
+        if (error === nothing) return 'nothing';
+        // A transaction that was too large, or took too long, is an invalid argument. Its halves may succeed.
+        throw isWorking || isConflict(error) || codeOf(error) === grpcCode.invalidArgument ? error : storeError(error);
       }
     },
   };

@@ -1,0 +1,123 @@
+import { createCalls } from '../shared/batch/calls.ts';
+import { type Collector, createCollector } from '../shared/batch/collector.ts';
+import { createCommits } from '../shared/batch/commits.ts';
+import { createBatchDedup, createBatchDedupFifo } from '../shared/batch/dedup.ts';
+import { createBatchInboxFifo } from '../shared/batch/inbox.ts';
+import type { Call, Member } from '../shared/batch/member.ts';
+import type { BatchLimits } from '../shared/batch/options.ts';
+import type { BatchTransactions } from '../shared/batch/store.ts';
+import { anySignal, type Context as Given, lazyContext } from '../shared/core/delivery.ts';
+import { invalid } from '../shared/core/errors.ts';
+import type { Message } from '../shared/core/message.ts';
+import { readOptions } from '../shared/core/options.ts';
+import { sentKeyOf } from '../shared/dedup/inbox.ts';
+import { dedupOptions } from '../shared/dedup/options.ts';
+import type { BatchLayers, ConsumerConfig, Sink } from './consumer.ts';
+import type { Context } from './context.ts';
+import { type Send, SendResult } from './handler.ts';
+import type { Published } from './message.ts';
+import { createSentMessages, type SentMessage } from './send.ts';
+
+/** What a handler of batches is given beside the messages. */
+export type BatchContext = {
+  /** Aborts when any of the messages must stop: its lease is over, or the subscription is closing and its time is up. */
+  readonly signal: AbortSignal;
+  /** Counts from 1. A message that has failed before comes in a batch of its own. */
+  readonly attempt: number;
+  /** The same on every delivery of a message, whichever batch it is in. @throws INVALID_SETTINGS for a message that is not of this batch */
+  idempotencyKeyOf(message: Message): string;
+};
+
+/** With `transaction: true`. */
+export type BatchTransactionContext<Transaction> = BatchContext & {
+  /** Reads come before writes; the commit is the toolkit's. */
+  readonly transaction: Transaction;
+  /**
+   * `publish` in this transaction, under a key that is the same in every run, whichever batch the source is in: the source's key, and the number of
+   * earlier calls for that source.
+   * @param source the message of this batch that causes this one
+   */
+  send(message: SentMessage, source: Message): Promise<Published>;
+};
+
+export type BatchConfig = BatchLimits & { readonly handle: (messages: Message[], context: BatchContext) => unknown };
+
+export type Batches = Pick<Collector<never>, 'flush' | 'close' | 'waiting'> & { readonly layers: BatchLayers };
+
+type BatchParts<Transaction> = {
+  readonly consumer: ConsumerConfig;
+  readonly batch: BatchConfig;
+  readonly write: Send<Transaction>;
+  /** Wraps each call of the handler, as if it were for the batch's first message: for what interprets the handler's result. */
+  readonly around: (call: Sink) => Sink;
+};
+
+/** Collects the messages of a subscription, and calls its handler with batches. The subscription's sink must end in `joinBatch`. */
+export function createBatches<Transaction>(context: Context<Transaction>, parts: BatchParts<Transaction>): Batches {
+  const { system, log, meter, config } = context;
+  const { consumer, batch } = parts;
+  const layer = { consumer: consumer.name, system, log, meter };
+  const call = createCall(context, parts);
+  const withControls = ({ flush, close, waiting }: Omit<Batches, 'layers'>, layers: BatchLayers) => ({ flush, close, waiting, layers });
+
+  if (consumer.mode !== 'inbox') {
+    const collector = createCollector(batch, system.clock, createCalls({ ...layer, call }));
+    return withControls(collector, {
+      dedup: (dedup) => createBatchDedup(dedup, collector),
+      dedupFifo: (fifo, dedup) => createBatchDedupFifo(fifo, dedup, collector),
+    });
+  }
+  const { storeTimeoutMs } = readOptions(dedupOptions, consumer.dedup, config.tuning);
+  const transactions: BatchTransactions<Transaction> = {
+    transact: async (...given) => (await context.store()).batchTransactions.transact(...given),
+  };
+  const commits = createCommits({ ...layer, transactions, call, storeTimeoutMs, shadow: consumer.lease?.shadow });
+  const collector = createCollector(batch, system.clock, commits);
+  return withControls(collector, { inboxFifo: (inbox) => createBatchInboxFifo(inbox, collector, call as Call<unknown>) });
+}
+
+const sendUsage =
+  'in a batch, send needs the message that causes it, for a key that does not depend on the batch: write send({ topic, … }, message), or publish with a key of your own and the transaction';
+
+function createCall<Transaction>(
+  context: Context<Transaction>,
+  { consumer, batch, write, around }: BatchParts<Transaction>,
+): Call<Transaction> {
+  const sentMessage = createSentMessages(context);
+
+  const run = async (members: readonly Member[], given: Given, transaction: Transaction | undefined): Promise<unknown> => {
+    const keys = new Map(members.map(({ message, context: { idempotencyKey = '' } }) => [message, idempotencyKey]));
+    const keyOf = (message: Message, usage: string): string => {
+      const key = keys.get(message);
+      if (key === undefined) throw invalid(usage);
+      return key;
+    };
+    const idempotencyKeyOf = (message: Message) => keyOf(message, 'idempotencyKeyOf takes one of the messages of this batch, and no copy');
+    const own = Object.assign(given, { attempt: given.attempt ?? 1, idempotencyKeyOf });
+    // The handler may sort or empty its array.
+    const messages = members.map(({ message }) => message);
+    if (transaction === undefined) return batch.handle(messages, own);
+
+    const sends: SendResult[] = [];
+    const counts = new Map<Message, number>();
+    const send = (draft: SentMessage, source: Message) => {
+      const sentBefore = counts.get(source) ?? 0;
+      counts.set(source, sentBefore + 1);
+      const prepare = () => sentMessage(draft, sentKeyOf(keyOf(source, sendUsage), sentBefore), consumer.name);
+      const result = SendResult.of(write(transaction, consumer.name, prepare));
+      sends.push(result);
+      return result;
+    };
+    const returned = await batch.handle(messages, Object.assign(own, { transaction, send }));
+    // The batch must not commit without a message whose failure its handler has not seen.
+    await Promise.all(sends.filter(({ isAwaited }) => !isAwaited));
+    return returned;
+  };
+
+  return async (members, transaction) => {
+    const [first] = members;
+    if (!first) return undefined;
+    const signal = () => anySignal(...members.map(({ context: own }) => own.signal));
+    return around((_, given) => run(members, given, transaction))(first.message, lazyContext(signal, { attempt: first.context.attempt }));
+  };
+}

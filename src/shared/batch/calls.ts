@@ -1,0 +1,40 @@
+import type { Log } from '../core/ports.ts';
+import { decideResult, halvesOf, type Result } from './decide.ts';
+import type { Line } from './line.ts';
+import { type Call, givenBack, type Member, resultOf } from './member.ts';
+
+/** A message whose key is claimed, and that waits for its result. */
+export type ClaimedEntry = Member & {
+  readonly isAlone: boolean;
+  readonly line: Line | undefined;
+  /** Resolves once it is known whether its stream goes on. */
+  end(result: Result): Promise<void> | void;
+};
+
+export const reportSplit = (log: Log, consumer: string, messages: number): void =>
+  log.info({ consumer, messages }, 'batch failed; its halves are handled separately');
+
+/** Handles batches without a transaction. A batch that fails is split, down to single messages: only these can fail. */
+export function createCalls({ call, log, consumer }: { readonly call: Call; readonly log: Log; readonly consumer: string }) {
+  const mayRun = (entry: ClaimedEntry): boolean => {
+    if (!entry.line?.isStopped && !entry.context.signal.aborted) return true;
+    if (entry.line) entry.line.isStopped = true;
+    void entry.end(givenBack);
+    return false;
+  };
+
+  const handle = async (given: readonly ClaimedEntry[]): Promise<void> => {
+    const entries = given.filter(mayRun);
+    if (entries.length === 0) return;
+    const result = await resultOf(() => call(entries));
+    if (entries.length > 1 && decideResult(result) === 'split') {
+      reportSplit(log, consumer, entries.length);
+      for (const half of halvesOf(entries)) await handle(half);
+    } else await Promise.all(entries.map((entry) => entry.end(result)));
+  };
+
+  return (batch: readonly ClaimedEntry[]): Promise<void> => {
+    for (const { line } of batch) void line?.close();
+    return handle(batch);
+  };
+}

@@ -1,0 +1,109 @@
+import type { Clock } from '../core/ports.ts';
+import { decideBatch, type Sortable } from './decide.ts';
+import type { BatchLimits } from './options.ts';
+
+export type Collector<Entry> = {
+  readonly size: number;
+  add(entry: Entry): void;
+  /** Ends the wait of a stream's messages, because no more can follow until they are handled. */
+  hurry(line: object): void;
+  /** Removes the waiting messages of a stream, and returns them. */
+  withdraw(line: object): readonly Entry[];
+  /** Ends the wait of all messages that are here now. Their batches start at once, as far as the concurrency allows. */
+  flush(): void;
+  /** Flushes, and lets no later message wait. */
+  close(): void;
+  /** How many messages wait for their batch. */
+  waiting(): number;
+};
+
+type Queued<Entry> = { readonly entries: Entry[]; isDue: boolean; cancel(): void };
+
+/**
+ * Collects messages into batches. A stream never has messages in two running batches.
+ * @param handle ends every entry that it is given, and never rejects
+ */
+export function createCollector<Entry extends Sortable>(
+  { size, waitMs, concurrency }: BatchLimits,
+  clock: Clock,
+  handle: (batch: readonly Entry[]) => Promise<void>,
+): Collector<Entry> {
+  /** By line, or by the entry itself where it has none; the oldest first. */
+  const queue = new Map<object, Queued<Entry>>();
+  const busy = new Set<object>();
+  let waiting = 0;
+  let running = 0;
+  let isClosed = false;
+  const keyOf = (entry: Entry): object => entry.line ?? entry;
+
+  const remove = (key: object, count = Number.POSITIVE_INFINITY): Entry[] => {
+    const queued = queue.get(key);
+    const removed = queued?.entries.splice(0, count) ?? [];
+    waiting -= removed.length;
+    if (queued?.entries.length === 0) {
+      queued.cancel();
+      queue.delete(key);
+    }
+    return removed;
+  };
+
+  const run = async (batch: readonly Entry[]) => {
+    const keys = batch.map(keyOf);
+    running += 1;
+    for (const key of keys) remove(key, 1);
+    for (const key of keys) busy.add(key);
+    try {
+      await handle(batch);
+    } finally {
+      for (const key of keys) busy.delete(key);
+      running -= 1;
+      start();
+    }
+  };
+
+  const start = () => {
+    while (running < concurrency) {
+      const free = [...queue].flatMap(([key, queued]) => (busy.has(key) ? [] : queued));
+      const batch = decideBatch(free, size);
+      if (batch.length === 0) return;
+      void run(batch);
+    }
+  };
+
+  const endWait = (key: object) => {
+    const queued = queue.get(key);
+    if (!queued) return;
+    queued.isDue = true;
+    start();
+  };
+
+  const flush = () => {
+    for (const queued of queue.values()) queued.isDue = true;
+    start();
+  };
+
+  return {
+    size,
+    add(entry) {
+      const key = keyOf(entry);
+      const queued = queue.get(key) ?? {
+        entries: [],
+        isDue: false,
+        // After closing, messages that arrive together still share a batch.
+        cancel: clock.after(isClosed ? 0 : waitMs, () => endWait(key)),
+      };
+      queue.set(key, queued);
+      queued.entries.push(entry);
+      waiting += 1;
+      if (waiting >= size || entry.isAlone) start();
+    },
+    hurry: endWait,
+    withdraw: (line) => remove(line),
+    flush,
+    close() {
+      isClosed = true;
+      flush();
+    },
+    waiting: () => waiting,
+  };
+}

@@ -1,0 +1,81 @@
+import { type Context, verdictOf, verdictOfError } from '../core/delivery.ts';
+import type { Message } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
+import { type Claim, type DedupRecord, decideInbox, type InboxDecision } from '../dedup/decide.ts';
+
+/** What a handler returned or threw. */
+export type Result = PromiseSettledResult<unknown>;
+
+/** `isAlone`: it is handled in a call of its own. `line`: the same object for consecutive messages of one stream. */
+export type Sortable = { readonly isAlone: boolean; readonly line?: object | undefined };
+
+/** Consecutive messages of one stream, or one message without a stream. `isDue`: they wait no longer for a full batch. */
+export type Waiting<Entry> = { readonly entries: readonly Entry[]; readonly isDue: boolean };
+
+/**
+ * The next batch; empty if it should fill further. Messages of one stream stay together and in order.
+ * @param waiting the oldest first, and none of a stream that has messages in a running batch
+ */
+export function decideBatch<Entry extends Sortable>(waiting: readonly Waiting<Entry>[], size: number): Entry[] {
+  const batch: Entry[] = [];
+  let isDue = false;
+  for (const { entries, isDue: isLate } of waiting) {
+    const alone = entries.findIndex(({ isAlone }) => isAlone);
+    if (alone === 0 && batch.length === 0) return entries.slice(0, 1);
+    batch.push(...(alone === -1 ? entries : entries.slice(0, alone)));
+    isDue ||= isLate || alone !== -1;
+    if (batch.length >= size) return batch.slice(0, size);
+  }
+  return isDue ? batch : [];
+}
+
+/**
+ * What a handler's result means for its batch. `split`: it would cost a message an attempt or make it a dead letter, and it is not known which
+ * message is at fault. `each`: it costs nothing, as a retry does, and holds for every message.
+ */
+export function decideResult(result: Result): 'done' | 'split' | 'each' {
+  const verdict = result.status === 'fulfilled' ? verdictOf(result.value) : verdictOfError(result.reason);
+  if (verdict.kind === 'ack') return 'done';
+  return verdict.kind === 'deadLetter' || verdict.reason === 'failed' ? 'split' : 'each';
+}
+
+export function halvesOf<Entry>(entries: readonly Entry[]): (readonly Entry[])[] {
+  const middle = Math.ceil(entries.length / 2);
+  return [entries.slice(0, middle), entries.slice(middle)];
+}
+
+/** The entries that can share a transaction now: none that is handled alone, and none behind such a one in its stream. */
+export function jointOf<Entry extends Sortable>(entries: readonly Entry[]): Entry[] {
+  const held = new Set<object>();
+  return entries.filter((entry) => {
+    if (entry.isAlone) held.add(entry.line ?? entry);
+    return !held.has(entry.line ?? entry);
+  });
+}
+
+/** The entries that have no earlier one in their stream. */
+export function headsOf<Entry extends Sortable>(entries: readonly Entry[]): Entry[] {
+  const heads = new Map<object, Entry>();
+  for (const entry of entries) if (!heads.has(entry.line ?? entry)) heads.set(entry.line ?? entry, entry);
+  return [...heads.values()];
+}
+
+/**
+ * Whether a message may have failed without a trace in its dedup record: a crash rolls a shared transaction back. Pub/Sub counts deliveries only under
+ * a dead-letter policy. One redelivery is common, for example after a deployment.
+ */
+export const isSuspect = ({ deliveryAttempt = 1 }: Pick<Message, 'deliveryAttempt'>, { failures = 0 }: Pick<Context, 'failures'>): boolean =>
+  deliveryAttempt > 2 || failures > 0;
+
+export type JoinDecision = Extract<InboxDecision, { kind: 'run' | 'duplicate' | 'committed' }> | { readonly kind: 'alone' };
+
+/**
+ * A shared transaction takes new messages and duplicates. One that has failed before, conflicts or must wait is left to a transaction of its own,
+ * as is a duplicate in shadow mode, which runs.
+ */
+export function decideJoin(marker: Stored<DedupRecord> | undefined, claim: Claim, isShadow = false): JoinDecision {
+  const decision = decideInbox(marker, claim);
+  if (decision.kind === 'committed' || (decision.kind === 'duplicate' && !isShadow)) return decision;
+  const hasFailed = marker !== undefined && marker.record.state !== 'done' && marker.record.attempts > 0;
+  return decision.kind === 'run' && !hasFailed ? decision : { kind: 'alone' };
+}

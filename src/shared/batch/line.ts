@@ -1,0 +1,80 @@
+import { attribute, dedupKeyOf, type KeyOf, type Message } from '../core/message.ts';
+import { isRedrivenForOther } from '../fifo/decide.ts';
+import type { FifoLayer } from '../fifo/options.ts';
+import { createRunBy, type Group, type GroupEnd, type Run } from '../fifo/run.ts';
+import type { Item } from '../fifo/waiting.ts';
+
+/** Consecutive messages of a stream that are in progress together, under the stream's lease. */
+export type Line = {
+  /** Takes no more messages. Resolves once it has stopped looking for them. */
+  close(): Promise<void>;
+  /** Once it is true, no further message of the line may reach the handler. */
+  isStopped: boolean;
+};
+
+export type LineParts = {
+  readonly layer: FifoLayer;
+  readonly group: Group;
+  readonly keyOf: KeyOf | undefined;
+  /** Starts a message. @returns resolves once the next one may join a batch, or must be given back */
+  start(item: Item, earlier: Promise<unknown>): Promise<unknown>;
+  /** Called once the line is closed and all its messages have joined a batch or ended. */
+  onComplete(): void;
+};
+
+/**
+ * Starts the group's messages in order, as they arrive, until the line is closed or has `group.size` of them. It also closes before a key that it
+ * has already: whether that message is a duplicate depends on the result of the first.
+ */
+export function fillLine({ layer, group, keyOf, start, onComplete }: LineParts): Line['close'] {
+  const keys = new Set<string>();
+  let isOpen = true;
+  let wake = () => {};
+  const isRepeated = (message: Message): boolean => {
+    try {
+      return keys.size === keys.add(dedupKeyOf(message, keyOf)).size;
+    } catch {
+      // The dedup layer reports a missing key.
+      return false;
+    }
+  };
+  const fill = async () => {
+    let earlier: Promise<unknown> = Promise.resolve();
+    for (let count = 0; count === 0 || (isOpen && count < group.size); ) {
+      const arrival = Promise.withResolvers<void>();
+      wake = arrival.resolve;
+      const item = await group.item(count);
+      if (item && isRepeated(item.message)) break;
+      if (item) earlier = start(item, earlier);
+      if (item) count += 1;
+      else await arrival.promise;
+    }
+    void earlier.then(onComplete);
+  };
+  const unwatch = layer.deliveries.watch(group.guard.place.stream, () => wake());
+  const filled = fill().finally(unwatch);
+  return () => {
+    isOpen = false;
+    wake();
+    return filled;
+  };
+}
+
+/** Whether a message only takes up its sequence number, and is not for the handler. */
+export const isPlaceholder = ({ lease }: Group, { message }: Item): boolean =>
+  message.attributes[attribute.tombstone] !== undefined || isRedrivenForOther(lease.record(), message);
+
+/**
+ * Runs a stream in groups of up to `size`. A message that has failed, or whose process died, is a group of its own. The groups after it double in
+ * size, because the message that took the process down may be among them.
+ */
+export const createLineRun =
+  (layer: FifoLayer, size: number, commit: (group: Group) => Promise<GroupEnd>): Run =>
+  (turn, guard) => {
+    let last = size;
+    return createRunBy(layer, (group) => {
+      last = group.attempts > 0 || group.blocked?.lane !== undefined ? 1 : Math.min(2 * last, size);
+      // Every message gets a dedup record: the cursor stands in for one only where it moves with each message.
+      return commit({ ...group, size: last, turnOf: () => undefined });
+    })(turn, guard);
+  };
