@@ -73,7 +73,7 @@ export function createBatches<Transaction>(context: Context<Transaction>, parts:
   };
   const commits = createCommits({ ...layer, transactions, call, storeTimeoutMs, shadow: consumer.lease?.shadow });
   const collector = createCollector(batch, system.clock, commits);
-  return withControls(collector, { inboxFifo: (inbox) => createBatchInboxFifo(inbox, collector, call as Call<unknown>) });
+  return withControls(collector, { inboxFifo: (inbox) => createBatchInboxFifo<unknown>(inbox, collector, call as Call<unknown>) });
 }
 
 const sendUsage =

@@ -5,6 +5,8 @@ import type { BatchLimits } from './options.ts';
 export type Collector<Entry> = {
   readonly size: number;
   add(entry: Entry): void;
+  /** Announces a message that is claiming its key. A batch whose time is over waits for the claims that began before. @returns ends that */
+  expect(): () => void;
   /** Ends the wait of a stream's messages, because no more can follow until they are handled. */
   hurry(line: object): void;
   /** Removes the waiting messages of a stream, and returns them. */
@@ -17,7 +19,11 @@ export type Collector<Entry> = {
   waiting(): number;
 };
 
-type Queued<Entry> = { readonly entries: Entry[]; isDue: boolean; cancel(): void };
+/** `lastClaim`: once its time is over, the last claim that it still waits for. */
+type Queued<Entry> = { readonly entries: Entry[]; isDue: boolean; lastClaim?: number; cancel(): void };
+
+/** How long a slow store may keep a batch waiting beyond `waitMs`. */
+const longestClaimMs = 10_000;
 
 /**
  * Collects messages into batches. A stream never has messages in two running batches.
@@ -31,6 +37,9 @@ export function createCollector<Entry extends Sortable>(
   /** By line, or by the entry itself where it has none; the oldest first. */
   const queue = new Map<object, Queued<Entry>>();
   const busy = new Set<object>();
+  /** The claims in flight, numbered in the order of their start. */
+  const claims = new Set<number>();
+  let claimCount = 0;
   let waiting = 0;
   let running = 0;
   let isClosed = false;
@@ -63,7 +72,12 @@ export function createCollector<Entry extends Sortable>(
 
   const start = () => {
     while (running < concurrency) {
-      const free = [...queue].flatMap(([key, queued]) => (busy.has(key) ? [] : queued));
+      const [oldestClaim = Number.POSITIVE_INFINITY] = claims;
+      const free: Queued<Entry>[] = [];
+      for (const [key, queued] of queue) {
+        queued.isDue ||= queued.lastClaim !== undefined && queued.lastClaim < oldestClaim;
+        if (!busy.has(key)) free.push(queued);
+      }
       const batch = decideBatch(free, size);
       if (batch.length === 0) return;
       void run(batch);
@@ -74,6 +88,14 @@ export function createCollector<Entry extends Sortable>(
     const queued = queue.get(key);
     if (!queued) return;
     queued.isDue = true;
+    start();
+  };
+
+  const timeOut = (key: object) => {
+    const queued = queue.get(key);
+    if (!queued) return;
+    queued.lastClaim = claimCount;
+    queued.cancel = clock.after(longestClaimMs, () => endWait(key));
     start();
   };
 
@@ -90,12 +112,21 @@ export function createCollector<Entry extends Sortable>(
         entries: [],
         isDue: false,
         // After closing, messages that arrive together still share a batch.
-        cancel: clock.after(isClosed ? 0 : waitMs, () => endWait(key)),
+        cancel: clock.after(isClosed ? 0 : waitMs, () => timeOut(key)),
       };
       queue.set(key, queued);
       queued.entries.push(entry);
       waiting += 1;
       if (waiting >= size || entry.isAlone) start();
+    },
+    expect() {
+      const claim = ++claimCount;
+      claims.add(claim);
+      return () => {
+        const [oldest] = claims;
+        // After a timer, so that the message has passed the steps in front of the handler, unless they wait.
+        if (claims.delete(claim) && claim === oldest) clock.after(0, start);
+      };
     },
     hurry: endWait,
     withdraw: (line) => remove(line),

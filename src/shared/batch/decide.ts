@@ -64,8 +64,10 @@ export function headsOf<Entry extends Sortable>(entries: readonly Entry[]): Entr
  * Whether a message may have failed without a trace in its dedup record: a crash rolls a shared transaction back. Pub/Sub counts deliveries only under
  * a dead-letter policy. One redelivery is common, for example after a deployment.
  */
-export const isSuspect = ({ deliveryAttempt = 1 }: Pick<Message, 'deliveryAttempt'>, { failures = 0 }: Pick<Context, 'failures'>): boolean =>
-  deliveryAttempt > 2 || failures > 0;
+export const isSuspect = (
+  { deliveryAttempt = 1 }: Pick<Message, 'deliveryAttempt'>,
+  { failures = 0 }: Pick<Context, 'failures'>,
+): boolean => deliveryAttempt > 2 || failures > 0;
 
 export type JoinDecision = Extract<InboxDecision, { kind: 'run' | 'duplicate' | 'committed' }> | { readonly kind: 'alone' };
 

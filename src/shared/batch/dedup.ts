@@ -8,7 +8,7 @@ import type { Item } from '../fifo/waiting.ts';
 import type { ClaimedEntry } from './calls.ts';
 import type { Collector } from './collector.ts';
 import { decideResult, type Result } from './decide.ts';
-import { createLineRun, fillLine, isPlaceholder, type Line } from './line.ts';
+import { createLineRun, fillLine, isPlaceholder, keyIn, type Line } from './line.ts';
 import { givenBack, joining, replayed } from './member.ts';
 
 // Batches without a transaction. Each message claims its key and records its own result, as it does without batches.
@@ -46,11 +46,35 @@ const collecting =
     );
   };
 
+/** The dedup layer in front of `collect`, which tells the collector of the claims in flight. */
+function claiming(parts: DedupParts, collector: Collector<ClaimedEntry>, collect: Handler): VerdictHandler {
+  const claims = new WeakMap<Message, () => void>();
+  const keysInProgress = new Set<string | undefined>();
+  const once = createDedup(parts)((message, context) => {
+    claims.get(message)?.();
+    return collect(message, context);
+  });
+  return async (message, context) => {
+    const key = keyIn(message, parts.keyOf);
+    // A copy waits for the result of the first, so the batch must not wait for it.
+    if (keysInProgress.has(key)) return once(message, context);
+    const claimed = collector.expect();
+    claims.set(message, claimed);
+    keysInProgress.add(key);
+    try {
+      return await once(message, context);
+    } finally {
+      keysInProgress.delete(key);
+      claimed();
+    }
+  };
+}
+
 /** `createDedup` for a handler of batches. @returns takes the per-message steps, which end in `joinBatch` */
 export const createBatchDedup =
   (parts: DedupParts, collector: Collector<ClaimedEntry>) =>
   (steps: Handler): VerdictHandler =>
-    createDedup(parts)(collecting(collector, steps));
+    claiming(parts, collector, collecting(collector, steps));
 
 /**
  * `createDedupFifo` for a handler of batches. The messages of a line claim their keys side by side, and join batches in order. None joins, or is
@@ -84,17 +108,16 @@ export function createBatchDedupFifo(
     };
 
     // The line opens when its first message is to run: that one may have used up its attempts, or belong to a lane.
-    const open = (head: Item, context: Context): Promise<Verdict> =>
-      new Promise((resolve) => {
-        line.close = fillLine({
-          ...{ layer, group, keyOf: dedupParts.keyOf, onComplete: () => collector.hurry(line) },
-          start(item, earlier) {
-            const next = start(item, item === head ? context : group.begin(item), earlier);
-            if (item === head) resolve(started.get(item)?.verdict ?? nack('inProgress'));
-            return next;
-          },
-        });
-      });
+    const open = (head: Item, context: Context): Promise<Verdict> => {
+      const first = Promise.withResolvers<Verdict>();
+      const begin = (item: Item, earlier: Promise<unknown>) => {
+        const next = start(item, item === head ? context : group.begin(item), earlier);
+        if (item === head) first.resolve(started.get(item)?.verdict ?? nack('inProgress'));
+        return next;
+      };
+      line.close = fillLine({ layer, group, keyOf: dedupParts.keyOf, start: begin, onComplete: () => collector.hurry(line) });
+      return first.promise;
+    };
 
     const stop = async () => {
       line.isStopped = true;
@@ -109,19 +132,21 @@ export function createBatchDedupFifo(
       if (index >= started.size) await line.close();
       return index === 0 || index < started.size ? group.item(index) : undefined;
     };
-    const performed = await performGroup({ ...group, item }, async (one, head) => {
+    const performing = performGroup({ ...group, item }, async (one, head) => {
       if (started.size > 0 && head.blocked?.lane !== undefined) return undefined;
       const own = started.get(one);
       const end = await perform((_, context) => own?.verdict ?? open(one, context), one, head, own?.context ?? group.begin(one));
       if (end.kind === 'stops' || end.blocked?.lane !== undefined) line.isStopped = true;
       started.get(one)?.decide();
       return end;
-    }).finally(stop);
-    return commitCursor(layer, group, performed);
+    });
+    await Promise.allSettled([performing]);
+    await stop();
+    return commitCursor(layer, group, await performing);
   };
 
   return (steps) => {
-    const once = createDedup(dedupParts)(collecting(collector, steps, (message) => seats.get(message)));
+    const once = claiming(dedupParts, collector, collecting(collector, steps, (message) => seats.get(message)));
     return fifoWith(fifoParts)((layer) => createLineRun(layer, collector.size, (group) => commit(layer, once, group)), once);
   };
 }

@@ -1,13 +1,4 @@
-import {
-  ack,
-  type Context,
-  type Handler,
-  nack,
-  neverThrowing,
-  telemetry,
-  type Verdict,
-  type VerdictHandler,
-} from '../core/delivery.ts';
+import { ack, type Context, type Handler, nack, neverThrowing, telemetry, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { isTombstone, type Message } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import { claimedBy, createJoining } from '../dedup/dedup.ts';
@@ -85,7 +76,10 @@ export function createBatchInboxFifo<Transaction>(
     if (route.line?.isStopped) entry.end(nack('inProgress'));
     else if (joined || route.line) collector.add(entry);
     else void entry.handleAlone();
-    return { verdict: verdict.promise, forSteps: () => verdict.promise.then((given) => (last?.status === 'rejected' ? replayed(last) : given)) };
+    return {
+      verdict: verdict.promise,
+      forSteps: () => verdict.promise.then((given) => (last?.status === 'rejected' ? replayed(last) : given)),
+    };
   };
 
   /** Runs the steps. @param onEntered called once the message is in the collector */

@@ -31,12 +31,8 @@ export function fillLine({ layer, group, keyOf, start, onComplete }: LineParts):
   let isOpen = true;
   let wake = () => {};
   const isRepeated = (message: Message): boolean => {
-    try {
-      return keys.size === keys.add(dedupKeyOf(message, keyOf)).size;
-    } catch {
-      // The dedup layer reports a missing key.
-      return false;
-    }
+    const key = keyIn(message, keyOf);
+    return key !== undefined && keys.size === keys.add(key).size;
   };
   const fill = async () => {
     let earlier: Promise<unknown> = Promise.resolve();
@@ -60,6 +56,18 @@ export function fillLine({ layer, group, keyOf, start, onComplete }: LineParts):
   };
 }
 
+/** `undefined` for a message without a key, which the dedup layer reports. */
+export function keyIn(message: Message, keyOf: KeyOf | undefined): string | undefined {
+  try {
+    return dedupKeyOf(message, keyOf);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The next messages of a stream wait in memory for a batch that takes up to this long. After that they are parked. */
+const longestBatchMs = 60_000;
+
 /** Whether a message only takes up its sequence number, and is not for the handler. */
 export const isPlaceholder = ({ lease }: Group, { message }: Item): boolean =>
   message.attributes[attribute.tombstone] !== undefined || isRedrivenForOther(lease.record(), message);
@@ -72,9 +80,12 @@ export const createLineRun =
   (layer: FifoLayer, size: number, commit: (group: Group) => Promise<GroupEnd>): Run =>
   (turn, guard) => {
     let last = size;
+    // The message that closes a gap shares its batch with those that this process has parked behind it.
+    const isParked = turn.isParked || layer.deliveries.mayHaveParked({ ...turn.place, seq: turn.place.seq + 1 });
     return createRunBy(layer, (group) => {
       last = group.attempts > 0 || group.blocked?.lane !== undefined ? 1 : Math.min(2 * last, size);
       // Every message gets a dedup record: the cursor stands in for one only where it moves with each message.
-      return commit({ ...group, size: last, turnOf: () => undefined });
-    })(turn, guard);
+      const ended = commit({ ...group, size: last, turnOf: () => undefined });
+      return ended.finally(layer.deliveries.moving(turn.place.stream, longestBatchMs));
+    })({ ...turn, isParked }, guard);
   };

@@ -50,7 +50,14 @@ export type LocalDeliveries = ReturnType<typeof createLocalDeliveries>;
 const pollMs = 250;
 
 type Entered = LocalDelivery & { state: 'looking' | 'waiting' | 'taken'; isWoken: boolean; wakeUp: () => void; aside?: Aside | undefined };
-type Stream = { readonly deliveries: Set<Entered>; readonly bySeq: Map<number, readonly Entered[]>; runs: number; aheadBytes: number; movedAtMs: number };
+type Stream = {
+  readonly deliveries: Set<Entered>;
+  readonly bySeq: Map<number, readonly Entered[]>;
+  runs: number;
+  aheadBytes: number;
+  movedAtMs: number;
+  movingUntilMs?: number;
+};
 
 /** What all runs of a process together have read ahead from the park: a function has 512 MB by default. */
 const mostAheadBytes = 64_000_000;
@@ -176,7 +183,10 @@ export function createLocalDeliveries(clock: Clock) {
     },
     /** The message of a number whose delivery is here, so that a run may yet take it. */
     messageOf: ({ stream, epoch, seq }: Place): Message | undefined =>
-      streams.get(stream)?.bySeq.get(seq)?.find(({ place }) => place.epoch === epoch)?.message,
+      streams
+        .get(stream)
+        ?.bySeq.get(seq)
+        ?.find(({ place }) => place.epoch === epoch)?.message,
     /** The lowest sequence number after the place whose delivery is here. */
     lowestAfter({ stream, epoch, seq }: Place): number | undefined {
       let lowest: number | undefined;
@@ -213,7 +223,18 @@ export function createLocalDeliveries(clock: Clock) {
     moved(stream: string): void {
       streamOf(stream).movedAtMs = clock.monotonicMs();
     },
-    movedAtMs: (stream: string): number => streams.get(stream)?.movedAtMs ?? 0,
+    /** Called by a run whose next commit takes long: the stream counts as moving meanwhile, for up to `forMs`. @returns ends that */
+    moving(name: string, forMs: number): () => void {
+      const stream = streamOf(name);
+      stream.movingUntilMs = clock.monotonicMs() + forMs;
+      return () => {
+        stream.movingUntilMs = Math.min(stream.movingUntilMs ?? 0, clock.monotonicMs());
+      };
+    },
+    movedAtMs(stream: string): number {
+      const { movedAtMs = 0, movingUntilMs = 0 } = streams.get(stream) ?? {};
+      return Math.max(movedAtMs, Math.min(movingUntilMs, clock.monotonicMs()));
+    },
     isRunning: (stream: string): boolean => (streams.get(stream)?.runs ?? 0) > 0,
     async whileRunning<T>(name: string, run: () => Promise<T>): Promise<T> {
       const stream = streamOf(name);

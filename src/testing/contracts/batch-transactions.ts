@@ -1,0 +1,84 @@
+import assert from 'node:assert/strict';
+import type { BatchWrites } from '../../shared/batch/store.ts';
+import { system } from '../../shared/core/time.ts';
+import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import type { Store } from '../../shared/store/store.ts';
+import { assertStored, type ContractHooks, type OpenStore } from './contract.ts';
+import { cursorOf, parkedAt } from './fifo-store.ts';
+import { dedupRecordOf, written } from './record-store.ts';
+
+/** A store, and a write of the user's own for its transactions. */
+export type BatchTransactionsUnderTest<Transaction> = {
+  readonly store: Pick<Store<Transaction>, 'batchTransactions' | 'cursors' | 'records'>;
+  readonly write: (transaction: Transaction, id: string) => unknown;
+  /** Whether the write of this id was committed. */
+  readonly isWritten: (id: string) => Promise<boolean>;
+};
+
+/** Registers a test for each promise of `BatchTransactions`. */
+export function batchTransactionsContract<Transaction>({ test }: ContractHooks, open: OpenStore<BatchTransactionsUnderTest<Transaction>>) {
+  /** Two streams whose number 7 is done and whose number 8 is parked, and the writes that pass both. */
+  const begin = async () => {
+    const { store, write, isWritten } = await open();
+    const consumer = `contract-${system.randomId()}`;
+    const ids = [`${consumer}~a`, `${consumer}~b`];
+    const cursors = await Promise.all(
+      ['s', 't'].map(async (stream) => {
+        const [key, place] = [cursorKeyOf(consumer, stream), { consumer, stream, epoch: 100, seq: 8 }];
+        const expected = written(await store.cursors.put(key, cursorOf(1), 'absent', 'forever'));
+        await store.cursors.park(parkedAt(place));
+        return { key, cursor: cursorOf(2, { last: 8 }), expected, unpark: [place], place };
+      }),
+    );
+    const writes: BatchWrites = { records: ids.map((id) => ({ documentId: id, record: dedupRecordOf(id, 1), keepMs: 60_000 })), cursors };
+    const transact = (end: () => BatchWrites | undefined) =>
+      store.batchTransactions.transact(ids, async (_, transaction) => {
+        await write(transaction, consumer);
+        return end();
+      });
+    /** Whether each of the writes is there. */
+    const applied = async () => {
+      const seen = await Promise.all(cursors.map(({ key, place }) => store.cursors.look(key, place)));
+      const records = await Promise.all(ids.map((id) => store.records.get(id)));
+      const ofStreams = seen.flatMap(({ cursor, parked }) => [cursor?.record.last === 8, parked === undefined]);
+      return [...new Set([await isWritten(consumer), ...records.map(Boolean), ...ofStreams])];
+    };
+    return { store, ids, cursors, writes, transact, applied };
+  };
+
+  test("the work's writes, all records, all cursors and the park change in one commit", async () => {
+    const { writes, transact, applied } = await begin();
+    assert.equal(await transact(() => writes), 'committed');
+    assert.deepEqual(await applied(), [true]);
+  });
+
+  test('the work gets a marker for each id, in their order', async () => {
+    const { store, ids, writes, transact } = await begin();
+    await transact(() => writes);
+    const [a = '', b = ''] = ids;
+    await store.batchTransactions.transact([b, `${a}-absent`, a, b], async (markers) => {
+      assert.deepEqual(markers.map(Boolean), [true, false, true, true]);
+      assertStored(markers[0]?.record, dedupRecordOf(b, 1));
+      assertStored(markers[2]?.record, dedupRecordOf(a, 1));
+      return undefined;
+    });
+  });
+
+  test('nothing is written if the work returns nothing, or throws', async () => {
+    const { transact, applied } = await begin();
+    const error = new Error('of the work');
+    assert.equal(await transact(() => undefined), 'nothing');
+    await assert.rejects(
+      transact(() => assert.fail(error)),
+      (thrown) => thrown === error,
+    );
+    assert.deepEqual(await applied(), [false]);
+  });
+
+  test('nothing is written if one of the cursors has changed', async () => {
+    const { store, cursors, writes, transact, applied } = await begin();
+    for (const { key, expected } of cursors.slice(1)) await store.cursors.put(key, cursorOf(2), expected, 'forever');
+    assert.notEqual(await transact(() => writes).catch(() => 'thrown'), 'committed');
+    assert.deepEqual(await applied(), [false]);
+  });
+}
