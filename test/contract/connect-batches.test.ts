@@ -48,7 +48,11 @@ describe('the examples of batches', () => {
     const inserted: unknown[] = [];
     let calls = 0;
     const subscribed = await loadRows(ptk, {
-      insert: async (given) => (++calls === 1 ? 'overloaded' : inserted.push(...given) > 0 ? 'inserted' : 'overloaded'),
+      async insert(given) {
+        if (++calls === 1) return 'overloaded';
+        inserted.push(...given);
+        return 'inserted';
+      },
     });
     await ptk.publish('rows', rows(3, 's'));
     await expect.poll(() => inserted.length).toBe(3);

@@ -4,6 +4,7 @@ import { virtualTime } from '../../simulate/time.ts';
 import type { ConnectOptions } from '../../src/connect/api.ts';
 import { configOfOptions, toolkitOf } from '../../src/connect/toolkit.ts';
 import { createRuntime } from '../../src/runtime/runtime.ts';
+import type { OutgoingMessage } from '../../src/shared/core/message.ts';
 import type { Clock, Publisher } from '../../src/shared/core/ports.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
@@ -18,9 +19,9 @@ function readsOf(what: string, answer: unknown): number {
 
 /**
  * Processes of one service in virtual time: the real runtime and store, on documents in memory. A subscription gets the topic of its own name.
- * Each call to a service takes `callMs`.
+ * Each call to a service takes `callMs`. A nacked message comes again after `redeliverMs`; by default never.
  */
-export function virtualService({ callMs = 20 } = {}) {
+export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFINITY } = {}) {
   const time = virtualTime(Date.UTC(2026, 0, 1));
   const documents = createDocuments(time.nowMs);
   const topics = recordingPublisher();
@@ -28,18 +29,30 @@ export function virtualService({ callMs = 20 } = {}) {
   const warnings: string[] = [];
   let ids = 0;
 
+  /** What delivers each message that is not acked yet. */
+  const unacked = new Set<() => void>();
+  const send = (topic: string, id: string | undefined, { data, attributes }: OutgoingMessage) => {
+    const emit = () =>
+      void pulls.get(topic.replace(/.*\//, ''))?.emit('message', {
+        ...{ id, data: Buffer.from(data), attributes, publishTime: new Date(time.nowMs()), received: time.nowMs() },
+        ackWithResponse: async () => {
+          unacked.delete(emit);
+          return 'SUCCESS';
+        },
+        nack: () => void (Number.isFinite(redeliverMs) && time.at(time.nowMs() + redeliverMs, emit)),
+      });
+    unacked.add(emit);
+    emit();
+  };
+
   const deliver: Publisher['publish'] = async (topic, messages) => {
     const messageIds = await topics.publish(topic, messages);
-    for (const [index, { data, attributes }] of messages.entries())
-      pulls.get(topic.replace(/.*\//, ''))?.emit('message', {
-        ...{ id: messageIds[index], data: Buffer.from(data), attributes, publishTime: new Date(time.nowMs()), received: time.nowMs() },
-        ...{ ackWithResponse: async () => 'SUCCESS', nack() {} },
-      });
+    for (const [index, message] of messages.entries()) send(topic, messageIds[index], message);
     return messageIds;
   };
 
   const start = (options: ConnectOptions = {}) => {
-    const state = { reads: 0, isDead: false, isPubsubDown: false };
+    const state = { reads: 0, isDead: false, isPubsubDown: false, afterCall: (_what: string): unknown => undefined };
     const clock: Clock = {
       nowMs: time.nowMs,
       monotonicMs: time.nowMs,
@@ -53,6 +66,7 @@ export function virtualService({ callMs = 20 } = {}) {
         await pause(callMs);
         const answer = apply();
         state.reads += readsOf(what, answer);
+        await state.afterCall(what);
         return answer;
       },
       // The runtime listens only to queries for one document, so each snapshot is one read.
@@ -92,6 +106,11 @@ export function virtualService({ callMs = 20 } = {}) {
     start,
     advance,
     warnings,
+    /** Publishes past the toolkit. */
+    deliver,
+    unacked: () => unacked.size,
+    /** As after the death of the process that had them. */
+    redeliver: () => [...unacked].forEach((emit) => void emit()),
     pause: time.pause,
     keys: () => topics.published.map(({ message }) => message.attributes['ptk-key']),
     /** Lets time pass until the work has ended. */

@@ -146,7 +146,11 @@ export function createBatchDedupFifo(
   };
 
   return (steps) => {
-    const once = claiming(dedupParts, collector, collecting(collector, steps, (message) => seats.get(message)));
+    const once = claiming(
+      dedupParts,
+      collector,
+      collecting(collector, steps, (message) => seats.get(message)),
+    );
     return fifoWith(fifoParts)((layer) => createLineRun(layer, collector.size, (group) => commit(layer, once, group)), once);
   };
 }

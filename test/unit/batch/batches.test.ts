@@ -54,7 +54,10 @@ function serviceWith(transaction: boolean, callMs = 5) {
         'rows',
         texts.map((text) => {
           const { stream } = outgoing(text);
-          const attributes = { 'ptk-key': keyOf(text), ...(stream && { 'ptk-stream': stream, 'ptk-seq': text.slice(1), 'ptk-epoch': '1' }) };
+          const attributes = {
+            'ptk-key': keyOf(text),
+            ...(stream && { 'ptk-stream': stream, 'ptk-seq': text.slice(1), 'ptk-epoch': '1' }),
+          };
           return { data: Buffer.from(text), attributes };
         }),
       ),
@@ -159,7 +162,9 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
   test('a stream that is diverted sends all that follows the bad message to its lane', async () => {
     const { subscribe, publish, advance, handled, unacked } = serviceWith(transaction);
     const lane: unknown[] = [];
-    const publisher = { publish: async (_: string, sent: readonly { data: unknown }[]) => sent.map(({ data }) => `${lane.push(`${data}`)}`) };
+    const publisher = {
+      publish: async (_: string, sent: readonly { data: unknown }[]) => sent.map(({ data }) => `${lane.push(`${data}`)}`),
+    };
     await subscribe({ retry: { attempts: 1 }, fifo: { onPoison: { divert: { publisher, topic: 'lane' } } } }, failsFor('a4'));
     await publish(range(10, 'a'));
     await advance(30_000);
@@ -201,7 +206,10 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
   ])('%s holds for every message, without a split and without counting an attempt', async (_, verdict) => {
     const { subscribe, publish, advance, calls, handled, unacked } = serviceWith(transaction);
     const attempts = new Set<number>();
-    await subscribe({ retry: { attempts: 1 } }, (_texts, { attempt }) => attempts.add(attempt) && (calls.length === 1 ? verdict() : undefined));
+    await subscribe(
+      { retry: { attempts: 1 } },
+      (_texts, { attempt }) => attempts.add(attempt) && (calls.length === 1 ? verdict() : undefined),
+    );
     await publish([...range(5, 'a'), ...range(5)]);
     await advance(590_000);
     expect([calls.length, unacked()]).toEqual([1, 0]);
@@ -280,6 +288,16 @@ test('a batch whose time is over waits for the messages that are claiming their 
   expect(calls).toEqual([['1', '2']]);
 });
 
+test('a stream keeps its order when its keys are claimed in another', async () => {
+  const { subscribe, inject, advance, calls, process, pause } = serviceWith(false);
+  await subscribe({});
+  let claims = 0;
+  process().afterCall = (what) => what.includes('ptk-dedup') && ++claims === 1 && pause(100);
+  await inject(range(3, 'a'));
+  await advance(2_000);
+  expect(calls).toEqual([range(3, 'a')]);
+});
+
 describe('a batch in a transaction', () => {
   const mixed = [...range(3, 'a'), ...range(3, 'b'), ...range(4)];
   const isOfBatch = (what: string) => what.includes('commit') && what.includes('rows/');
@@ -352,10 +370,17 @@ describe('the option batch', () => {
 
   test('types the handler', () => {
     const use = (ptk: Toolkit) => [
-      ptk.subscribe('a', (messages, context) => [expectTypeOf(messages).toEqualTypeOf<Delivered[]>(), expectTypeOf(context).not.toHaveProperty('send')], {
+      ptk.subscribe(
+        'a',
+        (messages, context) => [expectTypeOf(messages).toEqualTypeOf<Delivered[]>(), expectTypeOf(context).not.toHaveProperty('send')],
+        {
+          batch: {},
+        },
+      ),
+      ptk.subscribe('a', (messages, { send }) => messages.map((one) => send({ topic: 't', text: '' }, one)), {
         batch: {},
+        transaction: true,
       }),
-      ptk.subscribe('a', (messages, { send }) => messages.map((one) => send({ topic: 't', text: '' }, one)), { batch: {}, transaction: true }),
       ptk.subscribe('a', (message) => message.text(), { transaction: true }),
       // @ts-expect-error a handler of single messages
       ptk.subscribe('a', (message: Delivered) => message.text(), { batch: {} }),
