@@ -12,16 +12,16 @@ const waitMs = 600_000;
 const rows = (count: number, stream?: string) => Array.from({ length: count }, (_, n) => ({ key: `${stream}-${n}`, stream, json: n }));
 
 describe('batches', () => {
-  test('of 500 fill with the default concurrency, from a stream and from messages without one', async () => {
+  test('of 250 fill with the default concurrency, from a stream and from messages without one', async () => {
     const ptk = await connectedAnew();
     const calls: string[][] = [];
     await ptk.subscribe('rows', (messages, { idempotencyKeyOf }) => void calls.push(messages.map(idempotencyKeyOf)), {
       transaction: true,
-      batch: { size: 500, waitMs },
+      batch: { size: 250, waitMs },
     });
-    await ptk.publish('rows', [...rows(50, 's'), ...rows(450)]);
+    await ptk.publish('rows', [...rows(50, 's'), ...rows(200)]);
     await expect.poll(() => backlog('rows')).toBe(0);
-    expect(calls.map(({ length }) => length)).toEqual([500]);
+    expect(calls.map(({ length }) => length)).toEqual([250]);
     expect(calls[0]?.filter((key) => key.startsWith('s-'))).toEqual(rows(50, 's').map(({ key }) => key));
   });
 

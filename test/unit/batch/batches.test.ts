@@ -1,4 +1,5 @@
 import { describe, expect, expectTypeOf, test } from 'vitest';
+import { z } from 'zod';
 import type { AnySubscribeOptions, Toolkit } from '../../../src/connect/api.ts';
 import { deadLetter, nack, retry } from '../../../src/entry/index.ts';
 import type { BatchTransactionContext } from '../../../src/runtime/batches.ts';
@@ -38,7 +39,13 @@ function serviceWith(transaction: boolean, callMs = 5) {
     return keys.toSorted();
   };
   return {
-    ...service,
+    advance: service.advance,
+    pause: service.pause,
+    settled: service.settled,
+    deliver: service.deliver,
+    redeliver: service.redeliver,
+    unacked: service.unacked,
+    keys: service.keys,
     calls,
     handled,
     subscribe,
@@ -198,6 +205,19 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     await deliver('rows', messages);
     await advance(2_000);
     expect([calls.flat(), await letters(), unacked()]).toEqual([['a1', 'a2', 'a4', 'a5', 'a7'], ['a3 refused'], 0]);
+  });
+
+  test('messages that do not fit the schema are dead letters, and the others have their values', async () => {
+    const { subscribe, process, settled, advance, letters, unacked } = serviceWith(transaction);
+    const values: unknown[][] = [];
+    await subscribe({ schema: z.number().transform((n) => n * 2) }, (_texts, _context, messages) => {
+      values.push(messages.map(({ value }) => value));
+    });
+    const ofOneStream = [1, 'x', 3, 4].map((json) => ({ key: `a${json}`, stream: 'a', json }));
+    await settled(process().ptk.publish('rows', [...ofOneStream, { key: 'y', json: 'y' }, { key: '5', json: 5 }]));
+    await advance(2_000);
+    expect([values.flat().filter((value) => value !== 10), values.flat().length]).toEqual([[2, 6, 8], 4]);
+    expect([await letters(), unacked()]).toEqual([['ax malformed', 'y malformed'], 0]);
   });
 
   test.each([
@@ -382,6 +402,14 @@ describe('the option batch', () => {
         transaction: true,
       }),
       ptk.subscribe('a', (message) => message.text(), { transaction: true }),
+      ptk
+        .topic('t', { schema: z.number() })
+        .subscribe('a', ([one]) => expectTypeOf(one?.value).toEqualTypeOf<number | undefined>(), { batch: {} }),
+      ptk.subscribe('a', ([one]) => expectTypeOf(one?.value).toEqualTypeOf<string | undefined>(), {
+        schema: z.string(),
+        batch: {},
+        transaction: true,
+      }),
       // @ts-expect-error a handler of single messages
       ptk.subscribe('a', (message: Delivered) => message.text(), { batch: {} }),
     ];
