@@ -2,9 +2,11 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Firestore, Transaction as FirestoreTransaction } from '@google-cloud/firestore';
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
+import type { BatchContext, BatchTransactionContext } from '../runtime/batches.ts';
 import type { Delivered, Outgoing, Parsed, Published } from '../runtime/message.ts';
 import type { SentMessage } from '../runtime/send.ts';
 import type { StandardSchema } from '../runtime/standard-schema.ts';
+import type { BatchOptions } from '../shared/batch/options.ts';
 import type { Context } from '../shared/core/delivery.ts';
 import type { Options } from '../shared/core/options.ts';
 import type { Log, Meter, RecordStore, Recurrence } from '../shared/core/ports.ts';
@@ -66,7 +68,7 @@ export type SubscribeOptions<Value = Parsed> = {
   readonly transaction?: boolean | undefined;
   /** Under whose name keys and positions are kept; by default the name of the subscription. */
   readonly consumer?: string | undefined;
-  /** How many messages are handled at once. The process takes about twice as many, and leaves the rest to other workers. */
+  /** How many messages are handled at once. The process takes about twice as many, and leaves the rest to other workers. With `batch`: how many batches. */
   readonly concurrency?: number | undefined;
   /** Back-off and attempt limit, with and without a stream. Without it the subscription's policies apply (`docs/retries.md`). */
   readonly retry?: RetryOptions | undefined;
@@ -74,6 +76,9 @@ export type SubscribeOptions<Value = Parsed> = {
   readonly fifo?: (Partial<Options<typeof fifoOptions>> & Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>) | undefined;
   readonly pull?: Partial<Options<typeof pullOptions>> | undefined;
 };
+
+/** `batch` changes the type of the handler, so it is no member of `SubscribeOptions`. */
+export type AnySubscribeOptions = SubscribeOptions & { readonly batch?: BatchOptions | undefined };
 
 /** A subscription that is being handled. */
 export type Subscribed = {
@@ -99,12 +104,23 @@ export type Subscribe<Transaction = FirestoreTransaction, Default = Parsed, Pres
   <Value = Default>(
     subscription: string,
     handle: (message: Delivered<NoInfer<Value>>, context: HandlerContext) => unknown,
-    options?: Omit<SubscribeOptions<Value>, Preset> & { readonly transaction?: false | undefined },
+    options?: Omit<SubscribeOptions<Value>, Preset> & { readonly transaction?: false | undefined; readonly batch?: undefined },
   ): Promise<Subscribed>;
   <Value = Default>(
     subscription: string,
     handle: TransactionHandler<Transaction, NoInfer<Value>>,
-    options: Omit<SubscribeOptions<Value>, Preset> & { readonly transaction: true },
+    options: Omit<SubscribeOptions<Value>, Preset> & { readonly transaction: true; readonly batch?: undefined },
+  ): Promise<Subscribed>;
+  /** Handles up to `batch.size` messages in one call (`docs/batches.md`). */
+  <Value = Default>(
+    subscription: string,
+    handle: (messages: Delivered<NoInfer<Value>>[], context: BatchContext) => unknown,
+    options: Omit<SubscribeOptions<Value>, Preset> & { readonly transaction?: false | undefined; readonly batch: BatchOptions },
+  ): Promise<Subscribed>;
+  <Value = Default>(
+    subscription: string,
+    handle: (messages: Delivered<NoInfer<Value>>[], context: BatchTransactionContext<Transaction>) => unknown,
+    options: Omit<SubscribeOptions<Value>, Preset> & { readonly transaction: true; readonly batch: BatchOptions },
   ): Promise<Subscribed>;
 };
 

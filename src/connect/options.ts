@@ -10,7 +10,8 @@ import type { DelayState } from '../shared/delay/ledger.ts';
 import type { Forced } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
-import type { ConnectOptions, SubscribeOptions } from './api.ts';
+import type { AnySubscribeOptions, ConnectOptions, SubscribeOptions } from './api.ts';
+import { batchRule } from './batch-option.ts';
 import { retryRule } from './retry-option.ts';
 
 // Validates the arguments of `connect` and of its toolkit. Each function returns a copy without `undefined` and `null`, or throws INVALID_SETTINGS.
@@ -43,13 +44,14 @@ const connectShape: Shape<ConnectOptions> = {
   numbering: is.oneOf('outbox', 'compact'),
 };
 
-const subscribeShape: Shape<SubscribeOptions> = {
+const subscribeShape: Shape<AnySubscribeOptions> = {
   topic,
   schema: schemaRule,
   transaction: is.boolean,
   consumer: name,
   concurrency: is.integer(pullOptions.concurrency.min, pullOptions.concurrency.max),
   retry: retryRule,
+  batch: batchRule,
   dedup: is.object(shapeOf(dedupOptions)),
   fifo: is.object({
     ...shapeOf(fifoOptions),
@@ -85,7 +87,7 @@ export function checkedConnect(given: ConnectOptions | undefined, call = 'connec
   return options;
 }
 
-export function checkedSubscribe(subscription: string, given: SubscribeOptions | undefined): SubscribeOptions {
+export function checkedSubscribe(subscription: string, given: AnySubscribeOptions | undefined): AnySubscribeOptions {
   checkValue('subscribe', 'the subscription', subscription, name);
   const options = checkedOptions('subscribe', given, subscribeShape, { ...ofConnect, flowControl: 'Use concurrency' });
   const { concurrency, pull, fifo } = options;

@@ -7,12 +7,14 @@ import { shortName } from '../runtime/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { SubscriptionConfig } from '../runtime/subscribe.ts';
 import { validating } from '../runtime/validation.ts';
+import { joinBatch } from '../shared/batch/member.ts';
 import { failOwnCall, invalid, malformed } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Delayed, Delays } from '../shared/delay/client.ts';
-import type { ConnectOptions, SubscribeOptions, Toolkit, TransactionHandler } from './api.ts';
+import type { AnySubscribeOptions, ConnectOptions, SubscribeOptions, Toolkit } from './api.ts';
+import { batchConfigOf } from './batch-option.ts';
 import { deadLetterCallsOf } from './dead-letters.ts';
 import {
   checkedCommand,
@@ -52,14 +54,15 @@ export function toolkitOf<Transaction>(
       const published = await runtime.publish(topic, Array.isArray(message) ? [...message] : [message as Outgoing], transaction);
       return Array.isArray(message) ? published : published[0];
     }) as Toolkit<Transaction>['publish'],
-    async subscribe(name: string, handle: TransactionHandler<Transaction>, given?: SubscribeOptions) {
+    async subscribe(name: string, handle: (input: never, context: never) => unknown, given?: AnySubscribeOptions) {
       checkHandler('subscribe', handle);
       const options = checkedSubscribe(name, given);
       for (const [variable, option] of Object.entries(ignoredVariables(clients.environment ?? {}, options)))
         runtime.log.warn({ subscription: name, variable }, `connect ignores ${variable}; give subscribe the option ${option}`);
-      const typed = validating(options.schema, (message, context) => handle(message, context as never));
+      const batch = batchConfigOf(options, handle as never, (call) => runtime.tracing.processingBatch(name, call));
+      const typed = validating(options.schema, batch ? joinBatch : (message, context) => handle(message as never, context as never));
       const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => typed(message, context));
-      return runtime.subscribe(subscriptionOf(name, options), runtime.tracing.processing(name, sink));
+      return runtime.subscribe(subscriptionOf(name, options, batch), batch ? sink : runtime.tracing.processing(name, sink));
     },
     flush: runtime.flush,
   };
@@ -87,7 +90,7 @@ export function toolkitOf<Transaction>(
   return { toolkit, started: hasDatabase ? runtime.whileOpen(runtime.startBackground) : Promise.resolve() };
 }
 
-function subscriptionOf(name: string, options: SubscribeOptions): SubscriptionConfig {
+function subscriptionOf(name: string, options: SubscribeOptions, batch: SubscriptionConfig['batch']): SubscriptionConfig {
   const { topic, consumer, transaction, concurrency, dedup = {}, pull } = options;
   const { onPoison, onNewEpoch, startAt, ...numbers } = options.fifo ?? {};
   const retry = retryPolicyOf(options);
@@ -101,7 +104,8 @@ function subscriptionOf(name: string, options: SubscribeOptions): SubscriptionCo
     name,
     topic,
     consumer: { name: consumer ?? shortName(name), mode: transaction ? 'inbox' : 'lease', dedup, fifo, retry },
-    pull: { ...(concurrency !== undefined && { concurrency }), ...pull },
+    pull: { ...(concurrency !== undefined && { concurrency }), ...pull, ...(batch && { concurrency: batch.deliveries }) },
+    batch,
   };
 }
 

@@ -7,7 +7,7 @@ import { dedupOptions } from '../shared/dedup/options.ts';
 import { retryBackOffMs } from '../shared/fifo/decide.ts';
 import { createDedupFifo } from '../shared/fifo/dedup-fifo.ts';
 import { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
-import { createInboxFifo } from '../shared/fifo/inbox-fifo.ts';
+import { createInboxFifo, type InboxFifoParts } from '../shared/fifo/inbox-fifo.ts';
 import { type FifoParts, fifoOptions, type Gaps } from '../shared/fifo/options.ts';
 import { createOutbox } from '../shared/outbox/outbox.ts';
 import type { Context } from './context.ts';
@@ -32,6 +32,14 @@ export type ConsumerConfig = {
   readonly retry?: RetryPolicy | undefined;
   /** Absent where sequence numbers are ignored. */
   readonly fifo?: FifoConfig | undefined;
+  readonly batchLayers?: BatchLayers | undefined;
+};
+
+/** What takes the place of each layer where the handler takes batches. */
+export type BatchLayers = {
+  dedup?(parts: DedupParts): (sink: Sink) => VerdictHandler;
+  dedupFifo?(fifo: FifoParts, dedup: DedupParts): (sink: Sink) => FifoHandler;
+  inboxFifo?<Transaction>(parts: InboxFifoParts<Transaction>): (sink: Sink) => FifoHandler;
 };
 
 /** The user's handler. In mode `inbox` its context also has `transaction` and `send`. */
@@ -43,7 +51,7 @@ export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 /** Puts the layers in front of a sink: each message once, and those of a stream in order. @throws INVALID_SETTINGS */
 export async function createConsumer<Transaction>(
   context: Context<Transaction>,
-  { name, mode, keys, lease, fifo, dedup, retry }: ConsumerConfig,
+  { name, mode, keys, lease, fifo, dedup, retry, batchLayers: batch }: ConsumerConfig,
   sink: Sink,
   deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name }),
 ): Promise<Consumer> {
@@ -51,7 +59,7 @@ export async function createConsumer<Transaction>(
   const layer = { consumer: name, system, log, meter };
   const options = readOptions(dedupOptions, dedup, config.tuning);
   const leaseParts = async () => ({ ...layer, ...keys, ...lease, retry, options, store: await context.records() });
-  if (!fifo && mode !== 'inbox') return mode === 'off' ? withoutDedup(sink) : createDedup(await leaseParts())(sink);
+  if (!fifo && mode !== 'inbox') return mode === 'off' ? withoutDedup(sink) : (batch?.dedup ?? createDedup)(await leaseParts())(sink);
 
   const store = await context.store();
   const { inbox, cursors, cursorTransactions: transactions, streams } = store;
@@ -72,8 +80,11 @@ export async function createConsumer<Transaction>(
     bursts: fifo.options?.holdMessages === undefined ? config.preset.bursts : 'park',
     options: readOptions(fifoOptions, fifo.options, config.tuning),
   };
-  if (mode === 'inbox') return createInboxFifo({ ...fifoParts, ...inboxParts, dedup: options, inbox, transactions })(sink);
-  return mode === 'off' ? createFifo(fifoParts)(withoutDedup(sink)) : createDedupFifo(fifoParts, await leaseParts())(sink);
+  if (mode === 'inbox')
+    return (batch?.inboxFifo ?? createInboxFifo)({ ...fifoParts, ...inboxParts, dedup: options, inbox, transactions })(sink);
+  return mode === 'off'
+    ? createFifo(fifoParts)(withoutDedup(sink))
+    : (batch?.dedupFifo ?? createDedupFifo)(fifoParts, await leaseParts())(sink);
 }
 
 /** A module in plain JavaScript may return anything, or throw synchronously. */

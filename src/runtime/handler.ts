@@ -33,22 +33,26 @@ export function createHandlers<Transaction>(context: Context<Transaction>, write
 
   return ({ name, mode }: ConsumerConfig, sink: Sink): Sink => {
     const handle = sendsByPublish && mode === 'inbox' ? withSend(name, sink) : sink;
-    if (trustsErrorCodes) return handle;
-    return async (message, given) => {
-      try {
-        return await handle(message, given);
-      } catch (error) {
-        throw errorCodeOf(error) && !isToolkitError(error) ? asHandlerFailure(error) : error;
-      }
-    };
+    return trustsErrorCodes ? handle : ignoringForeignCodes(handle);
   };
 }
+
+/** An error that only shares a code with one of the toolkit's is a failure of its handler. */
+export const ignoringForeignCodes =
+  (handle: Sink): Sink =>
+  async (message, given) => {
+    try {
+      return await handle(message, given);
+    } catch (error) {
+      throw errorCodeOf(error) && !isToolkitError(error) ? asHandlerFailure(error) : error;
+    }
+  };
 
 /** By name too, because another copy of the package has its own class. */
 const isToolkitError = (error: unknown): boolean => error instanceof ToolkitError || Object(error).name === 'ToolkitError';
 
 /** The promise of a `send`, which knows whether the handler has asked for its result. Its rejection never ends the process. */
-class SendResult extends Promise<Published> {
+export class SendResult extends Promise<Published> {
   isAwaited = false;
 
   static of(written: Promise<Published>): SendResult {

@@ -94,6 +94,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
           handlerOf(subscription.consumer, sink),
           background.start,
           closeCalled.signal,
+          publishing.send,
         );
         subscriptions.add(running);
         return {

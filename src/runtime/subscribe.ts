@@ -9,10 +9,12 @@ import type { Sweep } from '../shared/fifo/sweep.ts';
 import { longestRetentionSeconds } from '../shared/google/safe-resources.ts';
 import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
+import { type BatchConfig, type Batches, createBatches } from './batches.ts';
 import { type Consumer, type ConsumerConfig, createConsumer, type FifoConfig, type Sink } from './consumer.ts';
 import type { Context } from './context.ts';
 import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
 import { refusingEarly, waitingUntilDue } from './early-messages.ts';
+import { ignoringForeignCodes, type Send } from './handler.ts';
 import { checkKeyPlace } from './key-place.ts';
 import { withLazyStreams } from './lazy-streams.ts';
 import { honouringWaits } from './requested-waits.ts';
@@ -28,6 +30,8 @@ export type SubscriptionConfig = {
   readonly topic: string | undefined;
   readonly consumer: ConsumerConfig;
   readonly pull: Partial<Options<typeof pullOptions>>;
+  /** With it the sink ends in `joinBatch`. */
+  readonly batch?: BatchConfig | undefined;
 };
 
 export type RunningSubscription = {
@@ -40,6 +44,7 @@ export type RunningSubscription = {
   offerRetry(id: string): void;
   /** Runs the stored retries that are due, and waits for them. @returns whether there were any */
   retriesSettled(): Promise<boolean>;
+  readonly batches?: Batches | undefined;
   close(): Promise<void>;
 };
 
@@ -51,10 +56,11 @@ export type RunningSubscription = {
  */
 export async function subscribe<Transaction>(
   context: Context<Transaction>,
-  { name, topic, consumer, pull: options }: SubscriptionConfig,
+  { name, topic, consumer, pull: options, batch }: SubscriptionConfig,
   sink: Sink,
   startBackground: () => Promise<void>,
   closing: AbortSignal,
+  write: Send<Transaction>,
 ): Promise<RunningSubscription> {
   const { broker, resources, log, meter } = context;
   const known = await resources.subscription(name, topic, () => storeTimeOf(context));
@@ -77,7 +83,9 @@ export async function subscribe<Transaction>(
   const { clock } = context.system;
   const ownSink = honouringWaits((message, given) => sink(asPublished(message), given), retry !== undefined);
   const dueSink = waits.inTurn(refusingEarly(clock, ownSink));
-  const layersOf = (config: ConsumerConfig) => createConsumer(context, config, dueSink, deadLetters);
+  const around = (call: Sink) => honouringWaits(ignoringForeignCodes(call), retry !== undefined);
+  const batches = batch && createBatches(context, { consumer, batch, write, around });
+  const layersOf = (config: ConsumerConfig) => createConsumer(context, { ...config, batchLayers: batches?.layers }, dueSink, deadLetters);
   const onDatabase = async () => void (await Promise.all([startBackground(), waits.open()]));
   const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo, retry }, layersOf, onDatabase));
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
@@ -102,7 +110,8 @@ export async function subscribe<Transaction>(
     ...(layers.sweep && { sweep: sweepingInPull(context, pull, layers.sweep) }),
     offerRetry: (id) => retries?.offer(id),
     retriesSettled: waits.settle,
-    close: async () => void (await Promise.all([periodic?.stop(), waits.stop(), retries?.stop(), pull.close()])),
+    batches,
+    close: async () => void (await Promise.all([batches?.close(), periodic?.stop(), waits.stop(), retries?.stop(), pull.close()])),
   };
 }
 

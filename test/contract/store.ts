@@ -4,6 +4,7 @@ import { ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
 import type { ConsumerRecord } from '../../src/shared/fifo/consumers.ts';
 import { planNumbers, type RelayLease } from '../../src/shared/outbox/decide.ts';
 import type { Store } from '../../src/shared/store/store.ts';
+import { batchTransactionsContract } from '../../src/testing/contracts/batch-transactions.ts';
 import { type ContractHooks, downTests, type OpenStore } from '../../src/testing/contracts/contract.ts';
 import { deadLetterStoreContract } from '../../src/testing/contracts/dead-letter-store.ts';
 import { delayLedgerContract } from '../../src/testing/contracts/delay-ledger.ts';
@@ -47,6 +48,7 @@ export function storeContract<Transaction>(hooks: ContractHooks, open: OpenStore
     store: store.cursors,
     transactions: store.cursorTransactions,
   }));
+  port('batchTransactions', batchTransactionsContract<Transaction>, (_, under) => under);
   port('streams', streamStoreContract<Transaction>, (store) => ({ streams: store.streams, transact: (work) => store.transaction(work) }));
   const consumerOf = (runId: string, rev: number): ConsumerRecord => ({
     ...{ v: 1, runId, rev },

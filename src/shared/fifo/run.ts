@@ -150,22 +150,27 @@ function createCursorCommit(layer: FifoLayer, handle: Handler, dedup: StreamDedu
   const handlerFor = (turn: StreamTurn | undefined) => (turn && dedup?.consumer === layer.consumer ? dedup.inTurn(turn) : handle);
   return async (group) => {
     const performed = await performGroup(group, (item, head) => perform(handlerFor(group.turnOf(item)), item, head, group.begin(item)));
-    const { end, change, unpark, park } = await planCommit(layer, group, performed);
-    const write = async (parked?: Parked) => {
-      const store = layer.store.beside({ unpark, ...(parked && { park: parked }) });
-      const written = end.isHeld ? group.lease.write(change, store) : group.lease.end(change, 'forever', store);
-      if ((await written) === 'lost') throw lost();
-    };
-    try {
-      await write(park);
-      return end;
-    } catch (error) {
-      if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
-      layer.telemetry.count('ptk.fifo.not_parked');
-      await write();
-      return notParked(end);
-    }
+    return commitCursor(layer, group, performed);
   };
+}
+
+/** Moves the cursor behind the numbers that are done, in a write of its own. */
+export async function commitCursor(layer: FifoLayer, group: Group, performed: Performed): Promise<GroupEnd> {
+  const { end, change, unpark, park } = await planCommit(layer, group, performed);
+  const write = async (parked?: Parked) => {
+    const store = layer.store.beside({ unpark, ...(parked && { park: parked }) });
+    const written = end.isHeld ? group.lease.write(change, store) : group.lease.end(change, 'forever', store);
+    if ((await written) === 'lost') throw lost();
+  };
+  try {
+    await write(park);
+    return end;
+  } catch (error) {
+    if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+    layer.telemetry.count('ptk.fifo.not_parked');
+    await write();
+    return notParked(end);
+  }
 }
 
 /** Offers the cursor in place of a dedup record, to the first run of each number (protocol 6.5). */

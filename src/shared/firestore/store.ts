@@ -14,7 +14,7 @@ import { firestoreRetryStore } from './retries.ts';
 import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
-import { firestoreFifoTransactions, firestoreInbox } from './transactions.ts';
+import { firestoreBatchTransactions, firestoreFifoTransactions, firestoreInbox } from './transactions.ts';
 
 /**
  * The store on Firestore. It has no `migrate` and no `expire`: Terraform creates the indexes, and TTL policies delete expired documents.
@@ -31,6 +31,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     cursors: firestoreFifoStore(db, clock, prefix),
     consumers: firestoreRecordStore(db, clock, `${prefix}ptk-consumers`),
     cursorTransactions: firestoreFifoTransactions(db, clock, prefix),
+    batchTransactions: firestoreBatchTransactions(db, clock, prefix),
     streams: firestoreStreamStore(db, clock, prefix),
     relayLeases: firestoreRecordStore(db, clock, `${prefix}ptk-relays`),
     delays: firestoreDelayLedger(db, clock, prefix),

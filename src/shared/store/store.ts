@@ -1,3 +1,4 @@
+import type { BatchTransactions } from '../batch/store.ts';
 import type { PayloadStore, RecordStore } from '../core/ports.ts';
 import type { DeadLetterStore } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -37,6 +38,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly cursors: FifoStore;
   readonly consumers: RecordStore<ConsumerRecord>;
   readonly cursorTransactions: FifoTransactions<Transaction>;
+  readonly batchTransactions: BatchTransactions<Transaction>;
   readonly streams: StreamStore<Transaction>;
   readonly relayLeases: RecordStore<RelayLease>;
   readonly delays: DelayLedger;
