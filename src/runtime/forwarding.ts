@@ -4,7 +4,6 @@ import { onwardAttributes } from '../shared/core/onward.ts';
 import type { Draft } from '../shared/core/publishing.ts';
 import { isTraceAttribute } from '../shared/core/trace-context.ts';
 import type { Outgoing } from './message.ts';
-import { shortName } from './resources.ts';
 
 type Attributes = Message['attributes'];
 type Received = Pick<Message, 'data' | 'attributes'> & Partial<Pick<Message, 'subscription'>>;
@@ -26,7 +25,7 @@ const deliveredAttributes = new WeakSet<object>();
  */
 export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
   const running = new Set<Received>();
-  /** The full name of the topic of each subscription, by its short name. */
+  /** The topic of each subscription, by full names. */
   const topics = new Map<string, string>();
 
   /** The received attributes that a draft's are a copy of, perhaps with changes; `undefined` if its publisher has set them on purpose. */
@@ -45,12 +44,10 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
   };
 
   return {
-    subscribed: (subscription: string, topic: string): void => void topics.set(shortName(subscription), topic),
+    subscribed: (subscription: string, topic: string): void => void topics.set(subscription, topic),
     /** Whether a handler is running for the message with this key from this topic. */
     isHandling: (key: string, topic: string): boolean =>
-      [...running].some(
-        ({ attributes, subscription = '' }) => attributes[attribute.key] === key && topics.get(shortName(subscription)) === topic,
-      ),
+      [...running].some(({ attributes, subscription = '' }) => attributes[attribute.key] === key && topics.get(subscription) === topic),
 
     /** Runs a handler, and remembers its message meanwhile. */
     async handling<T>(message: Received, handle: () => T): Promise<Awaited<T>> {

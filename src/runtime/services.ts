@@ -1,5 +1,6 @@
 import { textOf } from '../shared/core/errors.ts';
 import type { OutgoingMessage } from '../shared/core/message.ts';
+import { fullSubscriptionName } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import type { Reconcile } from '../shared/dedup/run.ts';
@@ -114,7 +115,7 @@ const sinkTopicOf = ({ config }: Shared): string | undefined => /^topic:(.+)$/s.
 /** The subscription that pushes here, if a variable names it. */
 function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared) {
   const { SUBSCRIPTION: name } = settings;
-  return name === '' ? undefined : broker.subscription(name.includes('/') ? name : `projects/${projectId}/subscriptions/${name}`);
+  return name === '' ? undefined : broker.subscription(fullSubscriptionName(name, projectId));
 }
 
 function pushService(runtime: Shared, handle: Consumer): PushService {

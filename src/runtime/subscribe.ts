@@ -1,6 +1,6 @@
 import { nack, type VerdictHandler } from '../shared/core/delivery.ts';
 import { invalid } from '../shared/core/errors.ts';
-import { type Message, traceIdOf } from '../shared/core/message.ts';
+import { fullSubscriptionName, type Message, traceIdOf } from '../shared/core/message.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import { asPublished, startRetries } from '../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
@@ -64,7 +64,7 @@ export async function subscribe<Transaction>(
 ): Promise<RunningSubscription> {
   const { broker, resources, log, meter } = context;
   const known = await resources.subscription(name, topic, () => storeTimeOf(context));
-  if (known) context.forwarding.subscribed(name, known.topic);
+  if (known) context.forwarding.subscribed(fullSubscriptionName(name, context.config.projectId), known.topic);
   const deadLetters = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic });
   if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };

@@ -1,5 +1,5 @@
 import { textOf } from '../shared/core/errors.ts';
-import { fullTopicName } from '../shared/core/message.ts';
+import { fullSubscriptionName, fullTopicName } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
 import { timed } from '../shared/core/time.ts';
 import { parseFilter } from '../shared/fifo/filter.ts';
@@ -71,7 +71,7 @@ async function subscriptionPartsOf<Transaction>(
       { subscription: name },
       'the filter cannot be evaluated, so a stream stops at a message that it excludes; write it without escapes',
     );
-  const fullName = name.includes('/') ? name : `projects/${config.projectId}/subscriptions/${name}`;
+  const fullName = fullSubscriptionName(name, config.projectId);
   const membership = createMembership({
     ...{ consumer, system, log, storeTimeoutMs, readClock, store, isDeleted: resources.isDeleted },
     subscription: { name: fullName, topic, filter, absentMs },

@@ -239,3 +239,6 @@ export const shardOf = (name: string): number => Number.parseInt(hash(name).slic
 
 /** How often the message was delivered, where Pub/Sub counts it: with a dead-letter policy (**wire**). */
 export const deadAttempts = 'ptk-dead-attempts';
+
+export const fullSubscriptionName = (name: string, projectId: string): string =>
+  name.includes('/') ? name : `projects/${projectId}/subscriptions/${name}`;
