@@ -14,7 +14,7 @@ const owners = {
     'failedClients',
     'snapshot_',
   ],
-  'src/shared/google/pubsub-internals.ts': ['_subscriber', 'getClientAsync_', 'modAckWithResponse'],
+  'src/shared/google/pubsub-internals.ts': ['_stream', '_streams', '_subscriber', 'getClientAsync_', 'modAckWithResponse'],
 };
 const known = new Set(Object.values(owners).flat());
 

@@ -8,7 +8,7 @@ import { manualSystem } from './manual-system.ts';
 type Parts = Parameters<typeof startPull>[0];
 
 /** What `startPull` needs of a subscription, and what became of the deliveries it emits. */
-class FakeSubscription extends EventEmitter {
+export class FakeSubscription extends EventEmitter {
   readonly name = 'projects/p/subscriptions/s';
   readonly done: string[] = [];
   readonly #nowMs: () => number;

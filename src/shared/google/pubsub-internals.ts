@@ -24,6 +24,16 @@ export function outstandingOf(subscription: object): { readonly messages: number
   return { messages: limitOf(subscriber?.maxMessages), bytes: limitOf(subscriber?.maxBytes) };
 }
 
+/** Whether a subscription has message ordering, as Pub/Sub has said on its stream. The public way needs the permission to read the subscription. */
+export const toldOrdering = (subscription: object): boolean | undefined =>
+  Reflect.get(subscription, '_subscriber')?.subscriptionProperties?.messageOrderingEnabled ?? undefined;
+
+/** Whether the client waits to open a new stream after the last one has ended. It reports each end, but never that it is connected again. */
+export function isBetweenStreams(subscription: object): boolean {
+  const streams: unknown = Reflect.get(subscription, '_subscriber')?._stream?._streams;
+  return Array.isArray(streams) && streams.every(({ stream }) => !stream);
+}
+
 /**
  * Reports that Pub/Sub refused to extend a delivery's ack deadline. The client only drops the delivery, and its `debug` events do not identify it.
  * The method is wrapped on this one object, because the prototype is shared with subscriptions that are not the toolkit's.

@@ -49,5 +49,8 @@ export function createAsides(outstanding: { readonly messages: number; readonly 
       isClosing = true;
       for (const delivery of bytesOf.keys()) delivery.stop(why);
     },
+    reopen(): void {
+      isClosing = false;
+    },
   };
 }

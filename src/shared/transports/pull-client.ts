@@ -1,11 +1,10 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { type Aside, type Context, lazyContext } from '../core/delivery.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
-import { textWithGrant } from '../core/grants.ts';
 import type { Message } from '../core/message.ts';
-import type { Clock, Log, System } from '../core/ports.ts';
+import type { Clock, Log } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
-import { jittered, within } from '../core/time.ts';
+import { within } from '../core/time.ts';
 import { onExtensionRefused } from '../google/pubsub-internals.ts';
 
 /** The first version whose subscription can be closed without dropping the acks of what is being handled. */
@@ -46,6 +45,8 @@ export type DeliveryParts = {
   asideOf(delivery: PulledDelivery): Aside;
   /** Called at most once, and only before the delivery is settled: its time is over, or Pub/Sub refused to extend it. */
   onLost(delivery: PulledDelivery, why: 'time' | 'refused', reason: Error): void;
+  /** Called once, after the ack or nack was handed to the client. */
+  onSettled(delivery: PulledDelivery, isAcked: boolean): void;
   /** Exactly-once delivery: Pub/Sub refused the ack, so the message comes again. */
   onAckFailed(delivery: PulledDelivery, error: unknown): void;
 };
@@ -106,9 +107,12 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
         },
         (error: unknown) => parts.onAckFailed(delivery, error),
       );
+      parts.onSettled(delivery, true);
     },
     nack() {
-      if (settles()) received.nack();
+      if (!settles()) return;
+      received.nack();
+      parts.onSettled(delivery, false);
     },
   };
   return delivery;
@@ -127,63 +131,33 @@ function messageOf(received: PubsubMessage, subscription: string): Message {
   };
 }
 
-const longestReopenMs = 10_000;
-/** A subscription that has just gone may be created again at once, as after an emulator's restart. */
-const recreatedMs = 1_000;
-const isNotFound = (error: unknown): boolean => Object(error).code === 5;
-
-/**
- * Opens the client's streams again where an error has closed them. The client takes some errors for final that are not (`docs/facts.md` A.4), such
- * as a permission that is granted a minute later, and a process that lives on would receive nothing any more.
- *
- * @returns ends that
- */
-export function keepOpen(subscription: PulledSubscription, system: System, log: Log): () => void {
-  let hasFailed = false;
-  let failedAtMs = Number.NEGATIVE_INFINITY;
-  let reopenMs = longestReopenMs;
-  let cancel = () => {};
-  const onError = (error: unknown) => {
-    hasFailed = true;
-    const nowMs = system.clock.monotonicMs();
-    reopenMs = isNotFound(error) && nowMs - failedAtMs > 2 * longestReopenMs ? recreatedMs : longestReopenMs;
-    failedAtMs = nowMs;
-    log.error({ subscription: subscription.name, reason: textWithGrant(error, 'pubsub.subscriber') }, 'subscription closed by an error');
-  };
-  const onClose = () => {
-    // Without an error the caller has closed it.
-    if (!hasFailed) return;
-    hasFailed = false;
-    cancel = system.clock.after(jittered(system, reopenMs), () => subscription.open());
-  };
-  subscription.on('error', onError);
-  subscription.on('close', onClose);
-  return () => {
-    cancel();
-    subscription.off('close', onClose);
-  };
-}
-
 /** What the client takes to send its last batch: 100 ms, and the call. */
 const flushMs = 2_000;
+
+export type ClosingClient = {
+  /** Resolves once the client has closed; never rejects. */
+  readonly closed: Promise<unknown>;
+  /** Waits until the acks are sent. A delivery that the client has kept back holds it open until its own time is over; that is logged, and not waited for. */
+  acksSent(): Promise<void>;
+};
 
 /**
  * Closes the client's streams at once, so that nothing more comes, and leaves the client running as long as deliveries are unsettled: it goes on
  * extending them, and sends their acks. By default it nacks what is being handled, and drops the acks that follow (`docs/facts.md` A.4).
  *
  * @param busyMs by then every delivery is settled
- * @returns waits until the acks are sent. A delivery that the client has kept back holds it open until its own time is over; that is logged, and
- *   not waited for.
  */
-export function closeClient(subscription: PulledSubscription, clock: Clock, log: Log, busyMs: number): () => Promise<void> {
+export function closeClient(subscription: PulledSubscription, clock: Clock, log: Log, busyMs: number): ClosingClient {
   // Replaces all options, of which an open client reads no other one any more.
   subscription.setOptions({ closeOptions: { behavior: 'WAIT', timeout: clientDuration(busyMs + flushMs) } });
   const closed = subscription.close();
-  closed.catch(() => {});
-  return async () => {
-    await within(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch((error: unknown) =>
-      log.warn({ subscription: subscription.name, reason: textOf(error) }, 'client not closed yet'),
-    );
+  return {
+    closed: closed.catch(() => {}),
+    async acksSent() {
+      await within(clock, flushMs, 'SERVICE_UNAVAILABLE', 'the closing client', closed).catch((error: unknown) =>
+        log.warn({ subscription: subscription.name, reason: textOf(error) }, 'client not closed yet'),
+      );
+    },
   };
 }
 

@@ -1,11 +1,12 @@
 import { textOf } from '../core/errors.ts';
 import type { Clock, Log } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
-import { closeClient } from './pull-client.ts';
+import { type ClosingClient, closeClient } from './pull-client.ts';
+import { pacedWindowOf } from './pull-pace.ts';
 
 /** The client's default limits. Deliveries that wait for their turn in a stream may use this much. */
 const widest = { messages: 1_000, bytes: 104_857_600 };
-/** The second stream is closed once it has not been needed for so long. */
+/** An extra stream is closed once it has not been needed for so long. */
 const narrowAfterMs = 30_000;
 
 export type WindowParts = {
@@ -19,16 +20,19 @@ export type WindowParts = {
   readonly log: Log;
 };
 
-/**
- * Flow control that follows the concurrency. What a process holds, no other worker can get, so it takes only enough to keep its handlers busy.
- *
- * Deliveries that wait without a handler, for their turn in a stream or for a nack, would fill so small a window and hold up all other messages.
- * Pub/Sub fixes the limit when a stream opens (`docs/facts.md` A.4), so a second stream takes more for as long as they do.
- */
-export function createWindow({ subscription, extraStream, receive, concurrency, maxExtensionMs, clock, log }: WindowParts) {
-  /** Covers the time from an ack to the next delivery. */
-  const spare = concurrency + 4;
-  const narrow = concurrency + spare;
+/** The deliveries that a pull holds. */
+export type Load = {
+  /** Those that wait without a place: for their turn in a stream or ordering key, or for a nack. */
+  readonly aside: number;
+  /** Those, and the ones whose handlers run. */
+  readonly busy: number;
+  readonly all: number;
+  /** Whether the rate would let a handler start now, and no delivery is there for it. */
+  readonly isRateUnused: boolean;
+};
+
+/** Sets the limit of the first stream, and opens and closes further ones: Pub/Sub fixes the limit when a stream opens (`docs/facts.md` A.4). */
+function createStreams({ subscription, extraStream, receive, concurrency, maxExtensionMs, clock, log }: WindowParts, firstLimit: number) {
   // Pub/Sub sends more only once it has the acks, which the client collects for 100 ms by default.
   const maxMilliseconds = Math.min(Math.max(concurrency / 4, 5), 100);
   // The limit applies to each stream, and the client opens five by default.
@@ -37,54 +41,105 @@ export function createWindow({ subscription, extraStream, receive, concurrency, 
     streamingOptions: { maxStreams: 1 },
     batching: { maxMilliseconds },
   });
-  subscription.setOptions(optionsFor(narrow));
+  subscription.setOptions(optionsFor(firstLimit));
 
-  let extra: { readonly stream: PulledSubscription; acksSent?: () => Promise<void> } | undefined;
+  type Extra = { readonly stream: PulledSubscription; readonly limit: number; closing?: ClosingClient };
+  const extras = new Set<Extra>();
   let cancelNarrowing: (() => void) | undefined;
   let isClosing = false;
 
-  const widen = () => {
-    const stream = extraStream();
-    extra = { stream };
-    stream.setOptions(optionsFor(Math.max(widest.messages - narrow, spare)));
-    // The first stream gets the same error, and reports it.
-    stream.on('error', (error: unknown) => log.debug({ subscription: stream.name, reason: textOf(error) }, 'second stream closed'));
-    stream.on('close', () => {
-      stream.off('message', receive);
-      if (extra?.stream === stream) extra = undefined;
-    });
-    stream.on('message', receive);
-  };
-  const closeExtra = (busyMs: number) => {
-    if (extra) extra.acksSent ??= closeClient(extra.stream, clock, log, busyMs);
-    return extra?.acksSent;
+  const open = () => [...extras].filter(({ closing }) => !closing);
+  const closeExtra = (extra: Extra, busyMs: number): ClosingClient => {
+    extra.closing ??= closeClient(extra.stream, clock, log, busyMs);
+    return extra.closing;
   };
   const keepWide = () => {
     cancelNarrowing?.();
     cancelNarrowing = undefined;
   };
-
   return {
-    /** The most that both streams hold. */
-    outstanding: { ...widest, messages: Math.max(widest.messages, narrow + spare) },
-    /** @param count how many deliveries wait without a handler now */
-    waiting(count: number): void {
+    /** Also those that are closing. */
+    extraCount: () => extras.size,
+    /** The sum of the limits of the open streams. */
+    limit: () => open().reduce((sum, { limit }) => sum + limit, firstLimit),
+    keepWide,
+    widen(limit: number): void {
       if (isClosing) return;
-      if (count >= spare) {
-        keepWide();
-        if (!extra) widen();
-      } else if (extra && !extra.acksSent) {
-        cancelNarrowing ??= clock.after(narrowAfterMs, () => {
-          cancelNarrowing = undefined;
-          closeExtra(maxExtensionMs);
-        });
-      }
+      const stream = extraStream();
+      const extra = { stream, limit };
+      extras.add(extra);
+      stream.setOptions(optionsFor(limit));
+      // The first stream gets the same error, and reports it.
+      stream.on('error', (error: unknown) => log.debug({ subscription: stream.name, reason: textOf(error) }, 'second stream closed'));
+      stream.on('close', () => {
+        stream.off('message', receive);
+        extras.delete(extra);
+      });
+      stream.on('message', receive);
     },
-    /** As `closeClient`, for the second stream. */
-    close(busyMs: number): (() => Promise<void>) | undefined {
+    /** Closes the newest stream, unless `keepWide` is called in time. */
+    narrowLater(): void {
+      if (cancelNarrowing || extras.size === 0 || open().length === 0) return;
+      cancelNarrowing = clock.after(narrowAfterMs, () => {
+        cancelNarrowing = undefined;
+        const newest = open().at(-1);
+        if (newest) closeExtra(newest, maxExtensionMs);
+      });
+    },
+    /** As `closeClient`, for the extra streams. */
+    close(busyMs: number): ClosingClient[] {
       isClosing = true;
       keepWide();
-      return closeExtra(busyMs);
+      return [...extras].map((extra) => closeExtra(extra, busyMs));
     },
+  };
+}
+
+/** `spare` covers the time from an ack to the next delivery. */
+function limitsOf(concurrency: number) {
+  const spare = concurrency + 4;
+  const narrow = concurrency + spare;
+  return { spare, narrow, outstanding: { ...widest, messages: Math.max(widest.messages, narrow + spare) } };
+}
+
+/**
+ * Flow control that follows the concurrency. What a process holds, no other worker can get, so it takes only enough to keep its handlers busy.
+ *
+ * Deliveries that wait without a handler would fill so small a window and hold up all other messages, so a second stream takes more for as long as
+ * they do.
+ */
+export function createWindow(parts: WindowParts) {
+  const { spare, narrow, outstanding } = limitsOf(parts.concurrency);
+  const streams = createStreams(parts, narrow);
+  return {
+    /** The most that both streams hold. */
+    outstanding,
+    /** @param count how many deliveries wait without a handler now */
+    waiting(count: number): void {
+      if (count >= spare) {
+        streams.keepWide();
+        if (streams.extraCount() === 0) streams.widen(Math.max(widest.messages - narrow, spare));
+      } else streams.narrowLater();
+    },
+    close: streams.close,
+  };
+}
+
+/**
+ * Flow control that follows a rate. It begins with about a second's worth of messages, and doubles only while it is full and the rate is not used up,
+ * as with slow handlers.
+ */
+export function createPacedWindow(parts: WindowParts, perSecond: number) {
+  const { narrow, outstanding } = limitsOf(parts.concurrency);
+  const streams = createStreams(parts, Math.min(pacedWindowOf(perSecond, parts.maxExtensionMs), narrow));
+  return {
+    outstanding,
+    adjust({ all, busy, isRateUnused }: Load): void {
+      const limit = streams.limit();
+      if (isRateUnused && all >= limit && limit < outstanding.messages) streams.widen(Math.min(limit, outstanding.messages - limit));
+      if (busy >= limit / 2) streams.keepWide();
+      else streams.narrowLater();
+    },
+    close: streams.close,
   };
 }

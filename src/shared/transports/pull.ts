@@ -7,11 +7,13 @@ import { type Options, type OptionTable, readOptions } from '../core/options.ts'
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { jittered, within } from '../core/time.ts';
-import { outstandingOf } from '../google/pubsub-internals.ts';
 import { createAsides } from './pull-aside.ts';
-import type { DeliveryParts, PulledDelivery } from './pull-client.ts';
-import { checkClient, closeClient, keepOpen, pulledDelivery } from './pull-client.ts';
-import { createWindow } from './pull-window.ts';
+import type { ClosingClient, DeliveryParts, PulledDelivery } from './pull-client.ts';
+import { checkClient, pulledDelivery } from './pull-client.ts';
+import type { PullFault } from './pull-connection.ts';
+import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
+import { createKeyQueues } from './pull-ordering.ts';
+import { createAdmission, type Pace } from './pull-pace.ts';
 
 export const pullOptions = {
   concurrency: {
@@ -72,6 +74,30 @@ export type Pull = {
   close(within?: { readonly timeoutMs?: number }): Promise<void>;
 };
 
+export type PullRules = {
+  /**
+   * Whether the subscription has message ordering: the messages of one ordering key are then handled one at a time, and none passes a nacked one.
+   * `unknown`: as Pub/Sub says on the stream, and yes if it does not say.
+   */
+  readonly ordering?: boolean | 'unknown';
+  readonly pace?: Pace | undefined;
+};
+
+export type SharedPull = Pull & {
+  /** For other work that counts against the concurrency, waits during a pause, and ends with the pull. */
+  readonly places: SweepPlaces;
+  /** Closes the streams, and nacks the deliveries that have no place. Work that has one goes on. */
+  pause(): void;
+  resume(): void;
+  isPaused(): boolean;
+  /** Whether no delivery is unsettled and no other work has a place, or waits for one outside a pause. */
+  isIdle(): boolean;
+  /** Whether ordering keys are honoured. With `unknown` the answer is final from the first delivery on. */
+  isOrdered(): boolean;
+  /** Why nothing is received, if so. A paused pull has no stream, and so knows of no fault. */
+  fault(): PullFault | undefined;
+};
+
 /** A nacked message comes back at once, so one that is in progress elsewhere is kept for a while first. */
 const longestHoldMs = 1_000;
 /** How long a handler has to stop once its signal has aborted, when the pull is closing. */
@@ -99,27 +125,41 @@ export function startPull(parts: PullParts): Pull {
   return { close: startSharedPull(parts).close };
 }
 
-/** `startPull`, with `places` for other work that counts against its concurrency and ends with it. */
-export function startSharedPull(parts: PullParts): Pull & { readonly places: SweepPlaces } {
+/** `startPull`, with what `subscribe` needs besides. */
+export function startSharedPull(parts: PullParts, { ordering = false, pace }: PullRules = {}): SharedPull {
   checkParts('startPull', parts, { subscription: 'subscription', deadLetters: 'deadLetters', system: 'system', log: 'log' });
   checkHandler('startPull', parts.handle);
   checkClient(parts.subscription);
-  const { subscription, handle, deadLetters, system, log, meter, options } = parts;
+  const { subscription, handle, deadLetters, system, log, meter, options, extraStream } = parts;
   const { clock } = system;
   const { concurrency, maxExtensionMs, closeTimeoutMs, sweepEveryMs } = readOptions(pullOptions, options);
   /** In the order of their receipt. */
   const waiting: PulledDelivery[] = [];
   /** Each with what cancels the timer by which its handler is left; there is a timer only once the delivery was lost. */
   const running = new Map<PulledDelivery, (() => void) | undefined>();
+  let unsettled = 0;
+  let toldOrdering: boolean | undefined;
+  const isOrdered = () => (ordering === 'unknown' ? (toldOrdering ?? true) : ordering);
+  const admit = (delivery: PulledDelivery) => {
+    if (isClosing || !intake) delivery.nack();
+    else waiting.push(delivery);
+  };
+  const keyQueues = createKeyQueues(clock, admit);
   const receive = (received: PubsubMessage) => {
     if (isClosing) return received.nack();
-    waiting.push(pulledDelivery(received, deliveryParts));
+    if (ordering === 'unknown') toldOrdering ??= intake?.toldOrdering();
+    unsettled += 1;
+    (isOrdered() ? keyQueues.add : admit)(pulledDelivery(received, deliveryParts));
     fillPlaces();
   };
-  const { extraStream } = parts;
-  const window = extraStream && createWindow({ subscription, extraStream, receive, concurrency, maxExtensionMs, clock, log });
-  const outstanding = window?.outstanding ?? outstandingOf(subscription);
+  const intakeParts: IntakeParts = { extraStream, receive, concurrency, maxExtensionMs, perSecond: pace?.perSecond, system, log };
+  /** Absent during a pause. */
+  let intake: Intake | undefined = createIntake(subscription, intakeParts);
+  const { outstanding } = intake;
+  /** Closed streams that still extend deliveries and send their acks. */
+  const draining = new Set<ClosingClient>();
   const asides = createAsides(outstanding, () => fillPlaces());
+  const admission = pace && createAdmission(pace, clock, () => fillPlaces());
   /** Nacks to come; they take no place of the concurrency. */
   const held = new Set<() => void>();
   /** How many places a sweep has, and its work that waits for one. */
@@ -127,22 +167,34 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
   const toSweep: (() => void)[] = [];
   let isSweepsTurn = false;
   let isSweeping = false;
+  let isPaused = false;
+  let cancelPause = () => {};
   let isClosing = false;
   let closed: Promise<void> | undefined;
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
 
-  const toResume = () => asides.nextReturning() ?? toSweep.shift();
+  const taken = () => running.size - asides.count() + sweepPlaces;
   /** New deliveries take turns with those that want their place back and the work of a sweep: neither waits for the whole backlog of the other. */
+  const nextToPlace = () => {
+    // While the pull is closing, work gets its place only to be skipped.
+    const mayBegin = isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
+    if (!mayBegin) return asides.nextReturning();
+    const toResume = () => asides.nextReturning() ?? toSweep.shift();
+    return isSweepsTurn ? (toResume() ?? waiting.shift()) : (waiting.shift() ?? toResume());
+  };
   const fillPlaces = () => {
-    while (running.size - asides.count() + sweepPlaces < concurrency) {
-      const next = isSweepsTurn ? (toResume() ?? waiting.shift()) : (waiting.shift() ?? toResume());
-      isSweepsTurn = typeof next !== 'function';
+    while (taken() < concurrency) {
+      const next = nextToPlace();
       if (!next) break;
+      isSweepsTurn = typeof next !== 'function';
       if (typeof next === 'function') next();
       else if (!next.isSettled) void run(next);
     }
-    window?.waiting(asides.count() + held.size);
+    const aside = asides.count() + held.size + keyQueues.count();
+    const isRateUnused = waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
+    intake?.adjust({ aside, busy: aside + (pace?.running() ?? 0), all: unsettled, isRateUnused });
+    admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length > 0);
     if (isClosing && running.size + sweepPlaces === 0 && !isSweeping) idle.resolve();
   };
   const run = async (delivery: PulledDelivery) => {
@@ -180,12 +232,12 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
     delivery.ack();
   };
   const giveBack = (delivery: PulledDelivery, retryAfterMs: number) => {
-    if (retryAfterMs <= 0 || isClosing) return delivery.nack();
+    if (retryAfterMs <= 0 || isClosing || !intake) return delivery.nack();
     const release = () => {
       held.delete(release);
       cancel();
       delivery.nack();
-      window?.waiting(asides.count() + held.size);
+      fillPlaces();
     };
     const cancel = clock.after(jittered(system, Math.min(retryAfterMs, longestHoldMs)), release);
     held.add(release);
@@ -194,9 +246,13 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
   const deliveryParts: DeliveryParts = {
     subscription,
     clock,
-    places: Math.min(concurrency, outstanding.messages),
+    places: Math.min(concurrency, outstanding.messages, admission?.ahead ?? concurrency),
     asideOf: asides.of,
     maxExtensionMs,
+    onSettled(delivery, isAcked) {
+      unsettled -= 1;
+      keyQueues.settled(delivery, isAcked);
+    },
     onLost(delivery, why, reason) {
       meter?.record('ptk.pull.extension_ended', { why });
       log.warn({ ...aboutMessage(delivery.message), reason: reason.message }, 'delivery lost');
@@ -236,6 +292,10 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
     }
   };
   const sweep = async () => {
+    if (isPaused) {
+      cancelSweep = sweepLater();
+      return;
+    }
     isSweeping = true;
     const { signal } = stopSweep;
     await handle.sweep?.(undefined, { signal, inPlace }).catch((error: unknown) => log.warn({ reason: textOf(error) }, 'not swept'));
@@ -247,16 +307,51 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
   const firstSweep = () => (parts.sweepsAtStart ? clock.after(0, () => void sweep()) : sweepLater());
   let cancelSweep = handle.sweep ? firstSweep() : () => {};
 
+  /** Closes the streams before it nacks, so that the messages go to other workers and do not come back here. */
+  const stopIntake = (busyMs: number, why: string) => {
+    const closing = intake?.close(busyMs);
+    intake = undefined;
+    if (closing) draining.add(closing);
+    void closing?.closed.then(() => draining.delete(closing));
+    for (const delivery of waiting.splice(0)) delivery.nack();
+    for (const release of held) release();
+    asides.close(new Error(why));
+    fillPlaces();
+  };
+  /** Without streams nothing else may keep the process alive. */
+  const stayAlive = () => {
+    cancelPause = clock.after(maxExtensionMs, stayAlive);
+  };
+  const pause = () => {
+    if (isPaused || isClosing) return;
+    isPaused = true;
+    // Not at once: grpc-js leaks a stream that is cancelled a few microtasks after its start.
+    cancelPause = clock.after(0, () => {
+      stayAlive();
+      stopIntake(maxExtensionMs, 'the pull is paused');
+    });
+  };
+  const resume = () => {
+    if (!isPaused || isClosing) return;
+    isPaused = false;
+    cancelPause();
+    if (!intake) {
+      // A client that is still closing would drop the deliveries of its next stream.
+      const next = extraStream?.() ?? subscription;
+      asides.reopen();
+      intake = createIntake(next, intakeParts);
+      intake.open();
+    }
+    fillPlaces();
+  };
+
   const idleWithin = (timeoutMs: number) => within(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'a handler', idle.promise).catch(() => {});
   const shutDown = async (timeoutMs: number) => {
     cancelSweep();
-    leaveClosed();
-    const acksSent = closeClient(subscription, clock, log, timeoutMs + stopMs);
-    const extraAcksSent = window?.close(timeoutMs + stopMs);
-    for (const delivery of waiting.splice(0)) delivery.nack();
-    for (const release of held) release();
-    asides.close(new Error('the pull is closing'));
-    fillPlaces();
+    cancelPause();
+    stopIntake(timeoutMs + stopMs, 'the pull is closing');
+    const clients = [...draining];
+    keyQueues.close();
     await idleWithin(timeoutMs);
     const why = new Error(`the pull is closing, and its ${timeoutMs} ms are over`);
     for (const delivery of running.keys()) delivery.stop(why);
@@ -268,14 +363,18 @@ export function startSharedPull(parts: PullParts): Pull & { readonly places: Swe
       delivery.nack();
     }
     if (isSweeping || sweepPlaces > 0) log.error({}, 'sweep left: it did not stop');
-    await Promise.all([acksSent(), extraAcksSent?.()]);
-    subscription.off('message', receive);
+    await Promise.all(clients.map(({ acksSent }) => acksSent()));
   };
 
-  const leaveClosed = keepOpen(subscription, system, log);
-  subscription.on('message', receive);
+  intake.open();
   return {
     places: { signal: stopSweep.signal, inPlace },
+    pause,
+    resume,
+    isPaused: () => isPaused,
+    isIdle: () => unsettled + running.size + sweepPlaces === 0 && (isPaused || (toSweep.length === 0 && !isSweeping)),
+    isOrdered,
+    fault: () => (isPaused ? undefined : intake?.fault()),
     close({ timeoutMs = closeTimeoutMs } = {}) {
       isClosing = true;
       closed ??= shutDown(timeoutMs);

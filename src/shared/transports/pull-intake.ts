@@ -1,0 +1,54 @@
+import type { Message as PubsubMessage } from '@google-cloud/pubsub';
+import type { Log, System } from '../core/ports.ts';
+import type { PulledSubscription } from '../core/pubsub-client.ts';
+import { outstandingOf, toldOrdering } from '../google/pubsub-internals.ts';
+import { type ClosingClient, closeClient } from './pull-client.ts';
+import { keepOpen } from './pull-connection.ts';
+import { createPacedWindow, createWindow, type Load } from './pull-window.ts';
+
+export type IntakeParts = {
+  readonly extraStream: (() => PulledSubscription) | undefined;
+  readonly receive: (received: PubsubMessage) => void;
+  readonly concurrency: number;
+  readonly maxExtensionMs: number;
+  readonly perSecond: number | undefined;
+  readonly system: System;
+  readonly log: Log;
+};
+
+export type Intake = ReturnType<typeof createIntake>;
+
+/** The streams of a pull, from its start or a resume until the next pause or its end. @param subscription not open yet */
+export function createIntake(subscription: PulledSubscription, { extraStream, perSecond, system, ...parts }: IntakeParts) {
+  const { clock } = system;
+  const receive = (received: PubsubMessage) => {
+    connection.received();
+    parts.receive(received);
+  };
+  const windowParts = extraStream && { ...parts, subscription, extraStream, receive, clock };
+  const plain = windowParts && perSecond === undefined ? createWindow(windowParts) : undefined;
+  const paced = windowParts && perSecond !== undefined ? createPacedWindow(windowParts, perSecond) : undefined;
+  const window = plain ?? paced;
+  const connection = keepOpen(subscription, system, parts.log);
+  return {
+    outstanding: window?.outstanding ?? outstandingOf(subscription),
+    fault: connection.fault,
+    /** Whether the subscription has message ordering, once Pub/Sub has said so on the stream. */
+    toldOrdering: () => toldOrdering(subscription),
+    open: () => void subscription.on('message', receive),
+    adjust(load: Load): void {
+      plain?.waiting(load.aside);
+      paced?.adjust(load);
+    },
+    /** As `closeClient`, for all streams. */
+    close(busyMs: number): ClosingClient {
+      connection.stop();
+      const clients = [closeClient(subscription, clock, parts.log, busyMs), ...(window?.close(busyMs) ?? [])];
+      const detach = () => void subscription.off('message', receive);
+      return {
+        closed: Promise.all(clients.map(({ closed }) => closed)).then(detach),
+        acksSent: () => Promise.all(clients.map(({ acksSent }) => acksSent())).then(detach),
+      };
+    },
+  };
+}
