@@ -2,6 +2,7 @@ import { ToolkitError, textOf } from '../core/errors.ts';
 import { dataFingerprintOf, dedupKeyOf, fingerprintOf, hash, type KeyOf, type Message } from '../core/message.ts';
 import { anyContent } from '../dedup/decide.ts';
 import type { KeyRules } from '../dedup/dedup.ts';
+import { goingWith } from './key-rules.ts';
 import { canonical, compiled, eventDataOf, eventIdentityOf, fieldsOf, keyPart, missing, parsed, valueAt } from './payload.ts';
 
 /**
@@ -19,10 +20,10 @@ export function attributeKey(...names: readonly string[]): KeyOf {
  * @returns a function that @throws KEY_MISSING, for a batch of events too, and MALFORMED_MESSAGE
  */
 export function cloudEventKey(): KeyOf {
-  return (message) => {
+  return goingWith(cloudEventFingerprint(), (message) => {
     const { source, id } = eventIdentityOf(message);
     return dedupKeyOf({ ...message, attributes: { 'ce-source': source, 'ce-id': id } });
-  };
+  });
 }
 
 /** Subscription and message id, whatever else the message carries, so that only a redelivery is a duplicate: `keyOf: messageIdKey()`. */
@@ -40,12 +41,12 @@ export function messageIdKey(): KeyOf {
  */
 export function payloadKey(...paths: readonly string[]): KeyOf {
   const queries = paths.map((path) => ({ path, query: compiled(path) }));
-  return ({ data }) => {
+  return goingWith(payloadFingerprint('$'), ({ data }) => {
     const payload = parsed(data);
     // A key goes where a payload must not: into logs, records and headers.
     if (queries.length === 0) return `sha256:${hash(canonical(payload, 'the payload'))}`;
     return `[${queries.map(({ path, query }) => canonical(valueAt(query, path, payload), `the payload at ${path}`)).join(',')}]`;
-  };
+  });
 }
 
 /** `fingerprintOf: dataFingerprint()`, which is the default: two messages under one key must agree in their data, byte for byte. */

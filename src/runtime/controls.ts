@@ -1,0 +1,86 @@
+import { nack } from '../shared/core/delivery.ts';
+import { textOf } from '../shared/core/errors.ts';
+import { attribute, type Message } from '../shared/core/message.ts';
+import type { SharedPull } from '../shared/transports/pull.ts';
+import type { Consumer, Sink } from './consumer.ts';
+import type { Context } from './context.ts';
+import { type ShadowCounts, type SubscriptionHealth, subscriptionHealthOf } from './health.ts';
+import { createRate } from './rate.ts';
+import { shortName } from './resources.ts';
+
+export type Controls = {
+  pause(): void;
+  resume(): void;
+  /** `undefined` once the subscription is closing. */
+  health(): SubscriptionHealth | undefined;
+};
+
+/** Of a subscription that never began to pull. */
+export const noControls: Controls = { pause() {}, resume() {}, health: () => undefined };
+
+/**
+ * The rate, pause and health of one subscription. The pull begins no work that would have to wait, but work that has begun, such as a stream, may reach
+ * the handler at any time. So `guard` has the last word.
+ */
+export function createControls({ system, log }: Pick<Context, 'system' | 'log'>, name: string, perSecond: number | undefined) {
+  const rate = perSecond === undefined ? undefined : createRate(system.clock, perSecond);
+  const subscription = shortName(name);
+  let isPaused = false;
+  let isClosing = false;
+  /** Streams that a pause has stopped. If their next message is parked, no delivery may come to restart them. */
+  const interrupted = new Set<string>();
+
+  /** No failure: it counts as no attempt, and frees the key and the stream for other workers. */
+  const refuse = ({ attributes }: Message) => {
+    const stream = attributes[attribute.stream];
+    if (stream !== undefined && isPaused) interrupted.add(stream);
+    return nack('inProgress');
+  };
+
+  return {
+    pace: rate?.pace,
+    /** Goes directly in front of the user's handler. */
+    guard:
+      (sink: Sink): Sink =>
+      (message, context) => {
+        if (isPaused || (rate && isClosing)) return Promise.resolve(refuse(message));
+        if (!rate) return sink(message, context);
+        return rate.run(
+          () => sink(message, context),
+          context.signal,
+          () => refuse(message),
+        );
+      },
+    /** To be called when the subscription begins to close. */
+    close(): void {
+      isClosing = true;
+      rate?.refuseAll();
+    },
+    of(pull: SharedPull, sweep: Consumer['sweep'], shadow: () => ShadowCounts | undefined): Controls {
+      const restart = () => {
+        for (const stream of interrupted)
+          pull.places
+            .inPlace(async () => sweep?.(stream, pull.places))
+            .catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'stream not restarted; the next sweep does it'));
+        interrupted.clear();
+      };
+      return {
+        pause() {
+          if (isPaused || isClosing) return;
+          isPaused = true;
+          pull.pause();
+          rate?.refuseAll();
+          log.info({ subscription }, 'paused');
+        },
+        resume() {
+          if (!isPaused || isClosing) return;
+          isPaused = false;
+          pull.resume();
+          restart();
+          log.info({ subscription }, 'resumed');
+        },
+        health: () => (isClosing ? undefined : subscriptionHealthOf(subscription, isPaused, pull.fault(), shadow())),
+      };
+    },
+  };
+}

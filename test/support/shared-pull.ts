@@ -1,0 +1,46 @@
+import { createControls } from '../../src/runtime/controls.ts';
+import { type Handler, verdictOf } from '../../src/shared/core/delivery.ts';
+import { type PullParts, type PullRules, startSharedPull } from '../../src/shared/transports/pull.ts';
+import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
+import { FakeSubscription } from './fake-subscription.ts';
+import { manualSystem } from './manual-system.ts';
+
+type Given = Pick<PullParts, 'options'> & Pick<PullRules, 'ordering'> & { readonly perSecond?: number };
+
+/** A pull as `subscribe` starts it, with its controls, on fake streams in manual time. */
+export function sharedPull(sink: Handler, { perSecond, ordering = false, ...given }: Given = {}) {
+  const system = manualSystem();
+  const streams: FakeSubscription[] = [];
+  /** The flow control limit of each stream that was opened. */
+  const limits: number[] = [];
+  const extraStream = () => {
+    const stream = new FakeSubscription(system.clock.nowMs);
+    stream.setOptions = ({ flowControl }: { flowControl?: { maxMessages: number } }) => flowControl && limits.push(flowControl.maxMessages);
+    streams.push(stream);
+    return stream as never;
+  };
+  const fake: FakeSubscription = extraStream();
+  const made = createControls({ system, log: silentLog }, 's', perSecond);
+  const guarded = made.guard(sink);
+  const pull = startSharedPull(
+    {
+      ...{ subscription: fake as never, extraStream, deadLetters: keptDeadLetters(), system, log: silentLog, ...given },
+      handle: async (message, context) => verdictOf(await guarded(message, context)),
+    },
+    { ordering, pace: made.pace },
+  );
+  const controls = made.of(pull, undefined, () => undefined);
+  const close = () => Promise.all([made.close(), pull.close()]);
+  return { fake, streams, limits, pull, controls, guarded, close, clock: system.clock, advance: (ms = 0) => system.time.advance(ms) };
+}
+
+/** A handler that ends when the test says so. */
+export function heldHandler() {
+  const started: string[] = [];
+  const ends = new Map<string, (returned: unknown) => void>();
+  const handle: Handler = ({ messageId }) => {
+    started.push(messageId);
+    return new Promise((resolve) => ends.set(messageId, resolve));
+  };
+  return { started, handle, end: (id: string, returned?: unknown) => ends.get(id)?.(returned) };
+}

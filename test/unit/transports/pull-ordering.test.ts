@@ -1,0 +1,117 @@
+import { expect, test } from 'vitest';
+import { nack } from '../../../src/shared/core/delivery.ts';
+import { onTheWireMs } from '../../../src/shared/transports/pull-ordering.ts';
+import { fakePull } from '../../support/fake-subscription.ts';
+import { heldHandler, sharedPull } from '../../support/shared-pull.ts';
+
+/** The first letter of a message's id is its ordering key. */
+function ordered(given: Parameters<typeof sharedPull>[1] = {}) {
+  const handler = heldHandler();
+  const world = sharedPull(handler.handle, { ordering: true, ...given });
+  const deliver = (...ids: string[]) => ids.map((id) => world.fake.deliver(id, { orderingKey: id[0] }));
+  const end = async (id: string, returned?: unknown) => {
+    handler.end(id, returned);
+    await world.advance();
+  };
+  return { ...world, started: handler.started, deliver, end };
+}
+
+test('only the head of a key takes a place, and its ack starts the next message', async () => {
+  const { deliver, end, started, pull } = ordered({ options: { concurrency: 2 } });
+  deliver('a1', 'a2', 'a3', 'b1');
+  expect(started).toEqual(['a1', 'b1']);
+  await end('a1');
+  expect([started, pull.isIdle()]).toEqual([['a1', 'b1', 'a2'], false]);
+  for (const id of ['a2', 'a3', 'b1']) await end(id);
+  expect(pull.isIdle()).toBe(true);
+});
+
+test('a nack takes the queue with it, and a delivery that was on the wire does not pass the failed message', async () => {
+  const { deliver, end, started, fake } = ordered();
+  deliver('a1', 'a2');
+  await end('a1', nack('failed'));
+  deliver('a3', 'b1');
+  expect(fake.done).toEqual(['nack a1', 'nack a2']);
+  deliver('a1', 'a2', 'a3');
+  for (const id of ['a1', 'a2']) await end(id);
+  expect(started).toEqual(['a1', 'b1', 'a1', 'a2', 'a3']);
+});
+
+test('if another worker has handled the failed message, the next one is nacked once and then runs', async () => {
+  const { deliver, end, started, fake, advance } = ordered();
+  deliver('a1');
+  await end('a1', nack('failed'));
+  deliver('a2');
+  await advance(onTheWireMs);
+  deliver('a3', 'a2');
+  expect(fake.done).toEqual(['nack a1', 'nack a2', 'nack a3']);
+  expect(started).toEqual(['a1', 'a2']);
+});
+
+test('nothing passes a message whose nack is held back', async () => {
+  const { deliver, end, started, fake, advance } = ordered();
+  deliver('a1', 'a2');
+  await end('a1', nack('inProgress', 500));
+  await advance(500);
+  expect([started, fake.done]).toEqual([['a1'], ['nack a1', 'nack a2']]);
+});
+
+test('nothing passes a queued delivery that was lost', async () => {
+  const { deliver, end, started, fake, advance, clock } = ordered({ options: { maxExtensionMs: 10_000 } });
+  deliver('a1');
+  fake.deliver('a2', { orderingKey: 'a', received: clock.nowMs() - 9_000 });
+  deliver('a3');
+  await advance(1_000);
+  await end('a1');
+  expect([started, fake.done]).toEqual([['a1'], ['nack a2', 'ack a1', 'nack a3']]);
+});
+
+test('the redelivery of a lost message does not run beside its first run', async () => {
+  const { deliver, started, advance } = ordered({ options: { maxExtensionMs: 10_000 } });
+  deliver('a1');
+  await advance(10_000);
+  deliver('a1');
+  expect(started).toEqual(['a1']);
+});
+
+test.each(['pause', 'close'])('on %s the queue is nacked only once its head has ended', async (how) => {
+  const { deliver, end, started, fake, advance, controls, close } = ordered();
+  deliver('a1', 'a2', 'a3');
+  void (how === 'pause' ? controls.pause() : close());
+  await advance();
+  expect(fake.done).toEqual(['closed']);
+  await end('a1');
+  expect([started, fake.done]).toEqual([['a1'], ['closed', 'ack a1', 'nack a2', 'nack a3']]);
+});
+
+test('a long queue opens the second stream, for the other keys', () => {
+  const { deliver, streams } = ordered({ options: { concurrency: 1 } });
+  deliver('a1', 'a2', 'a3', 'a4', 'a5', 'a6');
+  expect(streams).toHaveLength(2);
+});
+
+test('messages without a key, and those whose key is their stream, do not queue', () => {
+  const { fake, started } = ordered();
+  for (const id of ['1', '2']) fake.deliver(id);
+  for (const id of ['3', '4']) fake.deliver(id, { orderingKey: 's', attributes: { 'ptk-stream': 's' } });
+  expect(started).toHaveLength(4);
+});
+
+test.each([
+  [false, undefined, 2],
+  ['unknown', undefined, 1],
+  ['unknown', true, 1],
+  ['unknown', false, 2],
+] as const)('with ordering %s, and %s on the stream, %i of two messages start', (ordering, messageOrderingEnabled, count) => {
+  const { fake, deliver, started, pull } = ordered({ ordering });
+  Object.assign(fake, { _subscriber: { subscriptionProperties: { messageOrderingEnabled } } });
+  deliver('a1', 'a2');
+  expect([started.length, pull.isOrdered()]).toEqual([count, count === 1]);
+});
+
+test('startPull ignores ordering keys', () => {
+  const { started, handle } = heldHandler();
+  const { fake } = fakePull(handle as never);
+  for (const id of ['1', '2']) fake.deliver(id, { orderingKey: 'a' });
+  expect(started).toHaveLength(2);
+});
