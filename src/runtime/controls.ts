@@ -29,6 +29,7 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
   let isClosing = false;
   /** Streams that a pause has stopped. If their next message is parked, no delivery may come to restart them. */
   const interrupted = new Set<string>();
+  const onPause = new Set<(none: undefined) => void>();
 
   /** No failure: it counts as no attempt, and frees the key and the stream for other workers. */
   const refuse = ({ attributes }: Message) => {
@@ -51,6 +52,14 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
           () => refuse(message),
         );
       },
+    /** The result of work that needs a place of the pull; or `undefined` as soon as there is a pause, during which it gets none. */
+    unlessPaused<T>(work: Promise<T>): Promise<T | undefined> {
+      const { promise, resolve, reject } = Promise.withResolvers<T | undefined>();
+      if (isPaused) resolve(undefined);
+      onPause.add(resolve);
+      work.then(resolve, reject);
+      return promise.finally(() => onPause.delete(resolve));
+    },
     /** To be called when the subscription begins to close. */
     close(): void {
       isClosing = true;
@@ -70,6 +79,7 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
           isPaused = true;
           pull.pause();
           rate?.refuseAll();
+          for (const resolve of onPause) resolve(undefined);
           log.info({ subscription }, 'paused');
         },
         resume() {

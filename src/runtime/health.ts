@@ -40,7 +40,10 @@ export const subscriptionHealthOf = (
 ): SubscriptionHealth => ({ name, ok: !fault, state: paused ? 'paused' : 'running', paused, ...fault, ...(shadow && { shadow }) });
 
 /** Reads what the pulls know already, and calls no service. */
-export function healthOf(running: Iterable<{ health(): SubscriptionHealth | undefined }>, isClosing: boolean): Health {
-  const subscriptions = [...running].flatMap(({ health }) => health() ?? []);
+export function healthOf(
+  running: Iterable<{ readonly controls: { health(): SubscriptionHealth | undefined } }>,
+  isClosing: boolean,
+): Health {
+  const subscriptions = [...running].flatMap(({ controls }) => controls.health() ?? []);
   return { ok: !isClosing && subscriptions.every(({ ok }) => ok), subscriptions };
 }

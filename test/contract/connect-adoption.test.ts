@@ -20,12 +20,19 @@ const publish = (ptk: Toolkit, stream: string | undefined, ...texts: string[]) =
     'orders',
     texts.map((text) => ({ text, stream })),
   );
-const letters = async (ptk: Toolkit) => (await Array.fromAsync(ptk.deadLetters.list())).map(({ reason, key }) => `${reason} ${key}`).sort();
+async function letters(ptk: Toolkit, field: 'key' | 'detail' = 'key'): Promise<string[]> {
+  const found: string[] = [];
+  for await (const letter of ptk.deadLetters.list()) found.push(`${letter.reason} ${letter[field]}`);
+  return found.sort();
+}
 
-test('messages of one ordering key run one at a time, and none passes a failed one', async () => {
+test.each([
+  ['stored', {}],
+  ['nacked', { retryPolicy: { minimumBackoff: { nanos: 10_000_000 }, maximumBackoff: { seconds: 1 } } }],
+])('messages of one ordering key run one at a time, and none passes a failed one that is %s', async (_, policy) => {
   const ptk = await connectedAnew();
   const [topic] = await ptk.pubsub.createTopic('orders');
-  await topic.createSubscription('orders', { enableMessageOrdering: true });
+  await topic.createSubscription('orders', { enableMessageOrdering: true, ...policy });
   const publisher = ptk.pubsub.topic('orders', { messageOrdering: true });
   await Promise.all([...'12345'].map((n) => publisher.publishMessage({ data: Buffer.from(n), orderingKey: 'account' })));
   const events: string[] = [];
@@ -98,7 +105,7 @@ test('in shadow mode a transaction commits what it sends for a conflict, and a f
   await ptk.subscribe(
     'orders',
     (message, { send }) => (++runs === 2 ? Promise.reject(new Error('503')) : send({ topic: 'onward', stream: 's', text: message.text() })),
-    { transaction: true, shadow: true, key: () => 'same' },
+    { transaction: true, shadow: true, key: () => 'same', retry: { attempts: 3, minMs: 10, maxMs: 10 } },
   );
   await publish(ptk, undefined, 'a', 'b');
   await until(2);
@@ -123,7 +130,7 @@ test('a key function that throws makes a dead letter that does not quote the pay
   const ptk = await connectedAnew();
   await ptk.subscribe('orders', () => {}, { key: (message) => JSON.parse(message.text()) });
   await publish(ptk, undefined, 'secret');
-  await eventually(() => Array.fromAsync(ptk.deadLetters.list())).toMatchObject([{ reason: 'malformed', detail: 'key threw SyntaxError' }]);
+  await eventually(() => letters(ptk, 'detail')).toEqual(['malformed key threw SyntaxError']);
 });
 
 test('copies of what was handled before fingerprint was set stay duplicates', async () => {

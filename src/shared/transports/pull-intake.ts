@@ -30,18 +30,30 @@ export function createIntake(subscription: PulledSubscription, { extraStream, pe
   const paced = windowParts && perSecond !== undefined ? createPacedWindow(windowParts, perSecond) : undefined;
   const window = plain ?? paced;
   const connection = keepOpen(subscription, system, parts.log);
+  let isOpening = false;
+  let cancelOpening = () => {};
   return {
     outstanding: window?.outstanding ?? outstandingOf(subscription),
     fault: connection.fault,
     /** Whether the subscription has message ordering, once Pub/Sub has said so on the stream. */
     toldOrdering: () => toldOrdering(subscription),
-    open: () => void subscription.on('message', receive),
+    open(): void {
+      subscription.on('message', receive);
+      if (!extraStream) return;
+      isOpening = true;
+      cancelOpening = clock.after(0, () => {
+        isOpening = false;
+      });
+    },
+    /** It must not be closed meanwhile: grpc-js leaks a stream that is cancelled a few microtasks after its start. */
+    isOpening: () => isOpening,
     adjust(load: Load): void {
       plain?.waiting(load.aside);
       paced?.adjust(load);
     },
     /** As `closeClient`, for all streams. */
     close(busyMs: number): ClosingClient {
+      cancelOpening();
       connection.stop();
       const clients = [closeClient(subscription, clock, parts.log, busyMs), ...(window?.close(busyMs) ?? [])];
       const detach = () => void subscription.off('message', receive);

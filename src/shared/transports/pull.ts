@@ -104,6 +104,8 @@ const longestHoldMs = 1_000;
 const stopMs = 1_000;
 /** The same for a handler whose delivery was lost. One that hangs would keep its place, then the next one, until the pull stands still. */
 const leaveMs = 60_000;
+/** Covers the client's batch of acks, and the deliveries that Pub/Sub sends for them. */
+const fillWindowMs = 250;
 
 /** Ids for the log; never the payload. */
 const aboutMessage = (message: Message) => ({ messageId: message.messageId, traceId: traceIdOf(message) });
@@ -325,11 +327,15 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace }: Pu
   const pause = () => {
     if (isPaused || isClosing) return;
     isPaused = true;
-    // Not at once: grpc-js leaks a stream that is cancelled a few microtasks after its start.
-    cancelPause = clock.after(0, () => {
+    const stop = () => {
       stayAlive();
       stopIntake(maxExtensionMs, 'the pull is paused');
-    });
+    };
+    // What is on the wire when a stream closes comes again only after its ack deadline. So a quiet stream is closed before anything more is
+    // published, and a busy one once its window is full.
+    if (waiting.length > 0) cancelPause = clock.after(fillWindowMs, stop);
+    else if (intake?.isOpening()) cancelPause = clock.after(0, stop);
+    else stop();
   };
   const resume = () => {
     if (!isPaused || isClosing) return;

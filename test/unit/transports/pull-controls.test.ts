@@ -95,6 +95,17 @@ describe('pause', () => {
     expect(started).toEqual(['0', 'stored', '1']);
   });
 
+  test('closes a quiet stream at once, but not one that is just opening', async () => {
+    const { fake, streams, controls, advance } = sharedPull(async () => {});
+    await advance();
+    controls.pause();
+    controls.resume();
+    controls.pause();
+    expect([fake.done, streams[1]?.done]).toEqual([['closed'], []]);
+    await advance();
+    expect(streams[1]?.done).toEqual(['closed']);
+  });
+
   test('refuses a start that already waits for the rate', async () => {
     const { handle, started } = heldHandler();
     const { fake, controls, advance } = sharedPull(handle, { perSecond: 1 });
