@@ -42,7 +42,7 @@ test.each([false, true])(
         if (isBroken) throw new Error('503');
         if (got.push(message.text()) === 2) subscribed.pause();
       },
-      { transaction: transaction as false, fifo: { maxAttempts: 1, holdMs: 0 } },
+      { transaction: transaction as false, fifo: { maxAttempts: 1, holdMs: 0 }, pull: { sweepEveryMs: 3_600_000 } },
     );
     await ptk.publish('orders', numbered(5, { stream: 's' }));
     await eventually(() => backlog('orders')).toBe(0);

@@ -1,7 +1,7 @@
 import type { Telemetry } from '../core/delivery.ts';
 import { fittingKey, type Message, traceIdOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import { type Claim, type DedupRecord, decideInbox, type InboxDecision } from '../dedup/decide.ts';
+import { type Claim, type DedupRecord, decideInbox, type InboxDecision } from './decide.ts';
 
 /** A run that only shadow mode allows. Its idempotency key is new: under the first run's key, what it sends would be dropped or refused. */
 export type Shadowed = { readonly reason: 'duplicate' | 'conflict'; readonly idempotencyKey: string };
