@@ -12,7 +12,7 @@ export const teamsProtections: readonly Protection[] = [
   {
     name: 'close finishes what its process wrote',
     file: 'runtime/background.ts',
-    line: 'config.relays ? flush(closeFlushMs, pending) : pending',
+    line: 'config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending',
     without: 'pending',
   },
   {
@@ -36,8 +36,8 @@ export const teamsProtections: readonly Protection[] = [
   {
     name: 'publish copies its messages at the call',
     file: 'runtime/publisher.ts',
-    line: 'const messages = given.map(',
-    without: 'await resources.topic(topic);\n    const messages = given.map(',
+    line: 'const messages = given instanceof',
+    without: 'await resources.topic(topic);\n    const messages = given instanceof',
   },
   {
     name: "an error of a handler's publish is a failure of the handler",

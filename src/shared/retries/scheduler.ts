@@ -22,7 +22,7 @@ export type Scheduler = {
 
 const pageSize = 100;
 /** The store reports each change, so this only covers a report that was lost. */
-const pollMs = 1_800_000;
+const pollMs = 3_600_000;
 
 /** Runs the stored messages and stream timers of one subscription when they are due, each in a place of the transport. It holds one page of ids. */
 export function startScheduler(given: SchedulerParts): Scheduler {

@@ -86,6 +86,8 @@ export type PullRules = {
 export type SharedPull = Pull & {
   /** For other work that counts against the concurrency, waits during a pause, and ends with the pull. */
   readonly places: SweepPlaces;
+  /** Whether `inPlace` would begin its work at once. */
+  hasFreePlace(): boolean;
   /** Closes the streams, and nacks the deliveries that have no place. Work that has one goes on. */
   pause(): void;
   resume(): void;
@@ -177,11 +179,11 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace }: Pu
   const idle = Promise.withResolvers<void>();
 
   const taken = () => running.size - asides.count() + sweepPlaces;
+  /** While the pull is closing, work gets its place only to be skipped. */
+  const mayBegin = () => isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
   /** New deliveries take turns with those that want their place back and the work of a sweep: neither waits for the whole backlog of the other. */
   const nextToPlace = () => {
-    // While the pull is closing, work gets its place only to be skipped.
-    const mayBegin = isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
-    if (!mayBegin) return asides.nextReturning();
+    if (!mayBegin()) return asides.nextReturning();
     const toResume = () => asides.nextReturning() ?? toSweep.shift();
     return isSweepsTurn ? (toResume() ?? waiting.shift()) : (waiting.shift() ?? toResume());
   };
@@ -375,6 +377,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace }: Pu
   intake.open();
   return {
     places: { signal: stopSweep.signal, inPlace },
+    hasFreePlace: () => taken() < concurrency && mayBegin(),
     pause,
     resume,
     isPaused: () => isPaused,
