@@ -1,8 +1,8 @@
-import { nack } from '../shared/core/delivery.ts';
+import { type Context as HandlerContext, nack } from '../shared/core/delivery.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { attribute, type Message } from '../shared/core/message.ts';
 import type { SharedPull } from '../shared/transports/pull.ts';
-import type { Consumer, Sink } from './consumer.ts';
+import type { Consumer } from './consumer.ts';
 import type { Context } from './context.ts';
 import { type ShadowCounts, type SubscriptionHealth, subscriptionHealthOf } from './health.ts';
 import { createRate } from './rate.ts';
@@ -42,12 +42,12 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
     pace: rate?.pace,
     /** Goes directly in front of the user's handler. */
     guard:
-      (sink: Sink): Sink =>
-      (message, context) => {
-        if (isPaused || (rate && isClosing)) return Promise.resolve(refuse(message));
-        if (!rate) return sink(message, context);
+      <Given extends Message>(handle: (message: Given, context: HandlerContext) => unknown) =>
+      (message: Given, context: HandlerContext): unknown => {
+        if (isPaused || (rate && isClosing)) return refuse(message);
+        if (!rate) return handle(message, context);
         return rate.run(
-          () => sink(message, context),
+          async () => handle(message, context),
           context.signal,
           () => refuse(message),
         );

@@ -69,11 +69,17 @@ describe.each([
     const lines: string[] = [];
     const ptk = await connectedAnew({ log: { ...silentLog, info: (fields, text) => lines.push(`${text}: ${Object(fields).reason}`) } });
     const { handle, got, until } = recorder();
-    const trial = await subscribe(ptk, handle, { ...options, shadow: true, concurrency: 10 });
+    const keys = new Set<string>();
+    const trial = await subscribe(ptk, (message) => keys.add(message.key) && handle(message), {
+      ...options,
+      shadow: true,
+      concurrency: 10,
+    });
     await publish(ptk, stream, first, copy, conflict, copy, keyless);
     await until(5);
     await eventually(async () => (await ptk.health()).subscriptions[0]?.shadow).toEqual({ duplicates: 2, conflicts: 1, malformed: 1 });
     expect(lines).toEqual(expect.arrayContaining(['duplicate', 'conflict', 'malformed'].map((one) => `would not have run: ${one}`)));
+    expect(keys).toEqual(new Set(['[1]', expect.not.stringContaining('[1]')]));
     await trial.close();
     await publish(ptk, stream, first, '{"id":2}');
     await subscribe(ptk, handle, options);

@@ -1,5 +1,5 @@
 import type { Telemetry } from '../core/delivery.ts';
-import { fittingKey, type Message, traceIdOf } from '../core/message.ts';
+import { fittingKey, hash, type Message, traceIdOf } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { type Claim, type DedupRecord, decideInbox, type InboxDecision } from './decide.ts';
 
@@ -20,7 +20,7 @@ export function decideInShadow(
   if (!isShadow || !isCaught(decision)) return decision;
   const { record, kind: reason } = decision;
   const write = { ...record, rev: record.rev + 1, runId: claim.runId };
-  return { kind: 'run', write, shadowed: { reason, idempotencyKey: fittingKey(`${claim.key}~${claim.runId}`) } };
+  return { kind: 'run', write, shadowed: { reason, idempotencyKey: fittingKey(`${claim.key}~${hash(claim.runId).slice(0, 16)}`) } };
 }
 
 export function reportShadowed({ count, log }: Telemetry, { reason }: Shadowed, key: string, message: Message): void {

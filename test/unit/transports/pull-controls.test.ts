@@ -44,7 +44,7 @@ describe('rate', () => {
   test('the pull takes about a second of messages, and gives a place only to work that starts soon', async () => {
     const { fake, limits, advance, pull, guarded } = sharedPull(async () => {}, { perSecond: 2 });
     let placed = 0;
-    const work = () => {
+    const work = async () => {
       placed += 1;
       return guarded({ attributes: {} } as never, { signal });
     };
