@@ -3,6 +3,7 @@ import type { Firestore, Transaction as FirestoreTransaction } from '@google-clo
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { BatchContext, BatchTransactionContext } from '../runtime/batches.ts';
+import type { Health } from '../runtime/health.ts';
 import type { Delivered, Outgoing, Parsed, Published } from '../runtime/message.ts';
 import type { SentMessage } from '../runtime/send.ts';
 import type { StandardSchema } from '../runtime/standard-schema.ts';
@@ -22,6 +23,7 @@ import type { CommandOutcome, Forced, StreamStatus } from '../shared/fifo/comman
 import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
 import type { RedisClient } from '../shared/redis/client.ts';
 import type { pullOptions } from '../shared/transports/pull.ts';
+import type { AdoptionOptions } from './adoption.ts';
 import type { RetryOptions } from './retry-option.ts';
 import type { TopicOptions, TopicPublish } from './topic-api.ts';
 
@@ -59,7 +61,7 @@ export type ConnectOptions = {
 };
 
 /** How a subscription is handled; every option has a default. */
-export type SubscribeOptions<Value = Parsed> = {
+export type SubscribeOptions<Value = Parsed> = AdoptionOptions & {
   /** The topic that the subscription must be of; made by the name of the subscription where none is given. */
   readonly topic?: string | undefined;
   /** Validates each body, and makes `message.value` of it. A message that does not fit becomes a dead letter. */
@@ -82,6 +84,9 @@ export type AnySubscribeOptions = SubscribeOptions & { readonly batch?: BatchOpt
 
 /** A subscription that is being handled. */
 export type Subscribed = {
+  /** Starts no handler in this process until `resume`, and leaves the messages to other workers. Handlers that are running go on. */
+  pause(): void;
+  resume(): void;
   /** Takes no more messages, and waits for those that are being handled. */
   close(): Promise<void>;
 };
@@ -219,6 +224,8 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
    * @throws SERVICE_UNAVAILABLE, STORE_UNAVAILABLE, also after 45 s without progress: the messages stay stored, for a relay; REFUSED for a message that it finds its topic refuses
    */
   flush(): Promise<void>;
+  /** Whether each subscription of this connection is receiving. It calls no service and never rejects, so a liveness probe may use it. */
+  health(): Promise<Health>;
   /** Ends the subscriptions, flushes (it gives up after 8 s without progress), and closes the clients that it made. What an embedded emulator holds is gone. */
   close(): Promise<void>;
 };

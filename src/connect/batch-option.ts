@@ -8,9 +8,15 @@ import { pullOptions } from '../shared/transports/pull.ts';
 
 export const batchRule = is.object(batchShape);
 
+/** How long a call may have to wait for the rate. Firestore ends a transaction that is idle for a minute. */
+const longestWaitSeconds = 100;
+const longestInTransactionSeconds = 20;
+
 type Call = (messages: Message[], context: Context) => Promise<unknown>;
 
 type Given = {
+  readonly rate?: { readonly perSecond: number } | undefined;
+  readonly transaction?: boolean | undefined;
   readonly batch?: BatchOptions | undefined;
   readonly concurrency?: number | undefined;
   readonly pull?: { readonly concurrency?: number | undefined } | undefined;
@@ -19,7 +25,7 @@ type Given = {
 
 /** @throws INVALID_SETTINGS */
 export function batchConfigOf(
-  { batch, concurrency, pull, fifo }: Given,
+  { batch, concurrency, pull, fifo, rate, transaction }: Given,
   handle: (messages: Message[], context: Context) => unknown,
   traced: (handle: Call) => Call,
 ): BatchConfig | undefined {
@@ -28,8 +34,20 @@ export function batchConfigOf(
     throw invalid(
       "subscribe: batch and fifo.commitEvery are both set; remove fifo.commitEvery: a stream's position is saved for each batch",
     );
+  const asked = concurrency ?? pull?.concurrency;
+  const limits = batchLimitsOf(batch, asked, pullOptions.concurrency);
+  // A call waits for the rate with its keys claimed, or its transaction open.
+  const mostCalls = Math.floor(
+    (rate?.perSecond ?? Number.POSITIVE_INFINITY) * (transaction ? longestInTransactionSeconds : longestWaitSeconds),
+  );
+  if (mostCalls === 0)
+    throw invalid(
+      `subscribe: rate.perSecond is ${rate?.perSecond}; with batch and transaction it must be from ${1 / longestInTransactionSeconds} to 10000`,
+    );
+  if (asked !== undefined && asked > mostCalls)
+    throw invalid(`subscribe: concurrency is ${asked}; with batch at this rate.perSecond it must be from 1 to ${mostCalls}`);
   return {
-    ...batchLimitsOf(batch, concurrency ?? pull?.concurrency, pullOptions.concurrency),
+    ...batchLimitsOf(batch, Math.min(limits.concurrency, mostCalls), pullOptions.concurrency),
     handle: traced(async (...given) => handle(...given)),
   };
 }

@@ -10,6 +10,7 @@ import type { DelayState } from '../shared/delay/ledger.ts';
 import type { Forced } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
+import { adoptionHints, adoptionShape, checkAdoption, ignoredAdoptionVariables } from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, SubscribeOptions } from './api.ts';
 import { batchRule } from './batch-option.ts';
 import { retryRule } from './retry-option.ts';
@@ -63,6 +64,7 @@ const subscribeShape: Shape<AnySubscribeOptions> = {
     startAt: is.either(is.integer(1), is.oneOf('firstSeen')),
   }),
   pull: is.object(shapeOf(pullOptions)),
+  ...adoptionShape,
 };
 
 export const ofConnect = hint(Object.keys(connectShape), 'It is an option of connect');
@@ -89,7 +91,8 @@ export function checkedConnect(given: ConnectOptions | undefined, call = 'connec
 
 export function checkedSubscribe(subscription: string, given: AnySubscribeOptions | undefined): AnySubscribeOptions {
   checkValue('subscribe', 'the subscription', subscription, name);
-  const options = checkedOptions('subscribe', given, subscribeShape, { ...ofConnect, flowControl: 'Use concurrency' });
+  const options = checkedOptions('subscribe', given, subscribeShape, { ...ofConnect, ...adoptionHints, flowControl: 'Use concurrency' });
+  checkAdoption(options);
   const { concurrency, pull, fifo } = options;
   const lane = is.object({ divert: is.object({ publisher: is.any, topic }) });
   if (typeof fifo?.onPoison === 'object')
@@ -102,7 +105,7 @@ export function checkedSubscribe(subscription: string, given: AnySubscribeOption
 /** Variables that configure a deployed function but not `subscribe`, each with the option to set instead. */
 export function ignoredVariables(environment: Environment, { concurrency, ...options }: SubscribeOptions): Record<string, string> {
   const given = { ...options, pull: { concurrency, ...options.pull } };
-  const ignored: Record<string, string> = {};
+  const ignored = ignoredAdoptionVariables(environment, options);
   for (const [group, table] of [
     ['dedup', dedupOptions],
     ['fifo', fifoOptions],

@@ -1,5 +1,6 @@
 import { type Config, configOf } from '../runtime/config.ts';
 import type { Sink } from '../runtime/consumer.ts';
+import { createControls } from '../runtime/controls.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/dead-letters.ts';
 import { draftOf, type Outgoing } from '../runtime/message.ts';
 import { defaultDelayId } from '../runtime/prepare.ts';
@@ -10,9 +11,10 @@ import { validating } from '../runtime/validation.ts';
 import { joinBatch } from '../shared/batch/member.ts';
 import { failOwnCall, invalid, malformed } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
-import { attribute, fullTopicName } from '../shared/core/message.ts';
+import { attribute, fullTopicName, type Message } from '../shared/core/message.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Delayed, Delays } from '../shared/delay/client.ts';
+import { adoptionOf, idleInShadow } from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, SubscribeOptions, Toolkit } from './api.ts';
 import { batchConfigOf } from './batch-option.ts';
 import { deadLetterCallsOf } from './dead-letters.ts';
@@ -59,10 +61,17 @@ export function toolkitOf<Transaction>(
       const options = checkedSubscribe(name, given);
       for (const [variable, option] of Object.entries(ignoredVariables(clients.environment ?? {}, options)))
         runtime.log.warn({ subscription: name, variable }, `connect ignores ${variable}; give subscribe the option ${option}`);
-      const batch = batchConfigOf(options, handle as never, (call) => runtime.tracing.processingBatch(name, call));
-      const typed = validating(options.schema, batch ? joinBatch : (message, context) => handle(message as never, context as never));
+      for (const option of idleInShadow(options))
+        runtime.log.warn({ subscription: name }, `${option} has no effect until shadow is removed: shadow mode runs every message`);
+      const controls = createControls(runtime, name, options.rate?.perSecond);
+      const guarded = controls.guard((given: Message | Message[], context) => handle(given as never, context as never));
+      const batch = batchConfigOf(options, guarded, (call) => runtime.tracing.processingBatch(name, call));
+      const typed = validating(options.schema, batch ? joinBatch : guarded);
       const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => typed(message, context));
-      return runtime.subscribe(subscriptionOf(name, options, batch), batch ? sink : runtime.tracing.processing(name, sink));
+      return runtime.subscribe(
+        { ...subscriptionOf(name, options, batch), controls },
+        batch ? sink : runtime.tracing.processing(name, sink),
+      );
     },
     flush: runtime.flush,
   };
@@ -77,6 +86,7 @@ export function toolkitOf<Transaction>(
     delays: refusingSurplus('delays.', withOwnCallErrors(delaysOf(runtime)), { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 }),
     streams: refusingSurplus('streams.', streamsOf(runtime), { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 }),
     deadLetters: refusingSurplus('deadLetters.', deadLetterCallsOf(runtime), { list: 1, count: 1, retry: 1, discard: 1 }),
+    health: async () => runtime.health(),
     release: runtime.delays.release,
     close(...given: unknown[]) {
       // A refusal would leave the connection open.
@@ -103,7 +113,7 @@ function subscriptionOf(name: string, options: SubscribeOptions, batch: Subscrip
   return {
     name,
     topic,
-    consumer: { name: consumer ?? shortName(name), mode: transaction ? 'inbox' : 'lease', dedup, fifo, retry },
+    consumer: { name: consumer ?? shortName(name), mode: transaction ? 'inbox' : 'lease', dedup, fifo, retry, ...adoptionOf(options) },
     pull: { ...(concurrency !== undefined && { concurrency }), ...pull, ...(batch && { concurrency: batch.deliveries }) },
     batch,
   };

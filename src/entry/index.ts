@@ -5,6 +5,7 @@ export type { TopicOptions, TopicPublishOptions } from '../connect/topic-api.ts'
 export type { ProcessedEvents } from '../documents/versioned.ts';
 export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
 export type { BatchContext, BatchTransactionContext } from '../runtime/batches.ts';
+export type { Health, SubscriptionHealth } from '../runtime/health.ts';
 export type { Delivered, Outgoing, Published } from '../runtime/message.ts';
 export type { StandardSchema } from '../runtime/standard-schema.ts';
 export type { BatchOptions } from '../shared/batch/options.ts';

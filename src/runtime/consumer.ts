@@ -63,7 +63,7 @@ export async function createConsumer<Transaction>(
 
   const store = await context.store();
   const { inbox, cursors, cursorTransactions: transactions, streams } = store;
-  const inboxParts = { ...layer, ...keys, retry, outbox: createOutbox({ streams, system }) };
+  const inboxParts = { ...layer, ...keys, retry, shadow: lease?.shadow, outbox: createOutbox({ streams, system }) };
   if (!fifo) return createInbox({ ...inboxParts, options, store: inbox })(sink);
 
   const { onMissing, ...rules } = fifo;

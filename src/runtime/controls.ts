@@ -32,17 +32,19 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
   const onPause = new Set<(none: undefined) => void>();
 
   /** No failure: it counts as no attempt, and frees the key and the stream for other workers. */
-  const refuse = ({ attributes }: Message) => {
-    const stream = attributes[attribute.stream];
-    if (stream !== undefined && isPaused) interrupted.add(stream);
+  const refuse = (given: Message | Message[]) => {
+    for (const { attributes } of [given].flat()) {
+      const stream = attributes[attribute.stream];
+      if (stream !== undefined && isPaused) interrupted.add(stream);
+    }
     return nack('inProgress');
   };
 
   return {
     pace: rate?.pace,
-    /** Goes directly in front of the user's handler. */
+    /** Goes directly in front of the user's handler, of one message or of a batch. */
     guard:
-      <Given extends Message>(handle: (message: Given, context: HandlerContext) => unknown) =>
+      <Given extends Message | Message[]>(handle: (message: Given, context: HandlerContext) => unknown) =>
       (message: Given, context: HandlerContext): unknown => {
         if (isPaused || (rate && isClosing)) return refuse(message);
         if (!rate) return handle(message, context);

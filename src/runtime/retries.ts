@@ -21,7 +21,9 @@ import { retriesAtOnce } from './subscription-streams.ts';
 export type RetryRules = {
   readonly owner: RetryOwner;
   /** The subscription delivers the messages of an ordering key in order, and the transport hands them over one at a time. */
-  readonly isOrdered: boolean;
+  readonly isOrdered: () => boolean;
+  /** What is due cannot run during a pause, so nothing may wait for it then. */
+  readonly unlessPaused: (work: Promise<unknown>) => Promise<unknown>;
   /** Without an attempt limit: whether a message has failed for as long as its subscription would have kept it. */
   readonly isExpiring: IsExpiring | undefined;
 };
@@ -41,7 +43,7 @@ export function defaultPolicyOf(context: Pick<Context, 'emulator'>, known: Known
 const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
 
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
-export function createRetries<Transaction>(context: Context<Transaction>, { owner, isOrdered, isExpiring }: RetryRules) {
+export function createRetries<Transaction>(context: Context<Transaction>, { owner, isOrdered, unlessPaused, isExpiring }: RetryRules) {
   const { config, system, log, meter, storeSetup } = context;
   const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
   /** Messages that go through the layers only to find out whether they are duplicates. */
@@ -64,7 +66,9 @@ export function createRetries<Transaction>(context: Context<Transaction>, { owne
       const run = async (message: Message, given: Given, agedFromMs: number) =>
         unlessExpired(await handle(message, given), message, agedFromMs);
       for (const subscription of [owner.subscription, ...replaces])
-        schedulers.push(startScheduler({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run, alarm: alarmOf(context) }));
+        schedulers.push(
+          startScheduler({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run, alarm: alarmOf(context, unlessPaused) }),
+        );
     }
     return parts;
   };
@@ -112,7 +116,7 @@ export function createRetries<Transaction>(context: Context<Transaction>, { owne
       (layers: VerdictHandler): VerdictHandler =>
       async (message, given) => {
         try {
-          const place = isOrdered && message.orderingKey !== '' && !isInStream(message) ? await placeOf(message) : undefined;
+          const place = isOrdered() && message.orderingKey !== '' && !isInStream(message) ? await placeOf(message) : undefined;
           if (place?.last) queued.add(message);
           const verdict = await layers(message, given);
           if (verdict.kind !== 'nack' || !(waitOf(verdict) || place?.last)) return verdict;
@@ -145,7 +149,7 @@ export function createRetries<Transaction>(context: Context<Transaction>, { owne
     open: (): Promise<unknown> =>
       open().catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'stored retries not started')),
     /** Runs what is due, and waits for it. @returns whether there was anything */
-    settle: async (): Promise<boolean> => (await Promise.all(schedulers.map((one) => one.settle()))).includes(true),
+    settle: async (): Promise<boolean> => (await Promise.all(schedulers.map((one) => unlessPaused(one.settle())))).includes(true),
     async stop(): Promise<void> {
       running = undefined;
       await Promise.all(schedulers.map((one) => one.stop()));
@@ -158,7 +162,10 @@ const isInStream = ({ attributes }: Message): boolean => attributes[attribute.st
 /** An emulator in another process does not report that its clock was advanced. */
 const emulatorPollMs = 500;
 
-function alarmOf({ emulator, config, system: { clock } }: Pick<Context, 'emulator' | 'config' | 'system'>): Alarm | undefined {
-  if (emulator) return (dueAtMs, run) => emulator.time.at(dueAtMs, () => void emulator.time.track(run()));
+function alarmOf(
+  { emulator, config, system: { clock } }: Pick<Context, 'emulator' | 'config' | 'system'>,
+  unlessPaused: RetryRules['unlessPaused'],
+): Alarm | undefined {
+  if (emulator) return (dueAtMs, run) => emulator.time.at(dueAtMs, () => void emulator.time.track(unlessPaused(run())));
   return config.emulators.firestore ? (_, run) => clock.after(emulatorPollMs, () => void run()) : undefined;
 }

@@ -6,6 +6,7 @@ import { createContext } from './context.ts';
 import { deadLetterCommandsOf } from './dead-letter-commands.ts';
 import { createDelayParts } from './delays.ts';
 import { createHandlers } from './handler.ts';
+import { healthOf } from './health.ts';
 import { createOperations } from './operations.ts';
 import type { Ports } from './ports.ts';
 import { createPublishing } from './publisher.ts';
@@ -78,6 +79,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       checkOpen();
       await background.flush(Promise.allSettled([...inFlight]).then(publishing.flush));
     },
+    health: () => healthOf(subscriptions, closeCalled.signal.aborted),
     startBackground: background.start,
     runBackground: background.run,
     /** Whether the stores that this runtime has opened answer. */
@@ -98,6 +100,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
         );
         subscriptions.add(running);
         return {
+          pause: running.controls.pause,
+          resume: running.controls.resume,
           async close() {
             await running.close();
             subscriptions.delete(running);

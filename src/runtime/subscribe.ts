@@ -7,11 +7,13 @@ import { dedupOptions } from '../shared/dedup/options.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import type { Sweep } from '../shared/fifo/sweep.ts';
 import { longestRetentionSeconds } from '../shared/google/safe-resources.ts';
+import { keyingDeadLetters } from '../shared/keys/key-rules.ts';
 import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
 import { type BatchConfig, type Batches, createBatches } from './batches.ts';
 import { type Consumer, type ConsumerConfig, createConsumer, type FifoConfig, type Sink } from './consumer.ts';
 import type { Context } from './context.ts';
+import { type Controls, createControls, noControls } from './controls.ts';
 import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
 import { refusingEarly, waitingUntilDue } from './early-messages.ts';
 import { ignoringForeignCodes, type Send } from './handler.ts';
@@ -21,6 +23,7 @@ import { honouringWaits } from './requested-waits.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import { expiryOf, guardingRetention } from './retention.ts';
 import { createRetries, defaultPolicyOf } from './retries.ts';
+import { withShadow } from './shadow.ts';
 import { storeTimeOf, streamRulesOf } from './subscription-streams.ts';
 import { skippingIdleSweeps, sweepingInPull } from './sweeps.ts';
 
@@ -32,11 +35,14 @@ export type SubscriptionConfig = {
   readonly pull: Partial<Options<typeof pullOptions>>;
   /** With it the sink ends in `joinBatch`. */
   readonly batch?: BatchConfig | undefined;
+  /** Those whose `guard` the sink calls its handler through. */
+  readonly controls?: ReturnType<typeof createControls>;
 };
 
 export type RunningSubscription = {
   readonly name: string;
   readonly consumer: string;
+  readonly controls: Controls;
   readonly fifoOptions: FifoConfig['options'];
   /** Runs what a command has freed in a stream. Absent if the consumer keeps no streams in order. */
   readonly sweep?: (stream: string) => Promise<Sweep>;
@@ -56,7 +62,7 @@ export type RunningSubscription = {
  */
 export async function subscribe<Transaction>(
   context: Context<Transaction>,
-  { name, topic, consumer, pull: options, batch }: SubscriptionConfig,
+  { name, topic, consumer, pull: options, batch, controls = createControls(context, name, undefined) }: SubscriptionConfig,
   sink: Sink,
   startBackground: () => Promise<void>,
   closing: AbortSignal,
@@ -65,7 +71,8 @@ export async function subscribe<Transaction>(
   const { broker, resources, log, meter } = context;
   const known = await resources.subscription(name, topic, () => storeTimeOf(context));
   if (known) context.forwarding.subscribed(fullSubscriptionName(name, context.config.projectId), known.topic);
-  const deadLetters = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic });
+  const route = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic });
+  const deadLetters = keyingDeadLetters(route, consumer.keys?.keyOf);
   if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
   if (known) checkFits(context, name, known.facts, dedup);
@@ -73,10 +80,10 @@ export async function subscribe<Transaction>(
   const rules = await streamRulesOf(context, name, known, consumer);
   const owner = { consumer: consumer.name, subscription: shortName(name) };
   const retry = consumer.retry ?? defaultPolicyOf(context, known);
-  // A subscription that may not be read may have message ordering.
   const waits = createRetries(context, {
     owner,
-    isOrdered: known?.facts.ordering ?? true,
+    isOrdered: () => pull.isOrdered(),
+    unlessPaused: controls.unlessPaused,
     isExpiring: consumer.retry ? undefined : isExpiring,
   });
   const fifo = rules && { ...rules, wake: waits.wake, isExpiring: (message: Message) => isExpiring(message, true) };
@@ -85,7 +92,8 @@ export async function subscribe<Transaction>(
   const dueSink = waits.inTurn(refusingEarly(clock, ownSink));
   const around = (call: Sink) => honouringWaits(ignoringForeignCodes(call), retry !== undefined);
   const batches = batch && createBatches(context, { consumer, batch, write, around });
-  const layersOf = (config: ConsumerConfig) => createConsumer(context, { ...config, batchLayers: batches?.layers }, dueSink, deadLetters);
+  const shadow = withShadow(context, (...parts) => createConsumer(...parts, deadLetters));
+  const layersOf = (config: ConsumerConfig) => shadow.create({ ...config, batchLayers: batches?.layers }, dueSink);
   const onDatabase = async () => void (await Promise.all([startBackground(), waits.open()]));
   const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo, retry }, layersOf, onDatabase));
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
@@ -97,9 +105,11 @@ export async function subscribe<Transaction>(
   const handle = Object.assign<VerdictHandler, object>((...delivery) => deliver(...delivery), periodic ? { sweep: periodic.sweep } : {});
   const client = await broker.pull(name);
   const described = { name, consumer: consumer.name, fifoOptions: consumer.fifo?.options };
-  if (closing.aborted) return { ...described, offerRetry() {}, retriesSettled: async () => false, async close() {} };
+  if (closing.aborted) return { ...described, controls: noControls, offerRetry() {}, retriesSettled: async () => false, async close() {} };
+  // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
+  const pullRules = { ordering: known?.facts.ordering ?? 'unknown', pace: batch ? undefined : controls.pace } as const;
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
-  const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options, sweepsAtStart: true });
+  const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options, sweepsAtStart: true }, pullRules);
   const { places } = pull;
   const replaces = rules?.receives?.membership.replaces().map(shortName) ?? [];
   const sweep = async (stream: string) => layers.sweep?.(stream, places);
@@ -108,10 +118,12 @@ export async function subscribe<Transaction>(
   return {
     ...described,
     ...(layers.sweep && { sweep: sweepingInPull(context, pull, layers.sweep) }),
+    controls: controls.of(pull, layers.sweep, shadow.counts),
     offerRetry: (id) => retries?.offer(id),
     retriesSettled: waits.settle,
     batches,
-    close: async () => void (await Promise.all([batches?.close(), periodic?.stop(), waits.stop(), retries?.stop(), pull.close()])),
+    close: async () =>
+      void (await Promise.all([controls.close(), batches?.close(), periodic?.stop(), waits.stop(), retries?.stop(), pull.close()])),
   };
 }
 

@@ -2,6 +2,7 @@ import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import { addUpPayments } from '../../examples/batch-transaction.ts';
 import { loadRows } from '../../examples/batches.ts';
+import { retry } from '../../src/entry/index.ts';
 import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, recorder } from '../support/connected.ts';
 
@@ -72,4 +73,52 @@ describe('the examples of batches', () => {
     await receipts.until(3);
     expect((await ptk.firestore.doc('totals/payments').get()).data()).toEqual({ cents: 123 });
   });
+});
+
+describe.each([false, true])('batches with other options, transaction: %s', (transaction) => {
+  async function subscribed(options: object, answer: (calls: number) => unknown = () => {}) {
+    const ptk = await connectedAnew();
+    const calls: number[][] = [];
+    const handle = (messages: { value: number }[]) => answer(calls.push(messages.map(({ value }) => value).sort()));
+    const subscription = await ptk.subscribe('rows', handle, { transaction: transaction as true, batch: { size: 3, waitMs }, ...options });
+    return { ptk, calls, subscription };
+  }
+
+  test('fill although the rate is below their size', async () => {
+    const { ptk, calls } = await subscribed({ rate: { perSecond: 0.05 } });
+    await ptk.publish('rows', rows(3));
+    await expect.poll(() => calls).toEqual([[0, 1, 2]]);
+  });
+
+  test.each([undefined, 's'])('do not start during a pause, stream: %s', async (stream) => {
+    const { ptk, calls, subscription } = await subscribed({ concurrency: 1 }, (count) => count === 1 && subscription.pause());
+    await ptk.publish('rows', rows(6, stream));
+    await expect.poll(() => calls).toHaveLength(1);
+    await ptk.settled();
+    expect(calls).toHaveLength(1);
+    subscription.resume();
+    await expect.poll(() => calls.flat().sort()).toEqual([0, 1, 2, 3, 4, 5]);
+  });
+
+  test.each([undefined, 's'])('wait for a retry, stream: %s', async (stream) => {
+    const { ptk, calls } = await subscribed({ batch: { size: 3, waitMs: 200 } }, (count) => count === 1 && retry({ delayMs: 1 }));
+    await ptk.publish('rows', rows(3, stream));
+    await expect.poll(() => calls.slice(1).flat().sort()).toEqual([0, 1, 2]);
+  });
+
+  test('hold duplicates in shadow mode, which counts them', async () => {
+    const { ptk, calls } = await subscribed({ shadow: true, batch: { size: 3, waitMs: 0 } });
+    for (const count of [1, 2]) {
+      await ptk.publish('rows', rows(1));
+      await expect.poll(() => [calls.length, backlog('rows')]).toEqual([count, 0]);
+    }
+    expect((await ptk.health()).subscriptions).toMatchObject([{ shadow: { duplicates: 1 } }]);
+  });
+});
+
+test.each([
+  [{ transaction: true, rate: { perSecond: 0.01 } }, 'with batch and transaction it must be from 0.05 to 10000'],
+  [{ concurrency: 2, rate: { perSecond: 0.01 } }, 'concurrency is 2; with batch at this rate.perSecond it must be from 1 to 1'],
+])('batches refuse a rate for which they would wait too long: %j', async (options, text) => {
+  await expect((await connectedAnew()).subscribe('rows', () => {}, { batch: {}, ...options } as never)).rejects.toThrow(text);
 });

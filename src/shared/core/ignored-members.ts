@@ -20,9 +20,9 @@ export const knownMembers = {
   createDedup: [...layer, ...effects, ...keyRules, 'store', 'onMissingKey', 'onOutage', 'shadow', 'replay', 'tombstones', 'retry'],
   createIdempotent: [...layer, ...effects, 'store'],
   // `createInboxFifo` hands its parts on.
-  createInbox: [...inboxFifo, 'replay'],
+  createInbox: [...inboxFifo, 'replay', 'shadow'],
   createFifo: fifo,
-  createInboxFifo: [...inboxFifo, 'replay'],
+  createInboxFifo: [...inboxFifo, 'replay', 'shadow'],
   createVersioned: [...layer, 'documents', 'documentOf', 'orderOf', 'keyOf'],
   createOnce: ['same', 'system', 'storeTimeoutMs'],
   twoTierRecordStore: ['fast', 'truth', 'system', 'log', 'fastTimeoutMs'],

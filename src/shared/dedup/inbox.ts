@@ -16,7 +16,6 @@ import {
   type AttemptDecision,
   type DedupRecord,
   decideAttempt,
-  decideInbox,
   effectKeyOf,
   inboxAttemptOf,
   withWaitRecorded,
@@ -25,6 +24,7 @@ import { attemptOf, claimedBy, createJoining, type KeyRules, limitedBy } from '.
 import { dedupOptions } from './options.ts';
 import { type Delivery, keptResult, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
 import { createClaims, unreadableRecord } from './run.ts';
+import { decideInShadow, isCaught, reportShadowed, type Shadowed } from './shadow-inbox.ts';
 
 type Work<Transaction> = (marker: Stored<DedupRecord> | undefined, transaction: Transaction) => Promise<DedupRecord | undefined>;
 type Transacted = 'committed' | 'nothing' | 'contended';
@@ -51,6 +51,8 @@ export type InboxParts<Transaction> = LayerParts &
     readonly store: InboxStore<Transaction>;
     /** Only for handlers that send. */
     readonly outbox?: Outbox<Transaction>;
+    /** Runs duplicates and conflicts too, and counts them. */
+    readonly shadow?: boolean | undefined;
     /** Results are kept only with it. */
     readonly replay?: Replay;
     /** The back-off and attempt limit. */
@@ -138,7 +140,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
         if (found.ending) return found.ending;
         if (outcome !== 'contended') return outcome;
       } catch (error) {
-        const decision = decideInbox(await patientGet({ store, system, storeTimeoutMs }, documentId), claim);
+        const decision = decideInShadow(await patientGet({ store, system, storeTimeoutMs }, documentId), claim, parts.shadow);
         if (decision.kind === 'run' || decision.kind === 'busy' || decision.kind === 'waiting') throw error;
         return decision;
       }
@@ -165,15 +167,17 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
     const { claim, message, context } = delivery;
     const found: Found = {};
     let verdict: Verdict = nack('failed');
+    let shadowed: Shadowed | undefined;
     const work: Work<Transaction> = async (marker, transaction) => {
-      const decision = decideInbox(marker, claim);
+      const decision = decideInShadow(marker, claim, parts.shadow);
+      ({ shadowed } = decision);
       if (decision.kind !== 'run') {
         found.ending = decision;
         return undefined;
       }
-      const idempotencyKey = effectKeyOf(decision.write);
+      const idempotencyKey = shadowed?.idempotencyKey ?? effectKeyOf(decision.write);
       const { send, write } = sendingOf(parts, transaction, idempotencyKey);
-      begun.attempt = attemptOf(context, inboxAttemptOf(marker, claim));
+      begun.attempt = attemptOf(context, shadowed ? 1 : inboxAttemptOf(marker, claim));
       begun.hasRun = true;
       const returned = await handle(message, {
         ...context,
@@ -190,6 +194,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
     };
     try {
       const outcome = await committed(delivery, work, found);
+      if (shadowed && outcome !== 'contended') reportShadowed(watched, shadowed, claim.key, message);
       if (typeof outcome === 'object') return settled(outcome, delivery);
       if (outcome === 'contended') {
         watched.count('ptk.dedup.in_progress');
@@ -208,7 +213,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
     const begun = { attempt: attemptOf(delivery.context, 1), hasRun: false };
     try {
       const ending = isLimited ? await count(delivery, 1) : undefined;
-      if (ending) return settled(ending, delivery);
+      if (ending && !(parts.shadow && isCaught(ending))) return settled(ending, delivery);
       const verdict = await run(handle, delivery, begun);
       // Given back by the handler's own verdict, or never begun: that is no failure.
       const wait = begun.hasRun ? waitOf(verdict) : undefined;
@@ -235,7 +240,8 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
 
   return (handle) => {
     checkHandler('inbox', handle, true);
-    const joining = createJoining(outcomeParts, system, maxRunMs, (delivery) => deliver(handle, delivery));
+    const alone = (delivery: Delivery) => deliver(handle, delivery);
+    const joining = parts.shadow ? alone : createJoining(outcomeParts, system, maxRunMs, alone);
     return neverThrowing(log, (message, context) => {
       if (isTombstone(message)) return Promise.resolve(ack('tombstone'));
       const claimed = claimOf(claimedBy(message, parts), context.round);

@@ -6,12 +6,13 @@ import { dedupKeyOf, hash, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import { isWrite, settledGet } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
-import { decideAttempt, decideInbox, effectKeyOf } from '../dedup/decide.ts';
+import { decideAttempt, effectKeyOf } from '../dedup/decide.ts';
 import { claimedBy, isNumberedOnce, type KeyRules } from '../dedup/dedup.ts';
 import { contentionPauseMs, contentionTries, createInbox, type InboxContext, type InboxStore, sendingOf } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
 import { type OutcomeParts, verdictOfOutcome } from '../dedup/outcomes.ts';
 import { consumerScope, createClaims, recordIdOf, type StandIn, unreadableRecord } from '../dedup/run.ts';
+import { decideInShadow, reportShadowed } from '../dedup/shadow-inbox.ts';
 import type { Outbox } from '../outbox/outbox.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { type FifoHandler, fifoNeeds, fifoWith } from './fifo.ts';
@@ -27,6 +28,8 @@ export type InboxFifoParts<Transaction> = FifoParts &
     readonly inbox: InboxStore<Transaction>;
     /** Required only if handlers call `send`. */
     readonly outbox?: Outbox<Transaction>;
+    /** Runs duplicates and conflicts too, and counts them. */
+    readonly shadow?: boolean | undefined;
     readonly dedup?: Partial<Options<typeof dedupOptions>>;
   };
 
@@ -79,12 +82,12 @@ export function createInboxCommits<Transaction>(
       let hasRun = false;
       const run = inStep(async (step, keep) => {
         const marker = await step.marker(documentId, () => following().flatMap((one) => recordIdsOf(one, context.round)));
-        const decision = decideInbox(marker, claim);
+        const decision = decideInShadow(marker, claim, parts.shadow);
         if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
         // A commit of this run would have moved the cursor too.
         if (decision.kind === 'committed') throw new Error(`the record ${documentId} is of this run, and the cursor is not`);
         if (decision.kind !== 'run') return verdictOfOutcome(outcomeParts, decision, { documentId, keyHash, claim, message, context });
-        const idempotencyKey = effectKeyOf(decision.write);
+        const idempotencyKey = decision.shadowed?.idempotencyKey ?? effectKeyOf(decision.write);
         const { send, write } = sendingOf({ consumer, ...(outbox && { outbox }) }, step.transaction, idempotencyKey);
         hasRun = true;
         const verdict = verdictOf(await handle(message, { ...context, idempotencyKey, transaction: step.transaction, send }));
@@ -93,6 +96,7 @@ export function createInboxCommits<Transaction>(
         const needsNoMarker = standIn && !marker && isNumberedOnce(message, claim.key);
         if (!needsNoMarker) await step.mark(documentId, decision.write, claim.ttlMs);
         await keep();
+        if (decision.shadowed) reportShadowed(outcomeParts.telemetry, decision.shadowed, claim.key, message);
         if (needsNoMarker) standIn();
         return verdict;
       });
