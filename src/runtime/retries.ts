@@ -2,11 +2,12 @@ import { ack, deadLetter, type Context as Given, nack, type Verdict, type Verdic
 import { textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { attribute, type Message, traceIdOf } from '../shared/core/message.ts';
-import { readOptions, storeTimeout } from '../shared/core/options.ts';
+import { type Options, readOptions, storeTimeout } from '../shared/core/options.ts';
 import { defaultBackOff, type RetryPolicy } from '../shared/core/retry-policy.ts';
 import { timed } from '../shared/core/time.ts';
 import type { Wait } from '../shared/core/wait.ts';
 import type { RetryOwner } from '../shared/dead-letters/store.ts';
+import { dedupOptions } from '../shared/dedup/options.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
 import { queueOf } from '../shared/retries/decide.ts';
 import type { WaitParts } from '../shared/retries/parts.ts';
@@ -26,6 +27,8 @@ export type RetryRules = {
   readonly unlessPaused: (work: Promise<unknown>) => Promise<unknown>;
   /** Without an attempt limit: whether a message has failed for as long as its subscription would have kept it. */
   readonly isExpiring: IsExpiring | undefined;
+  /** The subscription's own options; others come from the environment or are defaults. */
+  readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
 
 type Running = Pick<SchedulerParts, 'sweep' | 'deadLetters' | 'places' | 'leaseMs' | 'maxRunMs'> & {
@@ -43,9 +46,13 @@ export function defaultPolicyOf(context: Pick<Context, 'emulator'>, known: Known
 const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
 
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
-export function createRetries<Transaction>(context: Context<Transaction>, { owner, isOrdered, unlessPaused, isExpiring }: RetryRules) {
+export function createRetries<Transaction>(
+  context: Context<Transaction>,
+  { owner, isOrdered, unlessPaused, isExpiring, dedup }: RetryRules,
+) {
   const { config, system, log, meter, storeSetup } = context;
   const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
   /** Messages that go through the layers only to find out whether they are duplicates. */
   const queued = new WeakSet<Message>();
   const schedulers: Scheduler[] = [];
@@ -54,7 +61,7 @@ export function createRetries<Transaction>(context: Context<Transaction>, { owne
   const openParts = lazy(async (): Promise<WaitParts> => {
     const { retries, payloads } = await context.store();
     const store = timed(retries, system.clock, storeTimeoutMs);
-    return { owner, store, payloads: timedPayloads(payloads, system, storeTimeoutMs), system, storeTimeoutMs, log };
+    return { owner, store, payloads: timedPayloads(payloads, system, storeTimeoutMs), system, storeTimeoutMs, checkEveryMs, log };
   });
 
   /** `undefined` for a program with Redis alone that has no database. */
@@ -65,9 +72,20 @@ export function createRetries<Transaction>(context: Context<Transaction>, { owne
       const { handle, replaces, ...rest } = running;
       const run = async (message: Message, given: Given, agedFromMs: number) =>
         unlessExpired(await handle(message, given), message, agedFromMs);
+      const check = (message: Message, given: Given) => {
+        queued.add(message);
+        return handle(message, given);
+      };
       for (const subscription of [owner.subscription, ...replaces])
         schedulers.push(
-          startScheduler({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run, alarm: alarmOf(context, unlessPaused) }),
+          startScheduler({
+            ...parts,
+            ...rest,
+            owner: { ...owner, subscription },
+            handle: run,
+            check,
+            alarm: alarmOf(context, unlessPaused),
+          }),
         );
     }
     return parts;

@@ -196,6 +196,38 @@ describe.each([false, true])('an ordering key, transaction: %s', (transaction) =
     await ran('a1', 'b1', 'x1', 'b1', 'c1', 'c2', 'd1');
     await quiet(ptk, 0);
   });
+
+  async function ordered(answers: Record<string, unknown[]>, ...texts: string[]) {
+    const ptk = await connectedAnew();
+    await ptk.pubsub.createTopic('orders');
+    await ptk.pubsub.createSubscription('orders', 'crm', { enableMessageOrdering: true, retryPolicy: { minimumBackoff: { seconds: 1 } } });
+    const script = scripted(answers);
+    await ptk.subscribe('crm', script.handle, { transaction } as never);
+    for (const text of texts) await ptk.publish('orders', { key: text, text, orderingKey: 'k' });
+    await quiet(ptk, texts.length);
+    return { ptk, ...script };
+  }
+
+  test('does not run a stored copy whose original finished longer ago than dedup remembers', async () => {
+    const { ptk, ran } = await ordered({ a: [retry({ delayMs: minute })], b: [retry({ delayMs: month })] }, 'a', 'b', 'a');
+    await time.advance(minute);
+    await ran('a1', 'a1', 'b1');
+    await quiet(ptk, 2);
+    await time.advance(month / 6);
+    await quiet(ptk, 1);
+    await time.advance(month);
+    await quiet(ptk, 0);
+    await ran('a1', 'a1', 'b1', 'b1');
+  });
+
+  test('does not count the time behind another message as time of failing', async () => {
+    const { ptk, ran } = await ordered({ a: [retry({ delayMs: month })], b: [down()] }, 'a', 'b');
+    await time.advance(month);
+    await ran('a1', 'a1', 'b1');
+    await quiet(ptk, 1);
+    await time.advance(minute);
+    await ran('a1', 'a1', 'b1', 'b2');
+  });
 });
 
 test("the subscription's retry policy and dead-letter policy do not apply", async () => {

@@ -39,3 +39,12 @@ export function rescheduled(before: Omit<Schedule, 'dueAtMs'>, verdict: Verdict,
   const dueAtMs = Math.ceil(nowMs + Math.max(askedMs, backOffAfter(defaultBackOff, deferrals, random)));
   return { dueAtMs, failures, deferrals, agedFromMs: before.agedFromMs };
 }
+
+/**
+ * A copy of a stored message may finish meanwhile, and its dedup record may expire before the wait ends. So a record is due at its next check at the
+ * latest, which deletes it if it has become a duplicate.
+ */
+export const withCheck = (dueAtMs: number, checkFromMs: number): Pick<RetryRecord, 'dueAtMs' | 'checkFromMs'> => ({
+  dueAtMs: Math.ceil(Math.min(dueAtMs, checkFromMs)),
+  checkFromMs: Math.ceil(checkFromMs),
+});

@@ -9,6 +9,8 @@ export type WaitParts = {
   readonly payloads: PayloadStore;
   readonly system: System;
   readonly storeTimeoutMs: number;
+  /** How often a waiting message is checked for being a duplicate. It must be well below the lifetime of a dedup record. */
+  readonly checkEveryMs: number;
   readonly log: Log;
 };
 

@@ -4,7 +4,7 @@ import type { Stored } from '../core/ports.ts';
 import { firstRev, refuseUnreadable, settledPut } from '../core/records.ts';
 import { endOfWait, type Wait } from '../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
-import { queuedSlackMs, rescheduled, retryIdOf, timerIdOf } from './decide.ts';
+import { queuedSlackMs, rescheduled, retryIdOf, timerIdOf, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -17,6 +17,7 @@ export type Recorded = { readonly id: string; readonly dueAtMs: number };
 const fresh = ({ owner, system }: WaitParts, dueAtMs: number): RetryRecord => ({
   ...{ v: 1, rev: firstRev(system.clock.nowMs()), runId: '', opId: system.randomId(), leaseMs: 0, ...owner, dueAtMs },
   ...{ stream: '', message: null, failures: 0, deferrals: 0, agedFromMs: 0, queue: '', position: 0, isQueued: false },
+  ...{ waitsUntilMs: 0, checkFromMs: 0 },
 });
 
 /**
@@ -34,8 +35,15 @@ export async function recordWait(parts: WaitParts, message: Message, verdict: Ve
   const record: RetryRecord = {
     ...fresh(parts, schedule.dueAtMs),
     ...schedule,
+    ...withCheck(schedule.dueAtMs, nowMs + parts.checkEveryMs),
+    waitsUntilMs: place?.last ? 0 : schedule.dueAtMs,
     ...(place && { queue: place.queue, position: (place.last?.position ?? 0) + 1 }),
-    message: await storeMessage(payloads, `retry-${id}`, message, bodyKeepMs(schedule.dueAtMs, nowMs)),
+    message: await storeMessage(
+      payloads,
+      `retry-${id}`,
+      message,
+      bodyKeepMs(Math.max(schedule.dueAtMs, nowMs + parts.checkEveryMs), nowMs),
+    ),
   };
   const put = await settledPut(parts, id, record, 'absent', 'forever');
   return { id, dueAtMs: (put.kind === 'lost' ? put.current?.record.dueAtMs : undefined) ?? record.dueAtMs };

@@ -5,13 +5,15 @@ import { type Message, traceIdOf } from '../core/message.ts';
 import type { DeadLetters, RecordStore, Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { extendBody, loadMessage } from '../dead-letters/messages.ts';
-import { isHeld, queuedDueAtMs, rescheduled } from './decide.ts';
+import { isHeld, queuedDueAtMs, queuedSlackMs, rescheduled, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
 export type RunParts = WaitParts & {
   /** The consumer's layers. @param agedFromMs see `RetryRecord` */
   readonly handle: (message: Message, context: Context, agedFromMs: number) => Promise<Verdict>;
+  /** The same without the handler: it nacks a message that would run. */
+  readonly check: (message: Message, context: Context) => Promise<Verdict>;
   /** Runs the parked messages of a stream. */
   readonly sweep: (stream: string) => Promise<unknown>;
   readonly deadLetters: DeadLetters;
@@ -41,9 +43,14 @@ export async function claim(parts: RunParts, id: string): Promise<Claimed> {
     // A timer that is lost in a crash is covered by the sweep.
     if (!record.message) return !(await store.remove(id, version)) || (() => parts.sweep(record.stream).then(() => ({})));
     const first = record.queue === '' ? undefined : await store.endOf(record.queue, 'first');
-    if (first && first.id !== id) return isDue && postponed(parts, id, current, queuedDueAtMs(first.record, nowMs));
-    const runId = system.randomId();
-    const claimed = { ...record, rev: record.rev + 1, runId, leaseMs, isQueued: false, dueAtMs: Math.ceil(nowMs + leaseMs) };
+    const ahead = first?.id === id ? undefined : first?.record;
+    const isWaiting = ahead !== undefined || record.waitsUntilMs > nowMs;
+    const place = { isQueued: ahead !== undefined, dueAtMs: ahead ? queuedDueAtMs(ahead, nowMs) : record.waitsUntilMs };
+    if (isWaiting && record.checkFromMs > nowMs) return (isDue || !ahead) && postponed(parts, id, current, place);
+    // The time in a queue is no time of failing.
+    const agedFromMs = record.isQueued ? Math.ceil(nowMs) : record.agedFromMs;
+    const holder = { runId: system.randomId(), leaseMs, dueAtMs: Math.ceil(nowMs + leaseMs) };
+    const claimed = { ...record, rev: record.rev + 1, ...holder, isQueued: place.isQueued, agedFromMs };
     const put = await settledPut(parts, id, claimed, version, 'forever');
     if (put.kind === 'lost') {
       if (!put.current?.record.isQueued) return true;
@@ -58,28 +65,71 @@ export async function claim(parts: RunParts, id: string): Promise<Claimed> {
     };
     const longest = { runMs: parts.maxRunMs, over: () => log.error({ id }, 'retry takes too long; another process may start it') };
     const lease = new Lease({ ...parts, store: renewing }, log, { key: id, record: claimed, ...put, keepMs: 'forever' }, longest);
-    return () => run(parts, id, lease).finally(() => lease.drop());
+    return () => (isWaiting ? check(parts, id, lease, place.dueAtMs) : run(parts, id, lease)).finally(() => lease.drop());
   }
   return false;
 }
 
-async function postponed(parts: RunParts, id: string, { record, version, nowMs }: Stored<RetryRecord>, dueAtMs: number): Promise<true> {
-  await extendBody(parts.payloads, { ...record, keepMs: bodyKeepMs(dueAtMs, nowMs) });
-  const next = { ...record, rev: record.rev + 1, runId: '', opId: parts.system.randomId(), isQueued: true, dueAtMs: Math.ceil(dueAtMs) };
+type Place = Pick<RetryRecord, 'isQueued' | 'dueAtMs'>;
+
+async function postponed(
+  parts: RunParts,
+  id: string,
+  { record, version }: Stored<RetryRecord>,
+  { isQueued, dueAtMs }: Place,
+): Promise<true> {
+  const next = {
+    ...record,
+    rev: record.rev + 1,
+    runId: '',
+    opId: parts.system.randomId(),
+    isQueued,
+    ...withCheck(dueAtMs, record.checkFromMs),
+  };
   await settledPut(parts, id, next, version, 'forever');
   return true;
 }
 
 async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Promise<RunEnd> {
-  const { store, system, payloads } = parts;
   const record = lease.record();
-  const verdict = await verdictOfRun(parts, record, () => anySignal(parts.signal, lease.signal()));
-  if (verdict.kind === 'nack') {
-    const schedule = rescheduled(record, verdict, store.nowMs(), system.random());
-    await extendBody(payloads, { ...record, keepMs: bodyKeepMs(schedule.dueAtMs, store.nowMs()) });
-    await lease.end((held) => ({ ...held, ...schedule, runId: '', opId: held.runId }), 'forever');
-    return schedule;
-  }
+  const verdict = await verdictOfRun(parts, lease, (message, context) => parts.handle(message, context, record.agedFromMs));
+  if (verdict.kind !== 'nack') return finish(parts, id, lease);
+  const nowMs = parts.store.nowMs();
+  const schedule = rescheduled(record, verdict, nowMs, parts.system.random());
+  return free(parts, lease, schedule.dueAtMs, nextCheckMs(parts, record, verdict), { ...schedule, waitsUntilMs: schedule.dueAtMs });
+}
+
+/** Deletes a waiting message if it has become a duplicate. */
+async function check(parts: RunParts, id: string, lease: Lease<RetryRecord>, dueAtMs: number): Promise<RunEnd> {
+  const verdict = await verdictOfRun(parts, lease, parts.check);
+  if (verdict.kind !== 'nack') return finish(parts, id, lease);
+  const freed = await free(parts, lease, dueAtMs, nextCheckMs(parts, lease.record(), verdict));
+  // Its turn may have come during the check.
+  return { ...freed, next: lease.record().isQueued ? id : undefined };
+}
+
+/** A pass through the layers that did not reach the dedup record is no check. */
+const nextCheckMs = ({ store, checkEveryMs }: RunParts, { checkFromMs }: RetryRecord, { reason }: Verdict): number =>
+  reason === 'storeUnavailable'
+    ? Math.max(checkFromMs, store.nowMs() + Math.min(queuedSlackMs, checkEveryMs))
+    : store.nowMs() + checkEveryMs;
+
+async function free(
+  parts: RunParts,
+  lease: Lease<RetryRecord>,
+  dueAtMs: number,
+  checkFromMs: number,
+  change?: Partial<RetryRecord>,
+): Promise<RunEnd> {
+  const due = withCheck(dueAtMs, checkFromMs);
+  await extendBody(parts.payloads, { ...lease.record(), keepMs: bodyKeepMs(Math.max(dueAtMs, checkFromMs), parts.store.nowMs()) });
+  await lease.end((held) => ({ ...held, ...change, ...due, runId: '', opId: held.runId }), 'forever');
+  return due;
+}
+
+async function finish(parts: RunParts, id: string, lease: Lease<RetryRecord>): Promise<RunEnd> {
+  const { store } = parts;
+  const record = lease.record();
   await lease.drop();
   // The message is finished, whichever process holds its record by now.
   for (let current = await settledGet(parts, id); current && !(await store.remove(id, current.version)); )
@@ -88,11 +138,13 @@ async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Prom
 }
 
 /** A dead letter has been written when this resolves. */
-async function verdictOfRun(parts: RunParts, record: RetryRecord, signal: () => AbortSignal): Promise<Verdict> {
+async function verdictOfRun(parts: RunParts, lease: Lease<RetryRecord>, handle: RunParts['check']): Promise<Verdict> {
+  const record = lease.record();
+  const signal = () => anySignal(parts.signal, lease.signal());
   if (!record.message) throw new Error('the retry has no message');
   const { message, isWhole } = await loadMessage(parts.payloads, record.message);
   const verdict = isWhole
-    ? await parts.handle(message, lazyContext(signal, { failures: record.failures }), record.agedFromMs)
+    ? await handle(message, lazyContext(signal, { failures: record.failures }))
     : deadLetter('payloadMissing', 'its body is no longer stored');
   if (verdict.kind !== 'deadLetter') return verdict;
   const about = { messageId: message.messageId, traceId: traceIdOf(message) };

@@ -9,8 +9,12 @@ export type RetryRecord = RetryOwner & {
   readonly runId: string;
   readonly opId: string;
   readonly leaseMs: number;
-  /** By the store's clock. */
+  /** When a process next looks at it, by the store's clock. */
   readonly dueAtMs: number;
+  /** The message does not run before this. */
+  readonly waitsUntilMs: number;
+  /** When a message that still waits is next checked for being a duplicate. */
+  readonly checkFromMs: number;
   /** Set for a timer, whose `message` is `null`. */
   readonly stream: string;
   readonly message: StoredMessage | null;
@@ -18,7 +22,7 @@ export type RetryRecord = RetryOwner & {
   readonly failures: number;
   /** Nacks in a row that asked for no wait. */
   readonly deferrals: number;
-  /** The publish time, or the end of the last wait that the handler asked for. Without an attempt limit, retention counts from here. */
+  /** The publish time, or the end of its last wait in a queue or at the handler's request. Without an attempt limit, retention counts from here. */
   readonly agedFromMs: number;
   /** The messages of one ordering key run in the order of their positions. Empty and 0 for other messages. */
   readonly queue: string;
