@@ -137,7 +137,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     return () => receiver.receive(message, answer);
   };
 
-  const backOffMs = ({ attempts, subscription }: Taken) => 100 + dice.below(attempts > quickAttempts ? longestBackOffMs : subscription.hasNoPolicy ? 100 : 5_000);
+  const backOffMs = ({ attempts, subscription }: Taken) =>
+    100 + dice.below(attempts > quickAttempts ? longestBackOffMs : subscription.hasNoPolicy ? 100 : 5_000);
   const onItsWayMs = () => (dice.strikes('detour', trouble().detour) ? dice.below(20_000) : dice.below(50));
   const isDuplicated = () => dice.strikes('duplicate', trouble().duplicate);
 

@@ -242,7 +242,8 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
           ...(isRange && asked.orders.length === 0 && { orders: [field] }),
         });
       },
-      orderBy: (field: string, direction?: 'asc' | 'desc') => but({ orders: asked.orders.includes(field) ? asked.orders : [...asked.orders, field], isDescending: direction === 'desc' }),
+      orderBy: (field: string, direction?: 'asc' | 'desc') =>
+        but({ orders: asked.orders.includes(field) ? asked.orders : [...asked.orders, field], isDescending: direction === 'desc' }),
       limit: (most: number) => but({ most }),
       select: (...selected: string[]) => but({ selected }),
       startAt: (...values: unknown[]) => but({ from: bound(values, true) }),

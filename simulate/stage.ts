@@ -15,7 +15,8 @@ export type Stage = ReturnType<typeof createStage>;
 export function createStage(plan: Troubles, isTold: boolean) {
   const time = virtualTime(startMs);
   const sinceMs = () => time.nowMs() - startMs;
-  const isTroubled = () => sinceMs() < plan.troubledMs;
+  let troubledUntilMs = plan.troubledMs;
+  const isTroubled = () => sinceMs() < troubledUntilMs;
   const misfortunes = { spared: new Set(plan.spared), struck: [] as string[] };
   const diceOf = (name: string): Dice => createDice(plan.seed, name, misfortunes);
   const story: string[] = [];
@@ -36,6 +37,10 @@ export function createStage(plan: Troubles, isTold: boolean) {
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
     startMachine: (name: string, skewMs: number): Machine =>
       createMachine({ name, time, dice: diceOf(name), skewMs, trouble: callTrouble, isDown, tell }),
+    /** Calls, deliveries and handlers go wrong again, as in the first minutes. */
+    resumeTrouble(forMs: number): void {
+      troubledUntilMs = sinceMs() + forMs;
+    },
     beginOutage(forMs: number): void {
       tell(() => `no service answers for ${forMs} ms`);
       downUntilMs = Math.max(downUntilMs, time.nowMs() + forMs);

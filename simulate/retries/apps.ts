@@ -1,4 +1,4 @@
-import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
+import type { Toolkit } from '../../src/connect/api.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
 import { pause } from '../../src/shared/core/time.ts';
 import { connectOn } from '../connect.ts';
@@ -47,8 +47,8 @@ export function startApp(world: World, place: number): App {
   const subscriptions: { pause(): void; resume(): void }[] = [];
   for (const subscriber of subscribers) {
     const handle = handlerOf(world, host, place, subscriber);
-    // One handler serves every overload.
-    const options = optionsOf(plan.setup, subscriber) as SubscribeOptions;
+    // One handler serves every overload, so no single one fits these options.
+    const options = optionsOf(plan.setup, subscriber) as never;
     void untilStarted(host, 'subscribe', async () => {
       if (!isClosing) subscriptions.push(await toolkit.subscribe(subscriptionPath(subscriber.name), handle, options));
     });
@@ -59,7 +59,7 @@ export function startApp(world: World, place: number): App {
     isOpen: () => machine.isAlive() && !isClosing,
     async pauseFor(ms) {
       await pause(clock, 0);
-      if (isPaused || subscriptions.length < subscribers.length || !subscriptions[0]?.pause) return;
+      if (isPaused || subscriptions.length < subscribers.length) return;
       isPaused = true;
       const span = { machine, fromMs: sinceMs(), untilMs: Number.POSITIVE_INFINITY };
       seen.paused.push(span);

@@ -27,8 +27,6 @@ export type Effect = Run & { readonly atMs: number };
 
 export type Letter = { readonly subscription: string; readonly id: string; readonly reason: string; readonly atMs: number };
 
-export type Span = { readonly fromMs: number; untilMs: number };
-
 export type Seen = {
   /** By id, the messages whose publisher was told that they are published. */
   readonly accepted: Map<string, Item>;
@@ -36,14 +34,19 @@ export type Seen = {
   /** In the order in which they happened. */
   readonly effects: Effect[];
   readonly machines: Machine[];
-  readonly paused: (Span & { readonly machine: Machine })[];
-  /** When all processes were closed for a long wait. */
-  readonly asleep: Span[];
+  readonly paused: { readonly machine: Machine; readonly fromMs: number; untilMs: number }[];
   /** Messages whose effect has committed without the record that they are done. */
   readonly unrecorded: Delivery[];
 };
 
-export const nothingSeen = (): Seen => ({ accepted: new Map(), runs: [], effects: [], machines: [], paused: [], asleep: [], unrecorded: [] });
+export const nothingSeen = (): Seen => ({
+  accepted: new Map(),
+  runs: [],
+  effects: [],
+  machines: [],
+  paused: [],
+  unrecorded: [],
+});
 
 export type Outcome = Seen & {
   readonly plan: Plan;

@@ -57,7 +57,9 @@ export function planOf(seed: number): Plan {
   const places = some(2, 3, (place) => place);
   const setup = setupOf(choicesOf(seed, 'setup'));
   const items = itemsOf(choicesOf(seed, 'items'), setup, troubledMs);
-  const pause = (): Pause => ({ atMs: below(troubledMs), place: below(places.length), forMs: below(pick(2_000, minute)) });
+  // Most pauses begin while messages are being handled.
+  const pauseAtMs = () => (items[below(items.length)]?.atMs ?? 0) + below(pick(100, 1_000, minute));
+  const pause = (): Pause => ({ atMs: pauseAtMs(), place: below(places.length), forMs: below(pick(2_000, minute)) });
   const pauses = isBelow(0.25) ? some(1, 3, pause) : [];
   return { seed, troubledMs, spared: [], setup, items, pauses, ...troublesOf(choicesOf(seed, 'troubles'), places, troubledMs) };
 }

@@ -1,9 +1,9 @@
 import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
 import { byDelivery, nameOf, oncePromises } from '../once.ts';
-import { type Delivery, deliveriesIn, finishedAtMs, isOf, letterOf, type Outcome, type Run, wasTroubled } from './outcome.ts';
+import { type Delivery, deliveriesIn, finishedAtMs, isOf, letterOf, type Outcome, type Run } from './outcome.ts';
 import { faultOfLetter, waitingPromises } from './waiting-promises.ts';
 
-/** The neighbours among the messages of each ordering key, by their first copies in the topic. */
+/** Every two messages of an ordering key, in the order of their first copies in the topic. */
 export function keyPairsIn(outcome: Outcome): (readonly [Delivery, Delivery])[] {
   const ordered = deliveriesIn(outcome)
     .filter(({ subscriber, item }) => subscriber.isOrdered && item.orderingKey !== undefined)
@@ -42,7 +42,9 @@ const orderPromises: readonly SimulatedPromise<Outcome>[] = [
         const [first] = outcome.runs.filter(isOf(later));
         if (!first) return false;
         if (first.beganAtMs < finishedAtMs(outcome, earlier)) return `${nameOf(later)} began before ${earlier.id} was finished`;
-        return false;
+        // A dead letter has left the order, and a copy of it may run again.
+        const effects = letterOf(outcome, earlier) ? [] : outcome.effects.filter(isOf(earlier));
+        return effects.some(({ atMs }) => atMs > first.beganAtMs) && `${nameOf(earlier)} was handled again after ${later.id} had begun`;
       }),
   },
 ];
@@ -71,7 +73,9 @@ const batchPromises: readonly SimulatedPromise<Outcome>[] = [
         callsIn(outcome).filter(({ 0: first, length }) => length > 1 && first?.subscriber.transaction),
         (call) => {
           const effects = outcome.effects.filter((effect) => effect.call === call);
-          const torn = effects.find((effect) => effects.length < call.length || effect.atMs !== effects[0]?.atMs || outcome.unrecorded.some(isOf(effect)));
+          const torn = effects.find(
+            (effect) => effects.length < call.length || effect.atMs !== effects[0]?.atMs || outcome.unrecorded.some(isOf(effect)),
+          );
           return torn !== undefined && `the batch of ${nameOf(torn)} did not commit as one`;
         },
       ),
@@ -86,7 +90,30 @@ const batchPromises: readonly SimulatedPromise<Outcome>[] = [
   },
 ];
 
-const controlPromises: readonly SimulatedPromise<Outcome>[] = [];
+const controlPromises: readonly SimulatedPromise<Outcome>[] = [
+  {
+    row: 'After `pause()` a process starts no handler',
+    check: ({ paused, runs }) =>
+      each(paused, ({ machine, fromMs, untilMs }) => {
+        const run = runs.find((one) => one.machine === machine && one.beganAtMs > fromMs && one.beganAtMs < untilMs);
+        return run !== undefined && `${nameOf(run)} began while ${machine.name} was paused`;
+      }),
+  },
+  {
+    row: 'A process starts a handler at most `rate.perSecond` times a second',
+    check(outcome) {
+      const starts = callsIn(outcome).flatMap(([first]) => (first?.subscriber.perSecond ? [first] : []));
+      return each(
+        [...Map.groupBy(starts, ({ machine, subscriber }) => `${machine.name} ${subscriber.name}`).values()].flatMap(pairsOf),
+        ([before, run]) => {
+          const afterMs = run.beganAtMs - before.beganAtMs;
+          // The rate makes up for a few milliseconds by which a timer was late.
+          return afterMs + 5 < 1_000 / (run.subscriber.perSecond ?? 1) && `${nameOf(run)} began ${afterMs} ms after ${before.id}`;
+        },
+      );
+    },
+  },
+];
 
 export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
@@ -94,7 +121,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       each(
         deliveriesIn(outcome),
-        (delivery) => finishedAtMs(outcome, delivery) === Number.POSITIVE_INFINITY && `${nameOf(delivery)} is neither handled nor a dead letter`,
+        (delivery) =>
+          finishedAtMs(outcome, delivery) === Number.POSITIVE_INFINITY && `${nameOf(delivery)} is neither handled nor a dead letter`,
       ),
   },
   ...oncePromises,

@@ -1,4 +1,4 @@
-import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
+import { each, type SimulatedPromise, together } from '../checks.ts';
 import { byDelivery, nameOf } from '../once.ts';
 import { minute } from '../plan.ts';
 import { hasNoCopies, isCalm } from '../troubles.ts';
@@ -20,7 +20,8 @@ export const followedIn = ({ runs }: Outcome, end: Run['end']): { readonly run: 
 function mayBeUnrecorded({ runs }: Outcome, run: Run, next: Run): boolean {
   const { machine, beganAtMs, endedAtMs = 0, subscriber } = run;
   if (wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) return true;
-  const isBeside = (other: Run) => other !== run && other.beganAtMs <= endedAtMs + recordedMs && (other.endedAtMs ?? beganAtMs) >= beganAtMs;
+  const isBeside = (other: Run) =>
+    other !== run && other.beganAtMs <= endedAtMs + recordedMs && (other.endedAtMs ?? beganAtMs) >= beganAtMs;
   return subscriber.transaction && next.stream === undefined && runs.filter(isOf(run)).some(isBeside);
 }
 
@@ -33,17 +34,19 @@ function leastBackOffMs({ subscriber: { retry, hasNoPolicy }, stream, attempt }:
 
 /** How late a retry may be. In a run without trouble, only batches, a rate and other handlers delay it. */
 function allowedDelayMs({ plan, runs }: Outcome, { subscriber, untilMs = 0 }: Run): number {
-  if (untilMs < plan.troubledMs + 2 * minute && (!isCalm(plan) || plan.disasters.length + plan.pauses.length > 0))
-    return plan.troubledMs + 15 * minute;
+  const isDisturbed = untilMs < plan.troubledMs + 2 * minute && plan.disasters.length + plan.pauses.length > 0;
+  if (isDisturbed || !isCalm(plan)) return plan.troubledMs + 15 * minute;
   const isBusy = subscriber.concurrency !== undefined || subscriber.perSecond !== undefined || subscriber.batch !== undefined;
-  return isBusy || !isCalm(plan) ? 3 * minute + runs.length * 1_000 : 3_000;
+  return isBusy ? 3 * minute + runs.length * 1_000 : 3_000;
 }
 
 const failuresOf = ({ runs }: Outcome, delivery: Delivery, untilMs = Number.POSITIVE_INFINITY): number =>
-  runs.filter(isOf(delivery)).filter(({ end, endedAtMs = 0 }) => (end === 'failed' || end === 'interrupted') && endedAtMs <= untilMs).length;
+  runs.filter(isOf(delivery)).filter(({ end, endedAtMs = 0 }) => (end === 'failed' || end === 'interrupted') && endedAtMs <= untilMs)
+    .length;
 
 /** No attempt is counted or forgotten through a fault. `close` may interrupt a handler, which may or may not count. */
-const countsExactly = ({ plan, runs }: Outcome): boolean => isCalm(plan) && runs.every(({ end }) => end !== 'interrupted' && end !== undefined);
+const countsExactly = ({ plan, runs }: Outcome): boolean =>
+  isCalm(plan) && runs.every(({ end }) => end !== 'interrupted' && end !== undefined);
 
 const limitOf = ({ subscriber, item }: ReturnType<typeof deliveriesIn>[number]): number =>
   subscriber.retry?.attempts ?? (item.stream === undefined ? Number.POSITIVE_INFINITY : 10);
@@ -69,7 +72,8 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
       together(
         each(
           followedIn(outcome, 'waits').filter(({ run, next }) => !mayBeUnrecorded(outcome, run, next)),
-          ({ run: { untilMs = 0 }, next }) => next.beganAtMs < untilMs && `${nameOf(next)} ran ${untilMs - next.beganAtMs} ms before its retry was due`,
+          ({ run: { untilMs = 0 }, next }) =>
+            next.beganAtMs < untilMs && `${nameOf(next)} ran ${untilMs - next.beganAtMs} ms before its retry was due`,
         ),
         each(
           followedIn(outcome, 'failed').filter(

@@ -1,15 +1,17 @@
 import { basename } from 'node:path';
-import { attribute } from '../../src/shared/core/message.ts';
+import { attribute, hash } from '../../src/shared/core/message.ts';
+import { recordIdOf } from '../../src/shared/dedup/run.ts';
+import { cursorKeyOf } from '../../src/shared/fifo/cursor.ts';
 import { untilDone } from '../asking.ts';
 import { type Broker, createBroker } from '../broker.ts';
 import { type Strike, strikesOn } from '../disasters.ts';
-import { watchEffects } from '../once.ts';
+import { effectsCollection, watchEffects } from '../once.ts';
 import { minute, startMs } from '../plan.ts';
 import { createStage, type Stage } from '../stage.ts';
 import { createQueue, type Queue } from '../tasks.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { type App, startApp } from './apps.ts';
-import { type Delivery, type Letter, nothingSeen, type Outcome, type Seen } from './outcome.ts';
+import { type Delivery, type Letter, nothingSeen, type Outcome, type Run, type Seen } from './outcome.ts';
 import type { Item, Plan } from './plan.ts';
 
 export type World = Stage & {
@@ -29,7 +31,9 @@ const stuckMs = 45 * minute;
 /** What is repeated is repeated once a lease is over, so a run goes on for some minutes in which nothing is left. */
 const quietMinutes = 3;
 /** After a long wait the processes start so long before its end. */
-const wakeMs = 2 * minute;
+const wakeMs = minute / 2;
+/** A record that is put off for ever must not keep a run going. */
+const mostSleeps = 100;
 
 /** One service whose handlers fail and wait, for up to a month at a time. */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
@@ -44,6 +48,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const world: World = { ...stage, plan, seen, broker, queue, apps, strike, stepsDone: [] };
 
   watchEffects(world, seen);
+  watchBatches(world);
   for (const { name, isOrdered, hasNoPolicy } of subscribers) {
     const names = { name: subscriptionPath(name), topic: topicPath('orders') };
     broker.subscribe({ ...names, isPush: false, ackDeadlineMs, hidesAttempts, isOrdered, hasNoPolicy });
@@ -70,6 +75,19 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   };
 }
 
+/** Looks, at the commit of a batch's effects, whether its dedup records and stream positions have committed with them. */
+function watchBatches({ documents, seen }: World): void {
+  const isRecorded = ({ subscriber: { name }, id, stream, seq }: Run) =>
+    documents.get('ptk-dedup', recordIdOf(name, hash(id)))?.fields.state === 'done' &&
+    (stream === undefined || Number(documents.get('ptk-cursors', cursorKeyOf(name, stream))?.fields.last) >= seq);
+  let known = 0;
+  documents.onCommit(effectsCollection, () => {
+    const committed = seen.effects.slice(known).filter(({ subscriber, call }) => subscriber.transaction && call.length > 1);
+    known = seen.effects.length;
+    seen.unrecorded.push(...committed.filter((effect) => !isRecorded(effect)));
+  });
+}
+
 async function publish(world: World, item: Item): Promise<void> {
   const { id, stream, orderingKey, againAfterMs } = item;
   const send = (publisher: string) =>
@@ -78,7 +96,10 @@ async function publish(world: World, item: Item): Promise<void> {
       publisher,
       () => world.apps.filter((app) => app.isOpen()),
       ({ toolkit, machine }) => {
-        world.tell(() => `${machine.name}: publishes ${id}${stream ? ` in stream ${stream}` : ''}${orderingKey ? ` with ordering key ${orderingKey}` : ''}`);
+        world.tell(
+          () =>
+            `${machine.name}: publishes ${id}${stream ? ` in stream ${stream}` : ''}${orderingKey ? ` with ordering key ${orderingKey}` : ''}`,
+        );
         return toolkit.publish('orders', { key: id, text: id, stream, orderingKey });
       },
     );
@@ -92,7 +113,9 @@ const dueTimesIn = ({ all }: World): number[] =>
   all<{ readonly dueAt: { toMillis(): number } }>('ptk-retries').map(({ dueAt }) => dueAt.toMillis() - startMs);
 
 async function runToEnd(world: World): Promise<void> {
-  const { plan, seen, time, sinceMs, strike, tell } = world;
+  const { plan, seen, time, sinceMs, isTroubled, strike, tell } = world;
+  const dice = world.diceOf('long waits');
+  let sleeps = 0;
   for (let quiet = 0, idleSinceMs = sinceMs(); quiet < quietMinutes && sinceMs() - idleSinceMs < stuckMs; ) {
     const runs = seen.runs.length;
     await time.runUntil(time.nowMs() + minute);
@@ -103,20 +126,17 @@ async function runToEnd(world: World): Promise<void> {
     if (seen.runs.length > runs || waitsUntilMs.length > 0) idleSinceMs = sinceMs();
     if (stored + parked === 0) continue;
     const restMs = Math.min(...waitsUntilMs, ...dueTimesIn(world)) - sinceMs();
-    if (quiet >= 2 && restMs > plan.setup.awakeMs && Number.isFinite(restMs)) {
+    if (quiet >= 2 && !isTroubled() && restMs > plan.setup.awakeMs && Number.isFinite(restMs)) {
       tell(() => `nothing is due for ${restMs} ms`);
       const forMs = restMs - wakeMs;
-      seen.asleep.push({ fromMs: sinceMs(), untilMs: sinceMs() + forMs });
       for (const place of plan.skewsMs.keys()) strike({ kind: 'restart', place, forMs });
       await time.runUntil(time.nowMs() + forMs);
-      if (waitsUntilMs.length > 0 || seen.asleep.length < mostSleeps) idleSinceMs = sinceMs();
+      if (dice.isBelow(0.4)) world.resumeTrouble(2 * wakeMs);
+      if (++sleeps < mostSleeps || waitsUntilMs.length > 0) idleSinceMs = sinceMs();
     }
     quiet = Math.min(quiet, quietMinutes - 1);
   }
 }
-
-/** A record that is put off for ever must not keep a run going. */
-const mostSleeps = 100;
 
 const leftIn = ({ plan, seen, broker, all }: World) => ({
   'messages to publish': plan.items.length - seen.accepted.size,

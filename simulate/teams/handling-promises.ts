@@ -1,8 +1,8 @@
 import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
-import { startMs } from '../plan.ts';
 import { byDelivery, nameOf, oncePromises } from '../once.ts';
-import { firstPublicationOf, type Letter, lettersOf, type Outcome, type Run } from './outcome.ts';
+import { startMs } from '../plan.ts';
 import { hasNoCopies, isCalm } from '../troubles.ts';
+import { firstPublicationOf, type Letter, lettersOf, type Outcome, type Run } from './outcome.ts';
 import { repliesIn } from './publishing-promises.ts';
 
 type Delivery = Pick<Run, 'id' | 'subscriber'>;

@@ -1,8 +1,8 @@
 import { basename } from 'node:path';
 import { attribute } from '../../src/shared/core/message.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
-import { firstPublicationOf, type Outcome, type Publication } from './outcome.ts';
 import { isCalm } from '../troubles.ts';
+import { firstPublicationOf, type Outcome, type Publication } from './outcome.ts';
 import type { Item } from './plan.ts';
 
 /** The replies of each run that had its effect, in the order of the effects. */

@@ -1,7 +1,7 @@
 import { basename } from 'node:path';
+import { isCalm } from '../troubles.ts';
 import { attemptsIn } from './handling-promises.ts';
 import { firstPublicationOf, type Outcome } from './outcome.ts';
-import { isCalm } from '../troubles.ts';
 import type { Publishing, Subscriber } from './plan.ts';
 import { repliesIn } from './publishing-promises.ts';
 
