@@ -3,6 +3,7 @@ import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config.ts';
 import { type LogLevel, lineLog, terminalLog } from '../runtime/log.ts';
 import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
+import type { Runtime } from '../runtime/runtime.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { checkParts } from '../shared/core/guards.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -48,8 +49,11 @@ async function checkServices({ pubsub, firestore }: ConnectOptions, { projectId,
   if (!pubsub || createsFirestore || createsTasks) await checkCredentials(new PubSub({ projectId }));
 }
 
+/** The calls of a runtime that `underFaults` replaces. */
+export type Handling = Pick<Runtime, 'subscribe' | 'settled'>;
+
 /** Loads the clients. @returns connects synchronously; `started` resolves once the background work runs */
-export async function loadConnect() {
+export async function loadConnect(replace?: (own: Handling) => Handling) {
   const createFirestore = await loadFirestore(true);
   return (options: ConnectOptions, environment: Environment, emulator?: Emulator, afterClose?: () => Promise<void>) => {
     const config = configOfOptions(options, environment);
@@ -64,7 +68,9 @@ export async function loadConnect() {
     const { meter, redis } = options;
     const log = options.log ?? ownLog(config);
     const runtime = openRuntime(config, { log, meter, emulator, pubsub, database, redis });
-    const connection = toolkitOf(runtime, {
+    runtime.joinSettling();
+    const replaced = { ...runtime, ...replace?.(runtime) };
+    const connection = toolkitOf(replaced, {
       pubsub,
       firestore: database,
       environment,

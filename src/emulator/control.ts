@@ -1,6 +1,6 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import { readJsonBody } from './core/json-body.ts';
-import type { ManualTime, Time } from './core/time.ts';
+import { isManual } from './core/time.ts';
 import type { Emulator } from './emulator.ts';
 import { savedJson } from './saved-json.ts';
 
@@ -24,6 +24,15 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
     return ok({ seed: faults.seed, rules: (rules as unknown[]).length });
   },
   'GET /backlog': ({ emulator: { pubsub } }) => ok({ messages: pubsub.backlog() }),
+  'POST /unfinished': async ({ emulator, body }) => {
+    const { project, subscriptions } = ((await body()) ?? {}) as Readonly<Record<string, unknown>>;
+    if (typeof project !== 'string') return refused('project must be a project id');
+    if (!(Array.isArray(subscriptions) && subscriptions.every((name) => typeof name === 'string')))
+      return refused('subscriptions must be a list of full subscription names');
+    // Under manual time a timer that is due runs only when somebody asks.
+    if (isManual(emulator.time)) await emulator.time.settled();
+    return ok({ unfinished: emulator.unfinished({ project, subscriptions }) });
+  },
   'PUT /app-engine': async ({ emulator: { tasks }, body }) => {
     const given = await body();
     const url = processUrl(given);
@@ -65,7 +74,6 @@ function processUrl(body: unknown): string {
 
 const ok = (body: unknown): Answer => ({ status: 200, body });
 const refused = (reason: string): Answer => ({ status: 400, body: reason });
-const isManual = (time: Time): time is ManualTime => 'advance' in time;
 
 export function controlOf(emulator: () => Emulator | undefined): RequestListener {
   return (request, response) => {

@@ -4,6 +4,7 @@ import type { Time } from './core/time.ts';
 import type { FirestoreEmulator } from './firestore/service.ts';
 import type { PubsubEmulator } from './pubsub/service.ts';
 import type { TasksEmulator } from './tasks/service.ts';
+import type { Unfinished, UnfinishedQuery } from './unfinished.ts';
 
 export type Served<Service> = Service & { readonly address: string };
 
@@ -19,6 +20,8 @@ export type Emulator<T extends Time = Time> = {
   readonly faults: Faults;
   /** Issues the tokens for push requests and tasks. */
   readonly identity: Identity;
+  /** The deliveries and tasks of a project that are due or under way. `ptk.settled()` waits until there are none. */
+  unfinished(query: UnfinishedQuery): readonly Unfinished[];
   /**
    * Deletes all topics, documents, queues and tombstones, and restores the initial faults. With `database`, clears only that
    * Firestore database. Resolves once the change is in the data folder, if there is one.

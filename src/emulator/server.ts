@@ -13,6 +13,7 @@ import { createPubsubEmulator, type PubsubOptions } from './pubsub/service.ts';
 import { createRest, isRest } from './rest/rest.ts';
 import { createAppEngineFront } from './tasks/app-engine-front.ts';
 import { createTasksEmulator, type TasksEmulator, type TasksOptions } from './tasks/service.ts';
+import { unfinishedIn } from './unfinished.ts';
 
 export type { Emulator };
 
@@ -101,6 +102,7 @@ export async function startEmulator<T extends Time = Time>(
       time,
       faults,
       identity,
+      unfinished: (query) => unfinishedIn({ ...services, time }, query),
       async reset(database) {
         if (database !== undefined) {
           services.firestore.reset(database);

@@ -1,5 +1,5 @@
 import { startDueWork } from '../shared/core/due-work.ts';
-import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import { errorCodeOf, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { readOptions } from '../shared/core/options.ts';
 import type { Clock } from '../shared/core/ports.ts';
@@ -32,11 +32,18 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     return { streams, leases, publisher, system, log, options };
   };
 
+  /** A relay that has claimed entries shows nowhere else until it has published them. */
+  const relayCalls = countingCalls();
+
   /** Starts all timers. @param onPass called after each pass of the relay that did something */
   const run = async (onPass?: (pass: RelayPass) => void) => {
     const [parts, store, missingTasks] = await Promise.all([relayParts(), context.store(), delays.missingTasks()]);
     const relay = startRelay({
       ...parts,
+      ...(config.emulators.pubsub && {
+        streams: { ...parts.streams, claimUnordered: (...call) => relayCalls.add(parts.streams.claimUnordered(...call)) },
+        publisher: { publish: (...call) => relayCalls.add(publisher.publish(...call)) },
+      }),
       ...(onPass && { onPass }),
       ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
       // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
@@ -96,8 +103,34 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     return missingTasks.once(signal ?? late.signal).finally(system.clock.after(requestRunMs, () => late.abort()));
   };
 
+  const testRelay = lazy(async () => createRelay(await relayParts()));
+  /** @returns whether an entry is due that no relay has published yet */
+  const relayDue = async (): Promise<boolean> => {
+    await Promise.all([(await testRelay())(), createTasks()]);
+    const { streams } = await context.store();
+    for await (const stream of streams.dueStreams(system.clock.nowMs())) {
+      // Entries wait behind one that backs off.
+      const [lowest] = stream === '' ? [] : await streams.pending(stream, 1);
+      if (!lowest || lowest.entry.nextAttemptAtMs <= system.clock.nowMs()) return true;
+    }
+    return relayCalls.hasAny();
+  };
+
   return {
     run,
+    /**
+     * For `settled`: does now what the timers would do soon. A message that cannot be published backs off, and is then not due.
+     * @param flushes whether it finishes its own writes even if it does not relay
+     * @returns whether something is left that is due
+     */
+    async runDue(flushes: boolean): Promise<boolean> {
+      const isRelaying = (await running.opened()) !== undefined;
+      if (isRelaying || flushes)
+        await flush(flushStallMs, Promise.resolve()).catch((error: unknown) => {
+          if (errorCodeOf(error) === 'STORE_UNAVAILABLE') throw error;
+        });
+      return isRelaying && relayDue();
+    },
     createTasks,
     /** Runs the timers until `stop`, if this process relays. */
     async start(): Promise<void> {
@@ -126,6 +159,17 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
         await (await context.store()).expire?.();
         return { ...pass, ...(tasks.created + tasks.failed > 0 && { tasks }) };
       };
+    },
+  };
+}
+
+function countingCalls() {
+  let count = 0;
+  return {
+    hasAny: () => count > 0,
+    add<T>(call: Promise<T>): Promise<T> {
+      count += 1;
+      return call.finally(() => (count -= 1));
     },
   };
 }

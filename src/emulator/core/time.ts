@@ -20,9 +20,19 @@ export type Time = Clock & {
 };
 
 export type ManualTime = Time & {
-  /** Moves time forward, running the timers on the way in order, each at its due time. */
+  /** Moves time forward, running the timers on the way in order, each at its due time. It waits for the handlers of `connect` that they start. */
   advance(ms: number): Promise<void>;
+  /**
+   * Has each advance wait for work outside the emulator: at its start, after the timers of each instant, and at its end.
+   * @param begin called once for each advance
+   * @returns removes the wait
+   */
+  waitFor(begin: () => (step: AdvanceStep) => Promise<void>): () => void;
 };
+
+type AdvanceStep = 'start' | 'timers' | 'end';
+
+export const isManual = (time: Time): time is ManualTime => 'advance' in time;
 
 /** Node fires a timer of more than 2^31-1 ms at once, so a longer wait is split into several timers. */
 const maxTimerMs = 2 ** 31 - 1;
@@ -139,14 +149,32 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
     await Promise.race([Promise.all(inFlight), timedOut.promise]);
     cancel();
   };
-  const runUntil = async (untilMs: number) => {
-    await waitForWork();
-    for (let due = timers.take(untilMs); due; due = timers.take(untilMs)) {
-      nowMs = Math.max(nowMs, due.dueAtMs);
+  const runDue = async () => {
+    for (let due = timers.take(nowMs); due; due = timers.take(nowMs)) {
       due.value();
       await waitForWork();
     }
+  };
+  const outside = new Set<Parameters<ManualTime['waitFor']>[0]>();
+  const advance = async (ms: number) => {
+    const untilMs = nowMs + ms;
+    const waits = [...outside].map((begin) => begin());
+    const waitForOutside = async (step: AdvanceStep) => {
+      for (const wait of waits) await wait(step);
+    };
+    const runTimers = async () => {
+      for (let atMs = timers.nextAtMs(); atMs !== undefined && atMs <= untilMs; atMs = timers.nextAtMs()) {
+        nowMs = Math.max(nowMs, atMs);
+        await runDue();
+        await waitForOutside('timers');
+      }
+    };
+    await waitForWork();
+    await waitForOutside('start');
+    await runTimers();
     nowMs = Math.max(nowMs, untilMs);
+    await waitForOutside('end');
+    await runTimers();
   };
   const at = (dueAtMs: number, run: () => void) => {
     const timer = timers.add(dueAtMs, run);
@@ -158,8 +186,12 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
     at,
     after: (delayMs, run) => at(nowMs + delayMs, run),
     track,
-    advance: (ms) => runUntil(nowMs + ms),
-    settled: () => runUntil(nowMs),
+    advance,
+    waitFor(begin) {
+      outside.add(begin);
+      return () => void outside.delete(begin);
+    },
+    settled: () => waitForWork().then(runDue),
     close: timers.clear,
   };
 }

@@ -19,6 +19,15 @@ export type BacklogMessage = {
   readonly lease: { readonly ackId: string; readonly untilMs: number } | undefined;
 };
 
+/** What a subscription has to deliver now, and what it has delivered. Messages in a back-off are in neither. */
+export type Flow = {
+  readonly hasReady: boolean;
+  /** How many deliveries a connected consumer has not answered yet. */
+  readonly unanswered: number;
+  /** The highest message id among them; 0 if there is none. */
+  readonly newestId: number;
+};
+
 /** The messages of one subscription and what became of them. */
 export type Backlog = Consumers & {
   add(message: PubsubMessage): void;
@@ -35,6 +44,9 @@ export type Backlog = Consumers & {
   /** Copies of one message are in one part, which may be longer for them. */
   messages(part?: Part<string>): readonly BacklogMessage[];
   size(): number;
+  flow(): Flow;
+  /** Ends the back-offs and delays of its messages, and the leases that nobody will answer. @returns whether there was any */
+  expedite(): boolean;
   /** The settings changed. */
   follow(): void;
   /** Drops everything. */
@@ -138,6 +150,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
   const items = createItems({ time, journal, name, retentionMs, retainsAcked, expire });
   for (const item of items.unacked()) queue.push(item);
 
+  const isAbandoned = ({ consumer, isAckDropped }: Lease) => isAckDropped || !consumers.isAttached(consumer);
   const clear = () => {
     for (const lease of leases.all()) leases.end(lease);
     queue.clear();
@@ -158,7 +171,10 @@ export function createBacklog(parts: BacklogParts): Backlog {
       const lease = leases.find(ackId);
       if (!lease) return acked.has(ackId);
       const { item } = lease;
-      if (hit('drop-ack', item.message)) return true;
+      if (hit('drop-ack', item.message)) {
+        lease.isAckDropped = true;
+        return true;
+      }
       if (hit('refuse-ack', item.message)) {
         fail(lease, 'expired');
         return false;
@@ -209,6 +225,17 @@ export function createBacklog(parts: BacklogParts): Backlog {
       }));
     },
     size: items.size,
+    flow() {
+      const open = leases.all().filter((lease) => !isAbandoned(lease));
+      const newestId = open.reduce((newest, { item }) => Math.max(newest, Number(item.message.messageId)), 0);
+      return { hasReady: queue.hasReady(), unanswered: open.length, newestId };
+    },
+    expedite() {
+      const abandoned = leases.all().filter(isAbandoned);
+      // A lease that ends takes the later ones of its ordering key along.
+      for (const lease of abandoned) if (leases.find(lease.ackId) === lease) fail(lease, 'expired');
+      return queue.endWaits() || abandoned.length > 0;
+    },
     follow() {
       items.follow();
       consumers.wake();

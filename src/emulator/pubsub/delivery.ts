@@ -22,6 +22,7 @@ export type Consumer = {
 export type Consumers = {
   /** Delivers to it from now on; returns its removal, which leaves its leases as they are. */
   attach(consumer: Consumer): () => void;
+  isAttached(consumer: Consumer): boolean;
   /** Something to deliver came up, or room for it. */
   wake(): void;
 };
@@ -59,6 +60,7 @@ export function createConsumers(take: (consumer: Consumer) => readonly Delivery[
         consumers = consumers.filter((one) => one !== consumer);
       };
     },
+    isAttached: (consumer) => consumers.includes(consumer),
     wake,
   };
 }

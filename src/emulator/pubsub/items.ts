@@ -22,7 +22,14 @@ export type Item = {
 };
 
 /** A delivery that is out: it ends by an ack, a nack or its deadline. */
-export type Lease = { readonly ackId: string; readonly item: Item; readonly consumer: Consumer; untilMs: number };
+export type Lease = {
+  readonly ackId: string;
+  readonly item: Item;
+  readonly consumer: Consumer;
+  untilMs: number;
+  /** A fault dropped its ack, so its consumer sends no other. */
+  isAckDropped?: true;
+};
 
 /** What a subscription holds, in the order of publishing. */
 export type Items = {

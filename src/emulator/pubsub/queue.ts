@@ -15,6 +15,10 @@ export type Queue = {
   dropped(item: Item): readonly Item[];
   /** Puts a delivered one back, to go out again after `delayMs`, with all later ones of its key that are out: `back`. */
   returned(item: Item, delayMs: number): { readonly back: readonly Item[]; readonly over: readonly Item[] };
+  /** Whether a message may go out now. */
+  hasReady(): boolean;
+  /** Ends every wait now. @returns whether there was one */
+  endWaits(): boolean;
   clear(): void;
 };
 
@@ -29,7 +33,8 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
   let ready = readyQueue<Item>(({ gone }) => gone);
   const keys = new Map<string, OrderedKey>();
   const readyKeys = new Set<string>();
-  const timers = new Set<() => void>();
+  /** What ends each wait, by the function that cancels its timer. */
+  const timers = new Map<() => void, () => void>();
 
   const nameOf = ({ message }: Item) => (isOrdered ? message.orderingKey : '');
   const note = (name: string, key: OrderedKey) => {
@@ -38,12 +43,13 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
     if (key.isEmpty()) keys.delete(name);
   };
   const later = (delayMs: number, run: () => void) => {
-    const cancel = time.after(delayMs, () => {
+    const end = () => {
       timers.delete(cancel);
       run();
       wake();
-    });
-    timers.add(cancel);
+    };
+    const cancel = time.after(delayMs, end);
+    timers.set(cancel, end);
   };
   const hold = (name: string, key: OrderedKey, delayMs: number) => {
     if (delayMs <= 0) return;
@@ -112,8 +118,20 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       note(name, key);
       return { back, over };
     },
+    hasReady() {
+      for (const name of readyKeys) if (keys.get(name)?.isReady()) return true;
+      return ready.peek() !== undefined;
+    },
+    endWaits() {
+      const waits = [...timers];
+      for (const [cancel, end] of waits) {
+        cancel();
+        end();
+      }
+      return waits.length > 0;
+    },
     clear() {
-      for (const cancel of timers) cancel();
+      for (const cancel of timers.keys()) cancel();
       timers.clear();
       keys.clear();
       readyKeys.clear();

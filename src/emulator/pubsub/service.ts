@@ -4,7 +4,7 @@ import { iamMethods, tasksAndIamProtos } from '../core/iam.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
 import type { Part } from '../core/paging.ts';
 import { createRest } from '../rest/rest.ts';
-import type { BacklogMessage } from './backlog.ts';
+import type { BacklogMessage, Flow } from './backlog.ts';
 import type { StaleAnswer } from './exactly-once.ts';
 import type { HistoryEvent, MessageUsage } from './history.ts';
 import { publisherMethods } from './publisher-methods.ts';
@@ -29,6 +29,13 @@ export type PubsubEmulator = {
   backlog(subscription?: string): number;
   /** The messages of a subscription that are without an ack, in the order of publishing; a part begins after a message id. */
   messages(subscription: string, part?: Part<string>): readonly BacklogMessage[];
+  flow(subscription: string): Flow;
+  /**
+   * Makes the messages of a subscription available that wait for a back-off, for a fault's delay, or for the deadline of a delivery that nobody will
+   * answer.
+   * @returns whether there was any
+   */
+  expedite(subscription: string): boolean;
   /** What happened to a message, or to all, oldest first; of the last 10,000 events since the start. */
   history(messageId?: string): readonly HistoryEvent[];
   /** How many messages were published and delivered since the start. */
@@ -87,6 +94,8 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
       return [...subscriptions.values()].reduce((sum, { backlog }) => sum + backlog.size(), 0);
     },
     messages: (name, part) => inspected(state, name).backlog.messages(part),
+    flow: (name) => inspected(state, name).backlog.flow(),
+    expedite: (name) => inspected(state, name).backlog.expedite(),
     history: state.history.events,
     usage: state.history.usage,
     openStreams: () =>

@@ -139,6 +139,8 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     tasks: () => tasks.values(),
     count: () => tasks.size,
     dispatching: () => dispatching,
+    /** How many tasks are due, and wait for the rate limit or for a free dispatch. */
+    due: () => due.size,
     find,
     /** Refuses a name that is taken or was taken of late. */
     checkFree(id: string): void {

@@ -1,0 +1,170 @@
+import { performance } from 'node:perf_hooks';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import type { Log } from '../shared/core/ports.ts';
+
+/** Work that is not over. `id` stays the same when the same work is tried again. */
+export type Busy = { readonly id: string; readonly what: string; readonly isHandler?: boolean };
+
+/** Runs what is due in a store. `run` resolves to whether something is left. One job of an owner runs at a time. */
+type Job = { readonly owner: object; readonly what: string; run(): Promise<boolean> };
+
+/** One connection. */
+export type Member = {
+  readonly log: Log;
+  /** How many handler runs have ended. Each may have left work in the store. */
+  runs(): number;
+  busy(): readonly Busy[];
+  /** What the emulator has to deliver to it, or has delivered. */
+  unfinished(): Promise<readonly Busy[]>;
+  jobs(isCaller: boolean): readonly Job[];
+  flush(): void;
+  /** Runs the timers of manual time that are due now. */
+  runTimers(): Promise<void>;
+};
+
+type Step = 'start' | 'timers' | 'end';
+type JobRun = Busy & { readonly ended: Promise<void>; isOver: boolean; left?: string | undefined };
+
+const pollMs = 2;
+/** Without progress for so long, no more messages are on their way to a batch. */
+const flushAfterMs = 50;
+/** An advance stops waiting after so long without progress. */
+const patienceMs = 2_000;
+/** The same, if all handlers were running before it began: the test holds them, or one of them has called it. */
+const heldPatienceMs = 250;
+const longestStepMs = 60_000;
+/** A process that is never idle counts this share of its busy time. */
+const busyShare = 1 / 40;
+
+/** Measures how long the event loop has been idle, so that a loaded machine does not cut a wait short. */
+function idleWatch(): () => number {
+  const start = performance.eventLoopUtilization();
+  return () => {
+    const { idle, active } = performance.eventLoopUtilization(start);
+    return idle + active * busyShare;
+  };
+}
+
+const namesOf = (busy: readonly Busy[]): string => [...new Set(busy.map(({ what }) => what))].slice(0, 10).join('; ');
+
+export type SettlingGroup = ReturnType<typeof createSettlingGroup>;
+
+/**
+ * Waits until the connections to one emulator have nothing to do. That is so when their jobs have found nothing left in the stores, no handler has run
+ * since those jobs began, and neither the emulator nor a connection is busy.
+ */
+export function createSettlingGroup() {
+  const members = new Set<Member>();
+  /** Those that an advance of manual time calls; the first waits for all. */
+  const advancing = new Set<Member>();
+  const jobRuns = new Map<object, JobRun>();
+  /** What an advance has stopped waiting for. Later ones skip it, until the connections are idle again. */
+  const givenUp = new Set<string>();
+  /** `runs()` when the jobs last found nothing. */
+  let cleanAtRuns = -1;
+
+  const runs = () => [...members].reduce((sum, member) => sum + member.runs(), 0);
+  const busyHere = () => [...[...members].flatMap((member) => member.busy()), ...jobRuns.values()];
+
+  const start = ({ owner, what, run }: Job): JobRun => {
+    const ended = run()
+      .then((isLeft) => (isLeft ? what : undefined))
+      .catch((error: unknown) => `${what} (${textOf(error)})`)
+      .then((left) => {
+        Object.assign(jobRun, { isOver: true, left });
+        jobRuns.delete(owner);
+      });
+    const jobRun: JobRun = { id: `job ${what}`, what, ended, isOver: false };
+    jobRuns.set(owner, jobRun);
+    return jobRun;
+  };
+
+  /**
+   * Looks again and again, and yields what is busy, until nothing is.
+   * @param caller flushes even if it does not relay
+   * @param skipped ids of what does not count
+   */
+  async function* looks(caller: Member | undefined, skipped: ReadonlySet<string>, mustRunJobs: boolean): AsyncGenerator<readonly Busy[]> {
+    const counted = (busy: readonly Busy[]) => busy.filter(({ id }) => !skipped.has(id));
+    const look = async (): Promise<readonly Busy[]> => {
+      const before = counted(busyHere());
+      const unfinished = (await Promise.all([...members].map((member) => member.unfinished()))).flat();
+      return [...before, ...counted([...unfinished, ...busyHere()])];
+    };
+    let needsJobs = mustRunJobs;
+    for (;;) {
+      if (caller) await caller.runTimers();
+      const busy = await look();
+      if (busy.length > 0) yield busy;
+      else if (!needsJobs && runs() === cleanAtRuns) return;
+      else {
+        const atRuns = runs();
+        const jobs = [...members].flatMap((member) => member.jobs(member === caller));
+        const started = jobs.filter(({ owner }) => !jobRuns.has(owner)).map(start);
+        const unended = () => counted(started.filter(({ isOver }) => !isOver));
+        while (unended().length > 0) yield [...unended(), ...counted(busyHere())];
+        const left = counted(started.flatMap(({ id, left }) => (left === undefined ? [] : [{ id, what: left }])));
+        needsJobs = left.length > 0;
+        cleanAtRuns = atRuns;
+        // A handler that is skipped may fail and run again without end.
+        if (!needsJobs && skipped.size > 0 && (await look()).length === 0) return;
+        if (needsJobs) yield left;
+      }
+    }
+  }
+
+  /** @param onBusy gets what is busy, and for how long nothing new has been */
+  const wait = async (
+    all: AsyncIterable<readonly Busy[]>,
+    { call, timeoutMs }: { readonly call: string; readonly timeoutMs: number },
+    onBusy?: (busy: readonly Busy[], stalledMs: number) => void,
+  ): Promise<void> => {
+    const untilMs = performance.now() + timeoutMs;
+    const seen = new Set<string>();
+    let stalledMs = idleWatch();
+    for await (const busy of all) {
+      if (performance.now() > untilMs)
+        throw new ToolkitError('SERVICE_UNAVAILABLE', `${call} has waited ${timeoutMs} ms, and still waits for: ${namesOf(busy)}`);
+      const count = seen.size;
+      for (const { id } of busy) seen.add(id);
+      if (seen.size > count) stalledMs = idleWatch();
+      if (stalledMs() >= flushAfterMs) for (const member of members) member.flush();
+      onBusy?.(busy, stalledMs());
+      await sleep(pollMs);
+    }
+  };
+
+  const beginAdvance = ({ log }: Member) => {
+    const here = busyHere();
+    if (here.length === 0) givenUp.clear();
+    const held = new Set(here.filter(({ isHandler }) => isHandler).map(({ id }) => id));
+    // A copy: the advance that started a handler still waits for it when that handler's own advance does not.
+    const skipped = new Set(givenUp);
+    return (step: Step): Promise<void> =>
+      wait(looks(undefined, skipped, step !== 'timers'), { call: 'time.advance', timeoutMs: longestStepMs }, (busy, stalledMs) => {
+        const handlers = busyHere().filter(({ isHandler }) => isHandler);
+        const isHeld = handlers.length > 0 && handlers.every(({ id }) => held.has(id));
+        if (stalledMs < (isHeld ? heldPatienceMs : patienceMs)) return;
+        if (!isHeld) log.warn({ busy: namesOf(busy) }, `time.advance goes on after ${patienceMs} ms without progress`);
+        for (const { id } of busy) for (const ids of [skipped, givenUp]) ids.add(id);
+      });
+  };
+
+  return {
+    add: (member: Member) => void members.add(member),
+    async remove(member: Member): Promise<void> {
+      members.delete(member);
+      advancing.delete(member);
+      cleanAtRuns = -1;
+      await jobRuns.get(member)?.ended;
+    },
+    isEmpty: () => members.size === 0,
+    settled: (caller: Member, timeoutMs: number) => wait(looks(caller, new Set(), true), { call: 'settled', timeoutMs }),
+    /** @returns what manual time is to wait for */
+    advanceWaits(member: Member): () => (step: Step) => Promise<void> {
+      advancing.add(member);
+      return () => ([...advancing][0] === member ? beginAdvance(member) : async () => {});
+    },
+  };
+}
