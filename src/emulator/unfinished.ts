@@ -33,12 +33,13 @@ function unfinishedDeliveries({ pubsub }: Services, { project, subscriptions }: 
 }
 
 function unfinishedTasks({ tasks, time }: Services, { project }: UnfinishedQuery): Unfinished[] {
-  return tasks.queues().flatMap(({ name, state, tasks: count, dispatching }) => {
+  return tasks.queues().flatMap(({ name, state, tasks: count }) => {
     if (!isIn(project, name)) return [];
+    const { requests, throttled } = tasks.flow(name);
     const [first] = tasks.pending(name, { limit: 1 });
     const isDue = state === 'RUNNING' && first !== undefined && first.dueAtMs <= time.nowMs();
     // Under manual time the queue's rate limit holds a task back until the time moves.
-    const isThrottled = isManual(time) && tasks.throttled(name) > 0;
-    return dispatching > 0 || (isDue && !isThrottled) ? [{ id: `${first?.name ?? name} ${count}`, what: `due tasks in ${name}` }] : [];
+    const isThrottled = isManual(time) && throttled > 0;
+    return requests > 0 || (isDue && !isThrottled) ? [{ id: `${first?.name ?? name} ${count}`, what: `due tasks in ${name}` }] : [];
   });
 }

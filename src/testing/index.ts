@@ -9,4 +9,5 @@ export { recordStoreContract } from './contracts/record-store.ts';
 export { compactStoreContract, type StreamsUnderTest, streamStoreContract } from './contracts/stream-store.ts';
 export { type AnyDocument, versionedDocumentsContract } from './contracts/versioned-documents.ts';
 export * from './doubles.ts';
+export { type Scenario, type ScenarioContext, type UnderFaultsOptions, underFaults } from './under-faults.ts';
 export { type TestHooks, useEmulator } from './use-emulator.ts';

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
-import { deadLetter } from '../../src/entry/index.ts';
+import { deadLetter, retry } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { newProjectId } from '../support/unique-names.ts';
@@ -139,6 +139,18 @@ describe('an advance of manual time', () => {
     await ptk.delays.schedule('digests', { id: 'digest', json: {} }, { everyMs: dayMs });
     await time.advance(7 * dayMs);
     expect(hours).toEqual([24, 25, 48, 72, 96, 120, 144, 168]);
+  });
+
+  test.each([undefined, 's'])('runs each retry at its instant, and settled runs none early (stream: %s)', async (stream) => {
+    const [ptk, { time }] = [await connectedAnew(), emulator()];
+    const startMs = time.nowMs();
+    const days: number[] = [];
+    await ptk.subscribe('crm', () => (days.push((time.nowMs() - startMs) / dayMs) < 3 ? retry({ delayMs: dayMs }) : undefined));
+    await ptk.publish('crm', { key: 'a', text: 'a', ...(stream && { stream }) });
+    await ptk.settled();
+    expect(days).toEqual([0]);
+    await time.advance(5 * dayMs);
+    expect(days).toEqual([0, 1, 2]);
   });
 
   test('passes a handler that the test holds, and still waits for others', async () => {

@@ -26,8 +26,8 @@ export type Inspection = {
   queues(): InspectedQueue[];
   /** Tasks that have not succeeded yet, also those under way, of one queue or of all; the next to be due first, then by name. */
   pending(queue?: string, part?: Part<Pick<PendingTask, 'dueAtMs' | 'name'>>): PendingTask[];
-  /** How many tasks of a queue are due, and wait for its limits. */
-  throttled(queue: string): number;
+  /** How many requests of a queue are under way, with the copies of a fault, and how many due tasks wait for its limits. */
+  flow(queue: string): { readonly requests: number; readonly throttled: number };
   /** How many requests are under way. */
   dispatching(): number;
 };
@@ -53,7 +53,7 @@ export function inspect(queues: Queues): Inspection {
         }
       return (limit < longPart ? found : found.sort(byDue).slice(0, limit)).map(pendingTask);
     },
-    throttled: (queue) => queues.find(queue).due(),
+    flow: (queue) => queues.find(queue).flow(),
     dispatching: () => list().reduce((sum, { dispatching }) => sum + dispatching, 0),
   };
 }

@@ -39,6 +39,8 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
   const due = new Set<Task>();
   let bucket: Bucket = { tokens: state.settings.rateLimits.maxBurstSize, filledAtMs: time.nowMs() };
   let dispatching = 0;
+  /** Second requests of the fault `double-dispatch`. */
+  let copies = 0;
   let stopped = false;
   let cancelWake = () => {};
 
@@ -89,7 +91,10 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     const sending = async (): Promise<Outcome> => {
       if (!request) return { kind: 'unreached', reason: 'no App Engine app is known' };
       const once = () => sender.send(request, task.dispatchDeadlineMs);
-      if (faults.roll('double-dispatch', { resource: name })) void time.track(once());
+      if (faults.roll('double-dispatch', { resource: name })) {
+        copies += 1;
+        void time.track(once().finally(() => (copies -= 1)));
+      }
       return once();
     };
     const settled = sending().then((outcome) => {
@@ -139,8 +144,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     tasks: () => tasks.values(),
     count: () => tasks.size,
     dispatching: () => dispatching,
-    /** How many tasks are due, and wait for the rate limit or for a free dispatch. */
-    due: () => due.size,
+    flow: () => ({ requests: dispatching + copies, throttled: due.size }),
     find,
     /** Refuses a name that is taken or was taken of late. */
     checkFree(id: string): void {

@@ -1,0 +1,95 @@
+import type { Handling } from '../connect/open.ts';
+import { hashOf, seededRandom } from '../emulator/core/faults.ts';
+import { verdictOf } from '../shared/core/delivery.ts';
+import { retry } from '../shared/retries/verdict.ts';
+
+type Subscribe = Handling['subscribe'];
+type Subscribed = Awaited<ReturnType<Subscribe>> & { pause?(): void; resume?(): void };
+
+/** The share of messages whose first successful run is interrupted. */
+const interruptedShare = 0.25;
+
+/**
+ * Restarts subscriptions at the worst moment: after the handler has run, and before the run is recorded. The run's transaction is rolled back, the
+ * subscription is closed and opened again, and the message runs once more. No attempt is counted, so a restart cannot make a dead letter.
+ */
+export function createRestarts(seed: number) {
+  const pending = new Set<Promise<void>>();
+  const failures: unknown[] = [];
+  let count = 0;
+  let subscriptions = 0;
+  let isStopped = false;
+
+  const restarting =
+    (subscribe: Subscribe): Subscribe =>
+    async (config, sink) => {
+      const place = subscriptions++;
+      const random = seededRandom(hashOf(`restarts ${seed} ${place}`));
+      // After a real crash `reconcile` decides about such a run, so it must not simply run again.
+      const mayRunAgain = config.consumer.lease?.effects !== 'external';
+      const seen = new Set<string>();
+      let isClosed = false;
+      let isPaused = false;
+      let current: Subscribed | undefined;
+      let restart: Promise<void> | undefined;
+
+      const open = () =>
+        subscribe(config, async (message, context) => {
+          const returned = await sink(message, context);
+          const id = context.idempotencyKey ?? message.messageId;
+          if (isStopped || verdictOf(returned).kind !== 'ack' || seen.has(id)) return returned;
+          seen.add(id);
+          // Seed 1 interrupts each message, so that a run with few seeds misses no handler.
+          if (random() >= interruptedShare && seed !== 1) return returned;
+          if (current) restart ??= begin();
+          return mayRunAgain ? retry({ delayMs: 0 }) : returned;
+        });
+      const reopen = async () => {
+        await current?.close();
+        if (isClosed || isStopped) return;
+        current = await open();
+        count += 1;
+        if (isPaused) current.pause?.();
+      };
+      const begin = (): Promise<void> => {
+        const ended: Promise<void> = reopen()
+          .catch((error: unknown) => void failures.push(error))
+          .finally(() => {
+            pending.delete(ended);
+            restart = undefined;
+          });
+        pending.add(ended);
+        return ended;
+      };
+
+      current = await open();
+      return {
+        pause() {
+          isPaused = true;
+          current?.pause?.();
+        },
+        resume() {
+          isPaused = false;
+          current?.resume?.();
+        },
+        async close() {
+          isClosed = true;
+          await restart;
+          await current?.close();
+        },
+      };
+    };
+
+  return {
+    restarting,
+    count: () => count,
+    /** Waits for the restarts in progress. @throws what made a restart fail */
+    async ended(): Promise<void> {
+      await Promise.all(pending);
+      if (failures.length > 0) throw failures[0];
+    },
+    stop(): void {
+      isStopped = true;
+    },
+  };
+}
