@@ -1,10 +1,13 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type RenderedChunk, rolldown } from 'rolldown';
+import { type Plugin, type RenderedChunk, rolldown } from 'rolldown';
+import { noticesOf } from './build-notices.ts';
 
 /** Whether an import is of a package, or of Node, and no file of ours. */
 export const isPackage = (id: string): boolean => !id.startsWith('.') && !id.startsWith('/');
+
+const libraryGroup = { name: 'library', test: /\/src\/shared\/(core|dedup|delay|fifo|outbox|transports)\// };
 
 type Manifest = {
   readonly engines: { readonly node: string };
@@ -24,12 +27,11 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
   const sources = new Map(Object.values(exports).map((entry) => [entry.default.replace(/^\.\/dist\/(.*)\.js$/, '$1'), entry.source]));
   const library = [...sources.keys()];
   const programs = ['src/cli/main', 'demo/main', 'demo/sink'];
-  const built = await rolldown({
-    input: Object.fromEntries([...library, ...programs].map((name) => [name, join(root, sources.get(name) ?? `${name}.ts`)])),
-    platform: 'node',
-    external: isPackage,
-    plugins: [{ name: 'texts', transform: (code, id) => ({ code: withTexts(code, dirname(id)), map: null }) }],
-  });
+  const inputOf = (names: readonly string[]) =>
+    Object.fromEntries(names.map((name) => [name, join(root, sources.get(name) ?? `${name}.ts`)]));
+  const textFiles: string[] = [];
+  const texts: Plugin = { name: 'texts', transform: (code, id) => ({ code: withTexts(code, dirname(id), textFiles), map: null }) };
+  const built = await rolldown({ input: inputOf([...library, ...programs]), platform: 'node', external: isPackage, plugins: [texts] });
   // The first import is the first to run.
   const checkFirst = ({ name }: RenderedChunk) =>
     library.includes(name) ? `import '${'../'.repeat(name.split('/').length - 2)}node-version.js';` : '';
@@ -39,7 +41,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
     entryFileNames: '[name].js',
     // What only the demo uses stays beside it, since the package does not contain it.
     chunkFileNames: ({ moduleIds }) => `${moduleIds.some((id) => id.startsWith(join(root, 'demo/'))) ? 'demo' : 'src/chunks'}/[name].js`,
-    codeSplitting: { groups: [{ name: 'library', test: /\/src\/shared\/(core|dedup|delay|fifo|outbox|transports)\// }] },
+    codeSplitting: { groups: [libraryGroup] },
     banner: checkFirst,
     plugins: [{ name: 'late-modules', renderChunk: (code) => ({ code: inLatin(late(code)), map: null }) }],
     minify: false,
@@ -51,18 +53,51 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
   await built.close();
   const check = versionCheck(engines.node);
   writeFileSync(join(dist, 'src/node-version.js'), check);
-  for (const name of library) {
-    const own = name.slice(name.lastIndexOf('/') + 1);
-    writeFileSync(join(dist, `${name}.cjs`), `${check}module.exports = require('./${own}.js');\n`);
-  }
+  const inCommonJs = await buildCommonJs(inputOf(library), texts, dist, check);
+  writeFileSync(join(dist, 'src/THIRD-PARTY-NOTICES.txt'), noticesOf([...textFiles, ...inCommonJs]));
   chmodSync(join(dist, 'src/cli/main.js'), 0o755);
 }
 
-/** Texts that a module reads from beside itself are written into it: users bundle the package too. */
-const withTexts = (code: string, folder: string): string =>
-  code.replace(/readFileSync\(new URL\('(\.\/[^']+)', import\.meta\.url\), 'utf8'\)/g, (_, file: string) =>
-    JSON.stringify(readFileSync(join(folder, file), 'utf8')),
-  );
+/** Dependencies that have no CommonJS build. */
+const esmOnly = ['canonicalize', 'strip-json-comments'];
+
+/**
+ * The library once more as CommonJS, for loaders that can neither require nor import an ES module, such as Jest with its default settings.
+ * Node and bundlers take the ES modules for `require` too.
+ * @returns the files that went into it
+ */
+async function buildCommonJs(input: Record<string, string>, texts: Plugin, dist: string, check: string): Promise<readonly string[]> {
+  const built = await rolldown({ input, platform: 'node', external: (id) => isPackage(id) && !esmOnly.includes(id), plugins: [texts] });
+  // Jest 29 does not know modules that exist only with the prefix `node:`.
+  const withSqlite = (code: string) => code.replaceAll('require("node:sqlite")', 'process.getBuiltinModule("node:sqlite")');
+  const { output } = await built.write({
+    dir: dist,
+    format: 'cjs',
+    entryFileNames: '[name].cjs',
+    chunkFileNames: 'src/chunks/[name].cjs',
+    codeSplitting: { groups: [libraryGroup] },
+    dynamicImportInCjs: false,
+    strict: true,
+    intro: ({ isEntry }) => (isEntry ? `{\n${check}}` : ''),
+    plugins: [{ name: 'sqlite', renderChunk: (code) => ({ code: inLatin(withSqlite(code)), map: null }) }],
+    minify: false,
+    minifyInternalExports: false,
+    comments: false,
+  });
+  await built.close();
+  return output.flatMap((chunk) => (chunk.type === 'chunk' ? chunk.moduleIds : []));
+}
+
+/**
+ * Files that a module reads by a relative path are written into it: users bundle the package too.
+ * @param files gets their paths
+ */
+const withTexts = (code: string, folder: string, files: string[]): string =>
+  code.replace(/readFileSync\(\s*new URL\('(\.\.?\/[^']+)', import\.meta\.url\),\s*'utf8',?\s*\)/g, (_, file: string) => {
+    files.push(join(folder, file));
+    const text = readFileSync(join(folder, file), 'utf8');
+    return JSON.stringify(file.endsWith('.json') ? JSON.stringify(JSON.parse(text)) : text);
+  });
 
 /**
  * What an older Node lacks is asked for when a module runs, and no longer when it is linked: before that nothing can run, the check of the version

@@ -59,7 +59,7 @@ export async function startStack(inspectPorts: Partial<Readonly<Record<Process, 
   }
   await createQueues(tasks);
   const publisher = leanClient(emulator.addresses.pubsub);
-  const encode = encoderOf('@google-cloud/pubsub', 'protos.json');
+  const encode = encoderOf('@google-cloud/pubsub');
   return {
     pubsub,
     tasks,

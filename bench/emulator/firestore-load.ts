@@ -20,7 +20,7 @@ const fields = { name: { stringValue: 'x'.repeat(60) }, count: { integerValue: 1
 /** Commit and BatchGetDocuments as the Node client sends them, over one connection. */
 export function openFirestoreLoad(address: string): FirestoreLoad {
   const client = leanClient(address);
-  const encode = encoderOf('@google-cloud/firestore', 'v1.json');
+  const encode = encoderOf('@google-cloud/firestore');
   const name = (collection: string) => `${database}/documents/${collection}/${placeholder}`;
   const commit = (writes: object[]) => encode('google.firestore.v1.CommitRequest', { database, writes });
   const nextCreate = numbered(commit([{ update: { name: name('created'), fields }, currentDocument: { exists: false } }]), placeholder);

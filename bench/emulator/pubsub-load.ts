@@ -19,7 +19,7 @@ const subscriber = '/google.pubsub.v1.Subscriber';
 /** One topic, one subscription, StreamingPull; Publish and Acknowledge take 100 messages a call. */
 export async function openPubsubLoad(address: string, payloadBytes: number): Promise<PubsubLoad> {
   const client = rawClient(address);
-  const encode = encoderOf('@google-cloud/pubsub', 'protos.json');
+  const encode = encoderOf('@google-cloud/pubsub');
   const { publishBatch, subscription } = await createTopic(client, encode, payloadBytes);
   let published = 0;
   let acked = 0;
@@ -100,7 +100,7 @@ export async function openPubsubLoad(address: string, payloadBytes: number): Pro
 /** Leaves so many messages without an ack. */
 export async function fillBacklog(address: string, messages: number, payloadBytes: number): Promise<void> {
   const client = rawClient(address);
-  const { publishBatch } = await createTopic(client, encoderOf('@google-cloud/pubsub', 'protos.json'), payloadBytes);
+  const { publishBatch } = await createTopic(client, encoderOf('@google-cloud/pubsub'), payloadBytes);
   for (let left = messages; left > 0; left -= batch) await publishBatch();
   client.close();
 }

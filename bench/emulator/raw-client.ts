@@ -45,8 +45,8 @@ export function rawClient(address: string): RawClient {
 export type Encoder = (type: string, message: object) => Buffer;
 
 /** Encodes requests before the clock runs. */
-export function encoderOf(packageName: string, protosFile: string): Encoder {
-  const protos = readProtos(packageName, protosFile);
+export function encoderOf(packageName: Parameters<typeof readProtos>[0]): Encoder {
+  const protos = readProtos(packageName);
   return (type, message) => {
     const found = protos.lookupType(type);
     return Buffer.from(found.encode(found.fromObject(message)).finish());

@@ -8,9 +8,9 @@ const firstCalls = [
 ] as const;
 
 const requests = {
-  pubsub: encoderOf('@google-cloud/pubsub', 'protos.json')(firstCalls[0].type, { project: 'projects/bench' }),
-  firestore: encoderOf('@google-cloud/firestore', 'v1.json')(firstCalls[1].type, { database: 'projects/bench/databases/(default)' }),
-  tasks: encoderOf('@google-cloud/tasks', 'protos.json')(firstCalls[2].type, { parent: 'projects/bench/locations/europe-west1' }),
+  pubsub: encoderOf('@google-cloud/pubsub')(firstCalls[0].type, { project: 'projects/bench' }),
+  firestore: encoderOf('@google-cloud/firestore')(firstCalls[1].type, { database: 'projects/bench/databases/(default)' }),
+  tasks: encoderOf('@google-cloud/tasks')(firstCalls[2].type, { parent: 'projects/bench/locations/europe-west1' }),
 };
 
 /** From the start of the process to the first good answer of all three services. */

@@ -4,9 +4,9 @@ import type { Addresses } from './servers.ts';
 
 type Refused = { readonly service: keyof Addresses; readonly method: string; readonly request: Buffer };
 
-const pubsub = encoderOf('@google-cloud/pubsub', 'protos.json');
-const firestore = encoderOf('@google-cloud/firestore', 'v1.json');
-const tasks = encoderOf('@google-cloud/tasks', 'protos.json');
+const pubsub = encoderOf('@google-cloud/pubsub');
+const firestore = encoderOf('@google-cloud/firestore');
+const tasks = encoderOf('@google-cloud/tasks');
 
 const topic = 'projects/bench/topics/refusals';
 const database = 'projects/bench/databases/(default)';

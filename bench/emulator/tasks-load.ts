@@ -17,7 +17,7 @@ const parent = 'projects/bench/locations/europe-west1';
 /** HTTP tasks without a name, on queues at their highest rates, to a server of this process that answers 200. */
 export async function openTasksLoad(address: string): Promise<TasksLoad> {
   const client = rawClient(address);
-  const encode = encoderOf('@google-cloud/tasks', 'protos.json');
+  const encode = encoderOf('@google-cloud/tasks');
   let answered = 0;
   let onAnswer = () => {};
   const target = createServer((request, response) => {

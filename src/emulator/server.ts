@@ -2,7 +2,7 @@ import type { IncomingMessage, RequestListener } from 'node:http';
 import { checkAddress, checkHost } from './callers.ts';
 import { controlOf } from './control.ts';
 import { createFaults, type FaultPlan } from './core/faults.ts';
-import type { CallParts } from './core/grpc.ts';
+import { type CallParts, prepareProtos } from './core/grpc.ts';
 import { type Journal, noJournal, sqliteJournal } from './core/journal.ts';
 import { createIdentity } from './core/oidc.ts';
 import { realTime, type Time } from './core/time.ts';
@@ -49,6 +49,7 @@ export async function startEmulator<T extends Time = Time>(
   const appEngineUrl = options.appEngineUrl?.trim();
   if (appEngineUrl && !/^https?:$/.test(URL.parse(appEngineUrl)?.protocol ?? ''))
     throw new Error(`the URL of the App Engine app is "${appEngineUrl}"; it must be one such as http://127.0.0.1:8080`);
+  await prepareProtos();
   const time: T = options.time ?? (realTime() as Time as T);
   const faults = createFaults(options.faults);
   const journal = options.dataDir === undefined ? noJournal : sqliteJournal(options.dataDir);

@@ -9,7 +9,7 @@ import { methodsOf, wireClient } from './wire-client.ts';
 const embedded = await embeddedFirestore(manualTime(Date.now()));
 afterAll(embedded.stop);
 
-const methods = methodsOf(readProtos('@google-cloud/firestore', 'v1.json'), 'google.firestore.v1.Firestore');
+const methods = methodsOf(readProtos('@google-cloud/firestore'), 'google.firestore.v1.Firestore');
 const database = `projects/${newProjectId()}/databases/(default)`;
 const root = `${database}/documents`;
 const [there, missing] = [`${root}/c/there`, `${root}/c/missing`];

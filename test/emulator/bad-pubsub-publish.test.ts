@@ -9,7 +9,7 @@ import { methodsOf, wireClient } from './wire-client.ts';
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 
-const methods = methodsOf(readProtos('@google-cloud/pubsub', 'protos.json'), 'google.pubsub.v1.Publisher');
+const methods = methodsOf(readProtos('@google-cloud/pubsub'), 'google.pubsub.v1.Publisher');
 const project = `projects/${newProjectId()}`;
 const topic = `${project}/topics/orders`;
 

@@ -9,7 +9,7 @@ import { methodsOf, wireClient } from './wire-client.ts';
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 
-const protos = readProtos('@google-cloud/pubsub', 'protos.json');
+const protos = readProtos('@google-cloud/pubsub');
 const methods = ['Publisher', 'Subscriber'].flatMap((service) => methodsOf(protos, `google.pubsub.v1.${service}`));
 const project = `projects/${newProjectId()}`;
 const [topic, gone] = [`${project}/topics/orders`, `${project}/topics/gone`];

@@ -47,13 +47,13 @@ export type RawPubsub = {
   close(): void;
 };
 
-const protos = readProtos('@google-cloud/pubsub', 'protos.json');
+const protos = readProtos('@google-cloud/pubsub');
 /** The methods of all services, which share no name. */
 export const definitions: grpc.ServiceDefinition = {
   ...serviceOf(protos, 'google.pubsub.v1.Publisher'),
   ...serviceOf(protos, 'google.pubsub.v1.Subscriber'),
   ...serviceOf(protos, 'google.pubsub.v1.SchemaService'),
-  ...serviceOf(readProtos('@google-cloud/tasks', 'protos.json'), 'google.iam.v1.IAMPolicy'),
+  ...serviceOf(readProtos('@google-cloud/tasks'), 'google.iam.v1.IAMPolicy'),
 };
 const RawClient = grpc.makeGenericClientConstructor(definitions, 'Pubsub');
 

@@ -79,15 +79,15 @@ export type WireService = {
 };
 
 const services = {
-  pubsub: ['@google-cloud/pubsub', 'protos.json', 'google.pubsub.v1.Publisher', 'google.pubsub.v1.Subscriber'],
-  firestore: ['@google-cloud/firestore', 'v1.json', 'google.firestore.v1.Firestore'],
-  tasks: ['@google-cloud/tasks', 'protos.json', 'google.cloud.tasks.v2.CloudTasks'],
+  pubsub: ['@google-cloud/pubsub', 'google.pubsub.v1.Publisher', 'google.pubsub.v1.Subscriber'],
+  firestore: ['@google-cloud/firestore', 'google.firestore.v1.Firestore'],
+  tasks: ['@google-cloud/tasks', 'google.cloud.tasks.v2.CloudTasks'],
 } as const;
 
 /** All methods of a service at an address, until the tests of the file are over. */
 export function wireService(name: keyof typeof services, address: string): WireService {
-  const [packageName, file, ...names] = services[name];
-  const protos = readProtos(packageName, file);
+  const [packageName, ...names] = services[name];
+  const protos = readProtos(packageName);
   const methods = names.flatMap((service) => methodsOf(protos, service));
   // Cloud Tasks refuses a deadline of more than 30 s, and accepts a call without one.
   const client = name === 'tasks' ? wireClient(address, Number.POSITIVE_INFINITY) : wireClient(address);

@@ -21,7 +21,7 @@ export type End = keyof typeof ends;
  * A project outside of the repository with the packed package, and beside it what npm would install: taken from `node_modules` here,
  * so that no registry is asked.
  */
-export function installed(end: End): string {
+export function installed(end: End, without: readonly string[] = []): string {
   const folder = mkdtempSync(join(tmpdir(), 'installed-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
   const modules = join(folder, 'node_modules');
@@ -29,7 +29,7 @@ export function installed(end: End): string {
   execFileSync('tar', ['-xzf', inject('archive'), '-C', modules]);
   execFileSync('mv', ['package', 'pubsub-toolkit'], { cwd: modules });
   const own: Readonly<Record<string, string>> = ends[end];
-  for (const name of packagesIn(join(root, 'node_modules'))) {
+  for (const name of packagesIn(join(root, 'node_modules')).filter((one) => !without.includes(one))) {
     mkdirSync(dirname(join(modules, name)), { recursive: true });
     symlinkSync(join(root, 'node_modules', own[name] ?? name), join(modules, name));
   }

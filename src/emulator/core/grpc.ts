@@ -167,20 +167,43 @@ export function addService(server: Registry, definition: grpc.ServiceDefinition,
 
 export type Protos = protobuf.Root;
 
-/** Cached by file, so that gRPC, REST and all emulators in a process share the protos and the code that protobufjs generates. */
-const loaded = new Map<string, Protos>();
+const protoFiles = { '@google-cloud/firestore': 'v1.json', '@google-cloud/pubsub': 'protos.json', '@google-cloud/tasks': 'protos.json' };
+type ProtoPackage = keyof typeof protoFiles;
 
-/** The protos that a Google package ships: `readProtos('@google-cloud/pubsub', 'protos.json')`. */
-export function readProtos(packageName: string, file: string): Protos {
-  const require = createRequire(import.meta.url);
-  let folder = dirname(require.resolve(packageName));
-  while (!existsSync(join(folder, 'build', 'protos', file))) {
-    if (folder === dirname(folder)) throw new Error(`${packageName} holds no build/protos/${file}`);
-    folder = dirname(folder);
+/** Cached, so that gRPC, REST and all emulators in a process share the protos and the code that protobufjs generates. */
+const loaded = new Map<ProtoPackage, Protos>();
+let packed: Readonly<Record<string, string>> | undefined;
+
+/** `undefined` where the package cannot be found, as in a bundled program. */
+function protoPathOf(packageName: ProtoPackage): string | undefined {
+  let folder: string;
+  try {
+    folder = dirname(createRequire(import.meta.url).resolve(packageName));
+  } catch {
+    return undefined;
   }
-  const path = join(folder, 'build', 'protos', file);
-  const protos = loaded.get(path) ?? protobuf.Root.fromJSON(JSON.parse(readFileSync(path, 'utf8')));
-  loaded.set(path, protos);
+  for (; folder !== dirname(folder); folder = dirname(folder)) {
+    const path = join(folder, 'build', 'protos', protoFiles[packageName]);
+    if (existsSync(path)) return path;
+  }
+  return undefined;
+}
+
+/** Loads the toolkit's own copy of the protos if one of Google's packages is missing. */
+export async function prepareProtos(): Promise<void> {
+  const isMissing = (name: ProtoPackage) => !loaded.has(name) && protoPathOf(name) === undefined;
+  if ((Object.keys(protoFiles) as ProtoPackage[]).some(isMissing)) packed ??= (await import('./packed-protos.ts')).packedProtos;
+}
+
+/** The protos that a Google package ships. */
+export function readProtos(packageName: ProtoPackage): Protos {
+  const known = loaded.get(packageName);
+  if (known) return known;
+  const path = protoPathOf(packageName);
+  const json = path === undefined ? packed?.[packageName] : readFileSync(path, 'utf8');
+  if (json === undefined) throw new Error(`${packageName} is not installed, or holds no build/protos/${protoFiles[packageName]}`);
+  const protos = protobuf.Root.fromJSON(JSON.parse(json));
+  loaded.set(packageName, protos);
   return protos;
 }
 

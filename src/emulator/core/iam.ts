@@ -10,7 +10,7 @@ type Policy = {
 };
 
 /** The Cloud Tasks protos include google.iam.v1; the Pub/Sub protos do not. */
-export const tasksAndIamProtos = (): Protos => readProtos('@google-cloud/tasks', 'protos.json');
+export const tasksAndIamProtos = (): Protos => readProtos('@google-cloud/tasks');
 
 /** The IAM policies of one service, by the names of their resources. Nothing enforces them. */
 export type Policies = {

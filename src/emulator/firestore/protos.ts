@@ -3,7 +3,7 @@ import { type Protos, readProtos } from '../core/grpc.ts';
 
 /** The protos of the server's client, and `Write.verify`, which they lack: Firebase's SDKs send it for what a transaction has only read. */
 export function firestoreProtos(): Protos {
-  const protos = readProtos('@google-cloud/firestore', 'v1.json');
+  const protos = readProtos('@google-cloud/firestore');
   const write = protos.lookupType('google.firestore.v1.Write');
   if (!write.fields.verify) write.oneofs.operation?.add(new protobuf.Field('verify', 5, 'string'));
   return protos;

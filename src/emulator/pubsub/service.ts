@@ -76,7 +76,7 @@ export function createPubsubEmulator({ ordering = 'batch', exactlyOnce = 'faithf
 
   const emulator: PubsubEmulator = {
     register(server) {
-      const protos = readProtos('@google-cloud/pubsub', 'protos.json');
+      const protos = readProtos('@google-cloud/pubsub');
       const StreamingPull = (call: PullStream) => openStream(call, { ...parts, find: pullable });
       const subscriber = { ...subscriberMethods(state, parts.time, exactlyOnce), ...snapshotMethods(state) };
       addService(server, serviceOf(protos, 'google.pubsub.v1.Publisher'), served('Publisher', publisher));

@@ -9,10 +9,13 @@ const statuses = `OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FO
   FAILED_PRECONDITION ABORTED OUT_OF_RANGE UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED`.split(/\s+/);
 
 export type RestCall = {
-  /** Relative to `/v1/`, not URL-encoded. */
+  /** Relative to the version, not URL-encoded. */
   readonly path: string;
-  /** If absent, the call is a GET. */
+  /** `v1` by default. */
+  readonly version?: string;
   readonly body?: object;
+  /** By default POST for a call with a body, and GET otherwise. */
+  readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** The statuses to retry, matching those of Google's client for this method. A broken connection counts as UNAVAILABLE. */
   readonly retryOn: readonly string[];
@@ -62,7 +65,10 @@ export function restAt(origin: string, credentials: Credentials, timeoutMs = 15_
   const http = protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
   const agent = new http.Agent({ keepAlive: true, timeout: idleMs });
 
-  const sendOnce = ({ path, body, headers }: RestCall, remainingMs: number): Promise<unknown> => {
+  const sendOnce = (
+    { path, version = 'v1', body, method = body ? 'POST' : 'GET', headers }: RestCall,
+    remainingMs: number,
+  ): Promise<unknown> => {
     const { promise, resolve, reject } = Promise.withResolvers();
     const json = body && JSON.stringify(body);
     let request: ReturnType<typeof http.request> | undefined;
@@ -79,7 +85,7 @@ export function restAt(origin: string, credentials: Credentials, timeoutMs = 15_
     const send = (authHeaders: OutgoingHttpHeaders) => {
       if (hasFailed) return;
       const all = { 'content-type': 'application/json', ...authHeaders, ...headers };
-      request = http.request({ agent, hostname, port, method: body ? 'POST' : 'GET', path: `/v1/${encodeURI(path)}`, headers: all });
+      request = http.request({ agent, hostname, port, method, path: `/${version}/${encodeURI(path)}`, headers: all });
       request.on('error', onError).on('response', (response) => {
         const chunks: Buffer[] = [];
         response.on('error', onError).on('data', (chunk: Buffer) => chunks.push(chunk));

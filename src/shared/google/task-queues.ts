@@ -5,6 +5,7 @@ import { loadClient } from '../packages.ts';
 import { untilConnected, withoutChannelz } from './grpc.ts';
 import { safeQueue } from './safe-resources.ts';
 import { type CloudTasksParts, cloudTasksScheduler, type TasksClient, tasksSettings } from './tasks.ts';
+import { type QueuesClient, restTasksClient } from './tasks-rest.ts';
 
 /** The queues that hold delayed messages. `getQueue` and `createQueue` fail with the gRPC status of the service. */
 export interface TaskQueues {
@@ -26,10 +27,12 @@ export type CloudTaskQueuesParts = Pick<CloudTasksParts, 'publishing'> & {
 
 /** Cloud Tasks, whose client is loaded at the first call. */
 export function cloudTaskQueues({ projectId, emulatorHost, ...parts }: CloudTaskQueuesParts): TaskQueues & { close(): Promise<void> } {
-  const loaded = lazy(async () => {
+  const loaded = lazy<QueuesClient & { initialize?(): Promise<unknown> }>(async () => {
     const installed = async () => ({ ...(await import('@google-cloud/tasks')), grpc: await import('@grpc/grpc-js') });
-    const { CloudTasksClient, grpc } = await loadClient('tasks', installed);
-    return new CloudTasksClient({ ...withoutChannelz, ...tasksSettings(projectId, emulatorHost, grpc) });
+    // Google's client fails to load in a user's bundle, with an error that depends on the bundler.
+    const google = await loadClient('tasks', installed).catch(() => undefined);
+    if (!google?.CloudTasksClient) return restTasksClient(emulatorHost);
+    return new google.CloudTasksClient({ ...withoutChannelz, ...tasksSettings(projectId, emulatorHost, google.grpc) });
   });
   const client: TasksClient = {
     createTask: async (request, options) => (await loaded()).createTask(request, options),
@@ -42,7 +45,10 @@ export function cloudTaskQueues({ projectId, emulatorHost, ...parts }: CloudTask
     getQueue: (name) => client.getQueue({ name }, {}),
     createQueue: async (parent, name) => (await loaded()).createQueue({ parent, queue: { name, ...safeQueue.fields } }),
     load: loaded,
-    warmUp: async () => untilConnected(await loaded(), parts.system.clock),
+    async warmUp() {
+      const opened = await loaded();
+      if (opened.initialize) await untilConnected({ initialize: opened.initialize.bind(opened) }, parts.system.clock);
+    },
     close: async () => (await loaded.opened())?.close(),
   };
 }

@@ -37,7 +37,7 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
 
 /** The package is an optional peer dependency. @throws INVALID_SETTINGS if it is not installed */
 function withoutRedis(error: { readonly code?: string }): never {
-  if (error.code !== 'ERR_MODULE_NOT_FOUND') throw error;
+  if (error.code !== 'ERR_MODULE_NOT_FOUND' && error.code !== 'MODULE_NOT_FOUND') throw error;
   throw invalid('keys in Redis need the package redis, which is not installed: npm install redis');
 }
 

@@ -13,7 +13,7 @@ type Content = string | undefined;
 
 /** Every commit writes or deletes two documents together; a lane has its pairs for itself. */
 export function documentsPart(random: () => number): Part {
-  const encode = encoderOf('@google-cloud/firestore', 'v1.json');
+  const encode = encoderOf('@google-cloud/firestore');
   const held = new Map<string, Content>();
   /** Commits without an answer: the pair holds this, or what it held before. */
   const uncertain = new Map<string, Content>();

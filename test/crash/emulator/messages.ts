@@ -15,7 +15,7 @@ type Received = { readonly ackId: Uint8Array; readonly messageId: string };
 
 /** Publishes and acks; a confirmed ack is the answer of Acknowledge. */
 export function messagesPart(random: () => number): Part {
-  const encode = encoderOf('@google-cloud/pubsub', 'protos.json');
+  const encode = encoderOf('@google-cloud/pubsub');
   const waiting = new Set<string>();
   const acked = new Set<string>();
   /** Their ack got no answer: they may come again or not. */

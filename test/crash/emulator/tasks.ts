@@ -18,7 +18,7 @@ const alreadyExists = 6;
 
 /** Tasks due at once, which a server of this process answers with 200, and tasks due in an hour, of which some are deleted. */
 export async function tasksPart(random: () => number): Promise<Part> {
-  const encode = encoderOf('@google-cloud/tasks', 'protos.json');
+  const encode = encoderOf('@google-cloud/tasks');
   const now = new Set<string>();
   const later = new Set<string>();
   const deleted = new Set<string>();
