@@ -33,7 +33,7 @@ export type RunningRetries = {
 
 const pageSize = 50;
 /** The store reports each change, so this only covers a report that was lost. */
-const pollMs = 1_800_000;
+const pollMs = 3_600_000;
 
 const originals = new WeakMap<Message, Message>();
 
