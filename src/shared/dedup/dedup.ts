@@ -18,7 +18,7 @@ import {
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore, System } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
-import { decideRetry, type RetryPolicy } from '../retries/decide.ts';
+import { decideRetry, type RetryPolicy } from '../core/retry-policy.ts';
 import type { Claim, DedupRecord } from './decide.ts';
 import { dedupOptions } from './options.ts';
 import type { Delivery } from './outcomes.ts';
@@ -128,7 +128,7 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
   const deliverWithoutKey = async (handle: Handler, message: Message, context: Context, error: unknown): Promise<Verdict> => {
     if (errorCodeOf(error) !== 'KEY_MISSING' || parts.onMissingKey !== 'run') throw error;
     count('ptk.dedup.unguarded', { reason: 'key missing' });
-    log.warn({ messageId: message.messageId, reason: textOf(error) }, 'run without dedup');
+    log.warn({ messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) }, 'run without dedup');
     return (await unclaimed(handle, message, context)).value;
   };
 
