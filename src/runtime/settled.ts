@@ -6,7 +6,7 @@ import { type Busy, createSettlingGroup, type Member, type SettlingGroup } from 
 
 /** What `settled` asks of a running subscription. */
 export type SubscriptionWork = {
-  /** Whether nothing runs, and nothing waits for a free slot. */
+  /** Whether nothing runs, and nothing waits for a free slot outside a pause. */
   isIdle(): boolean;
   isPaused(): boolean;
   /** Starts what is due in the store: parked messages and retries. Resolves once that has ended, or once `isIdle` shows it. */
@@ -16,7 +16,7 @@ export type SubscriptionWork = {
 };
 
 type Parts = {
-  readonly subscriptions: ReadonlySet<{ readonly name: string; readonly work?: SubscriptionWork }>;
+  readonly subscriptions: ReadonlySet<{ readonly name: string; readonly consumer: string; readonly work?: SubscriptionWork }>;
   /** The calls in flight, such as a publish that was not awaited. */
   readonly calls: ReadonlySet<object>;
   /** Does the background work that is due. @returns whether some is left */
@@ -25,14 +25,16 @@ type Parts = {
 
 const defaultTimeoutMs = 60_000;
 const askTimeoutMs = 30_000;
+/** Longer than any back-off. */
+const horizonMs = 400 * 86_400_000;
 const instead = 'wait for the effect of the handler instead';
 
 /** The connections of this process, by the address of their Pub/Sub emulator: what one publishes, another may handle. */
 const groups = new Map<string, SettlingGroup>();
 
 /** A connection's part in `settled` and in the advance of manual time. It does nothing without an emulator. */
-export function createSettling(
-  { config, emulator, log }: Pick<Context, 'config' | 'emulator' | 'log'>,
+export function createSettling<Transaction>(
+  { config, emulator, log, store, system }: Pick<Context<Transaction>, 'config' | 'emulator' | 'log' | 'store' | 'system'>,
   { subscriptions, calls, runDue }: Parts,
 ) {
   const { projectId, emulators } = config;
@@ -49,7 +51,9 @@ export function createSettling(
     runs: () => runs,
     busy: () => [
       ...handlers,
-      ...active().flatMap(({ name, work }) => (work.isIdle() ? [] : [{ id: `work ${name}`, what: `messages in process on ${name}` }])),
+      ...[...subscriptions].flatMap(({ name, work }) =>
+        work?.isIdle() === false ? [{ id: `work ${name}`, what: `messages in process on ${name}` }] : [],
+      ),
       ...(calls.size > 0 ? [{ id: `calls ${projectId} ${calls.size}`, what: 'a call such as publish' }] : []),
     ],
     async unfinished() {
@@ -60,12 +64,25 @@ export function createSettling(
       { owner: member, what: 'the outbox', run: () => runDue(isCaller) },
       ...active().map(({ name, work }) => ({
         owner: work,
+        isPaused: work.isPaused,
         what: `parked messages and retries of ${name}`,
         run: () => work.runDue().then(() => false),
       })),
     ],
     flush() {
-      for (const { work } of active()) work.flush?.();
+      for (const { work } of subscriptions) work?.flush?.();
+    },
+    writes: () => Object.values(emulator?.firestore.usage() ?? {}).reduce((sum, { writes, deletes }) => sum + writes + deletes, 0),
+    async hasWaiting() {
+      const opened = store.current();
+      if (!opened) return false;
+      const untilMs = system.clock.nowMs() + horizonMs;
+      const lists = [
+        opened.streams.dueStreams(untilMs),
+        ...[...subscriptions].map(({ consumer }) => opened.cursors.due(consumer, untilMs)),
+      ];
+      for (const list of lists) for await (const _ of list) return true;
+      return false;
     },
     runTimers: async () => (emulator?.time.waitFor ? emulator.time.settled() : undefined),
   };

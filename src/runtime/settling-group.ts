@@ -7,7 +7,7 @@ import type { Log } from '../shared/core/ports.ts';
 export type Busy = { readonly id: string; readonly what: string; readonly isHandler?: boolean };
 
 /** Runs what is due in a store. `run` resolves to whether something is left. One job of an owner runs at a time. */
-type Job = { readonly owner: object; readonly what: string; run(): Promise<boolean> };
+type Job = { readonly owner: object; readonly what: string; run(): Promise<boolean>; isPaused?(): boolean };
 
 /** One connection. */
 export type Member = {
@@ -19,12 +19,16 @@ export type Member = {
   unfinished(): Promise<readonly Busy[]>;
   jobs(isCaller: boolean): readonly Job[];
   flush(): void;
+  /** How many writes the emulator's Firestore has had. */
+  writes(): number;
+  /** Whether its store holds outbox entries or parked messages, which time alone can make due. */
+  hasWaiting(): Promise<boolean>;
   /** Runs the timers of manual time that are due now. */
   runTimers(): Promise<void>;
 };
 
 type Step = 'start' | 'timers' | 'end';
-type JobRun = Busy & { readonly ended: Promise<void>; isOver: boolean; left?: string | undefined };
+type JobRun = Busy & Pick<Job, 'isPaused'> & { readonly ended: Promise<void>; isOver: boolean; left?: string | undefined };
 
 const pollMs = 2;
 /** Without progress for so long, no more messages are on their way to a batch. */
@@ -46,6 +50,9 @@ function idleWatch(): () => number {
   };
 }
 
+/** A job of a paused subscription waits for its slot until the resume. */
+const isRunning = ({ isOver, isPaused }: JobRun): boolean => !isOver && !isPaused?.();
+
 const namesOf = (busy: readonly Busy[]): string => [...new Set(busy.map(({ what }) => what))].slice(0, 10).join('; ');
 
 export type SettlingGroup = ReturnType<typeof createSettlingGroup>;
@@ -63,11 +70,14 @@ export function createSettlingGroup() {
   const givenUp = new Set<string>();
   /** `runs()` when the jobs last found nothing. */
   let cleanAtRuns = -1;
+  /** What an advance last saw of the store. While that is unchanged and nothing waits there, an advance reads nothing. */
+  let lastSeen = { writes: -1, hasWaiting: false };
 
   const runs = () => [...members].reduce((sum, member) => sum + member.runs(), 0);
-  const busyHere = () => [...[...members].flatMap((member) => member.busy()), ...jobRuns.values()];
+  const busyHere = () => [...[...members].flatMap((member) => member.busy()), ...[...jobRuns.values()].filter(isRunning)];
 
-  const start = ({ owner, what, run }: Job): JobRun => {
+  const start = ({ owner, run, ...job }: Job): JobRun => {
+    const { what } = job;
     const ended = run()
       .then((isLeft) => (isLeft ? what : undefined))
       .catch((error: unknown) => `${what} (${textOf(error)})`)
@@ -75,7 +85,7 @@ export function createSettlingGroup() {
         Object.assign(jobRun, { isOver: true, left });
         jobRuns.delete(owner);
       });
-    const jobRun: JobRun = { id: `job ${what}`, what, ended, isOver: false };
+    const jobRun: JobRun = { ...job, id: `job ${what}`, ended, isOver: false };
     jobRuns.set(owner, jobRun);
     return jobRun;
   };
@@ -102,7 +112,7 @@ export function createSettlingGroup() {
         const atRuns = runs();
         const jobs = [...members].flatMap((member) => member.jobs(member === caller));
         const started = jobs.filter(({ owner }) => !jobRuns.has(owner)).map(start);
-        const unended = () => counted(started.filter(({ isOver }) => !isOver));
+        const unended = () => counted(started.filter(isRunning));
         while (unended().length > 0) yield [...unended(), ...counted(busyHere())];
         const left = counted(started.flatMap(({ id, left }) => (left === undefined ? [] : [{ id, what: left }])));
         needsJobs = left.length > 0;
@@ -135,20 +145,29 @@ export function createSettlingGroup() {
     }
   };
 
-  const beginAdvance = ({ log }: Member) => {
+  const beginAdvance = ({ log, writes }: Member) => {
     const here = busyHere();
     if (here.length === 0) givenUp.clear();
     const held = new Set(here.filter(({ isHandler }) => isHandler).map(({ id }) => id));
     // A copy: the advance that started a handler still waits for it when that handler's own advance does not.
     const skipped = new Set(givenUp);
-    return (step: Step): Promise<void> =>
-      wait(looks(undefined, skipped, step !== 'timers'), { call: 'time.advance', timeoutMs: longestStepMs }, (busy, stalledMs) => {
+    const waitOnce = (mustRunJobs: boolean): Promise<void> =>
+      wait(looks(undefined, skipped, mustRunJobs), { call: 'time.advance', timeoutMs: longestStepMs }, (busy, stalledMs) => {
         const handlers = busyHere().filter(({ isHandler }) => isHandler);
         const isHeld = handlers.length > 0 && handlers.every(({ id }) => held.has(id));
         if (stalledMs < (isHeld ? heldPatienceMs : patienceMs)) return;
         if (!isHeld) log.warn({ busy: namesOf(busy) }, `time.advance goes on after ${patienceMs} ms without progress`);
         for (const { id } of busy) for (const ids of [skipped, givenUp]) ids.add(id);
       });
+    return async (step: Step): Promise<void> => {
+      if (step === 'timers') return waitOnce(false);
+      const count = writes();
+      const isChanged = count !== lastSeen.writes;
+      await waitOnce(isChanged || (step === 'end' && lastSeen.hasWaiting));
+      if (!isChanged) return;
+      const answers = await Promise.all([...members].map((member) => member.hasWaiting().catch(() => true)));
+      lastSeen = { writes: count, hasWaiting: answers.includes(true) };
+    };
   };
 
   return {
@@ -157,6 +176,7 @@ export function createSettlingGroup() {
       members.delete(member);
       advancing.delete(member);
       cleanAtRuns = -1;
+      lastSeen = { writes: -1, hasWaiting: false };
       await jobRuns.get(member)?.ended;
     },
     isEmpty: () => members.size === 0,

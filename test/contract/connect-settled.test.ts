@@ -153,6 +153,17 @@ describe('an advance of manual time', () => {
     expect(days).toEqual([0, 1, 2]);
   });
 
+  test('reads nothing while the store is unchanged and nothing waits there', async () => {
+    const [ptk, { time, firestore }] = [await connectedAnew(), emulator()];
+    await ptk.subscribe('orders', () => {});
+    await ptk.settled();
+    await time.advance(1);
+    const before = firestore.documentReads();
+    for (let step = 0; step < 100; step++) await time.advance(1_000);
+    // The connection's own listeners may still be opening.
+    expect(firestore.documentReads() - before).toBeLessThan(50);
+  });
+
   test('passes a handler that the test holds, and still waits for others', async () => {
     const [ptk, { time }] = [await connectedAnew(), emulator()];
     const [began, release] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
