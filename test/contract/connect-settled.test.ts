@@ -86,6 +86,32 @@ describe('settled, in real time', () => {
     expect(got).toEqual(['b']);
   });
 
+  test('it hands over a batch that is not full', async () => {
+    const ptk = await connectedAnew();
+    const texts: string[] = [];
+    await ptk.subscribe('rows', (messages) => void texts.push(...messages.map((one) => one.text())), {
+      batch: { size: 500, waitMs: 30_000 },
+    });
+    await ptk.publish('rows', [{ text: 'a' }, { text: 'b' }]);
+    await ptk.settled({ timeoutMs: 25_000 });
+    expect(texts.sort()).toEqual(['a', 'b']);
+  });
+
+  test('it does not wait for a paused subscription, and does after the resume', async () => {
+    const ptk = await connectedAnew();
+    const { got, handle } = recorder();
+    const orders = await ptk.subscribe('orders', handle);
+    await ptk.publish('orders', { text: 'a' });
+    await ptk.settled();
+    orders.pause();
+    await ptk.publish('orders', { text: 'b' });
+    await ptk.settled();
+    expect(got).toEqual(['a']);
+    orders.resume();
+    await ptk.settled();
+    expect(got).toEqual(['a', 'b']);
+  });
+
   test('it waits for the retry of a dead letter', async () => {
     const ptk = await connectedAnew();
     let runs = 0;

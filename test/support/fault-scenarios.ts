@@ -28,6 +28,18 @@ export const correctScenarios = {
     await ptk.settled();
     expect((await order.get()).get('steps')).toBe('abc');
   },
+  async 'a batch that counts in a transaction'(ptk) {
+    const total = ptk.firestore.doc('totals/orders');
+    await total.create({ count: 0 });
+    await ptk.subscribe(
+      'orders',
+      async (messages, { transaction }) => transaction.set(total, { count: (await transaction.get(total)).get('count') + messages.length }),
+      { transaction: true, batch: { size: 10, waitMs: 1_000 } },
+    );
+    await publishThree(ptk);
+    await ptk.settled();
+    expect((await total.get()).get('count')).toBe(3);
+  },
   async 'delayed messages whose handler sends'(ptk, { time }) {
     const mails = new Set();
     await ptk.subscribe('mails', (message) => void mails.add(message.text()));
