@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Plugin, type RenderedChunk, rolldown } from 'rolldown';
+import { buildCommonJs } from './build-commonjs.ts';
 import { noticesOf } from './build-notices.ts';
 
 /** Whether an import is of a package, or of Node, and no file of ours. */
@@ -53,39 +54,9 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
   await built.close();
   const check = versionCheck(engines.node);
   writeFileSync(join(dist, 'src/node-version.js'), check);
-  const inCommonJs = await buildCommonJs(inputOf(library), texts, dist, check);
+  const inCommonJs = await buildCommonJs(root, dist, library, check);
   writeFileSync(join(dist, 'src/THIRD-PARTY-NOTICES.txt'), noticesOf([...textFiles, ...inCommonJs]));
   chmodSync(join(dist, 'src/cli/main.js'), 0o755);
-}
-
-/** Dependencies that have no CommonJS build. */
-const esmOnly = ['canonicalize', 'strip-json-comments'];
-
-/**
- * The library once more as CommonJS, for loaders that can neither require nor import an ES module, such as Jest with its default settings.
- * Node and bundlers take the ES modules for `require` too.
- * @returns the files that went into it
- */
-async function buildCommonJs(input: Record<string, string>, texts: Plugin, dist: string, check: string): Promise<readonly string[]> {
-  const built = await rolldown({ input, platform: 'node', external: (id) => isPackage(id) && !esmOnly.includes(id), plugins: [texts] });
-  // Jest 29 does not know modules that exist only with the prefix `node:`.
-  const withSqlite = (code: string) => code.replaceAll('require("node:sqlite")', 'process.getBuiltinModule("node:sqlite")');
-  const { output } = await built.write({
-    dir: dist,
-    format: 'cjs',
-    entryFileNames: '[name].cjs',
-    chunkFileNames: 'src/chunks/[name].cjs',
-    codeSplitting: { groups: [libraryGroup] },
-    dynamicImportInCjs: false,
-    strict: true,
-    intro: ({ isEntry }) => (isEntry ? `{\n${check}}` : ''),
-    plugins: [{ name: 'sqlite', renderChunk: (code) => ({ code: inLatin(withSqlite(code)), map: null }) }],
-    minify: false,
-    minifyInternalExports: false,
-    comments: false,
-  });
-  await built.close();
-  return output.flatMap((chunk) => (chunk.type === 'chunk' ? chunk.moduleIds : []));
 }
 
 /**

@@ -24,7 +24,8 @@ test('Jest runs tests on the emulator with its default settings', async () => {
   const folder = installed('newest');
   writeFileSync(join(folder, 'package.json'), '{}');
   copyFileSync(join(programs, 'jest.spec.cjs'), join(folder, 'shop.test.js'));
-  const { stderr } = await run(folder, [process.execPath, 'node_modules/jest/bin/jest.js']);
+  // The time limit only ends a hang.
+  const { stderr } = await run(folder, [process.execPath, 'node_modules/jest/bin/jest.js', '--testTimeout=100000']);
   expect(stderr).toContain('3 passed, 3 total');
   expect(stderr).not.toContain('did not exit');
 });

@@ -2,8 +2,6 @@ const { manualTime } = require('pubsub-toolkit/emulator');
 const { underFaults, useEmulator } = require('pubsub-toolkit/testing');
 
 const emulator = useEmulator({ beforeAll, afterEach, afterAll }, { time: manualTime() });
-// Only ends a hang.
-jest.setTimeout(100_000);
 
 test('every entry point loads', () => {
   const { exports: entries } = JSON.parse(require('node:fs').readFileSync('node_modules/pubsub-toolkit/package.json', 'utf8'));
