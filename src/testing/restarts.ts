@@ -4,7 +4,7 @@ import { verdictOf } from '../shared/core/delivery.ts';
 import { retry } from '../shared/retries/verdict.ts';
 
 type Subscribe = Handling['subscribe'];
-type Subscribed = Awaited<ReturnType<Subscribe>> & { pause?(): void; resume?(): void };
+type Subscribed = Awaited<ReturnType<Subscribe>>;
 
 /** The share of messages whose first successful run is interrupted. */
 const interruptedShare = 0.25;
@@ -49,7 +49,7 @@ export function createRestarts(seed: number) {
         if (isClosed || isStopped) return;
         current = await open();
         count += 1;
-        if (isPaused) current.pause?.();
+        if (isPaused) current.pause();
       };
       const begin = (): Promise<void> => {
         const ended: Promise<void> = reopen()
@@ -66,11 +66,11 @@ export function createRestarts(seed: number) {
       return {
         pause() {
           isPaused = true;
-          current?.pause?.();
+          current?.pause();
         },
         resume() {
           isPaused = false;
-          current?.resume?.();
+          current?.resume();
         },
         async close() {
           isClosed = true;
