@@ -144,7 +144,7 @@ export const teamsProtections: readonly Protection[] = [
   },
   {
     name: 'a retry is for its own consumer alone',
-    file: 'shared/firestore/dead-letters.ts',
+    file: 'shared/firestore/due-order.ts',
     line: 'JSON.stringify([consumer, subscription])',
     without: "''",
   },

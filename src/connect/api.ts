@@ -226,6 +226,12 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
   flush(): Promise<void>;
   /** Whether each subscription of this connection is receiving. It calls no service and never rejects, so a liveness probe may use it. */
   health(): Promise<Health>;
+  /**
+   * For tests on the toolkit's emulator: resolves once everything that is due has been handled by the connections of this process, including what their
+   * handlers publish. It does not wait for messages that are not due, paused subscriptions, blocked streams, or subscriptions that this process does not pull.
+   * @throws INVALID_SETTINGS on Google Cloud and on Google's emulators; SERVICE_UNAVAILABLE after `timeoutMs` (60 s by default), with what is still busy
+   */
+  settled(options?: { readonly timeoutMs?: number | undefined }): Promise<void>;
   /** Ends the subscriptions, flushes (it gives up after 8 s without progress), and closes the clients that it made. What an embedded emulator holds is gone. */
   close(): Promise<void>;
 };

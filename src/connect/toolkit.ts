@@ -50,7 +50,7 @@ export function toolkitOf<Transaction>(
 ): { toolkit: Toolkit<Transaction>; started: Promise<void> } {
   const { projectId, hasDatabase } = runtime.config;
   let closing: Promise<void> | undefined;
-  const calls: Pick<Toolkit<Transaction>, 'publish' | 'subscribe' | 'flush'> = {
+  const calls: Pick<Toolkit<Transaction>, 'publish' | 'subscribe' | 'flush' | 'settled'> = {
     publish: (async (topic: string, message: Outgoing | readonly Outgoing[], how?: { transaction?: Transaction }) => {
       const transaction = transactionIn(how);
       const published = await runtime.publish(topic, Array.isArray(message) ? [...message] : [message as Outgoing], transaction);
@@ -74,6 +74,7 @@ export function toolkitOf<Transaction>(
       );
     },
     flush: runtime.flush,
+    settled: runtime.settled,
   };
   const toolkit: Toolkit<Transaction> = {
     projectId,
@@ -81,7 +82,7 @@ export function toolkitOf<Transaction>(
     get firestore() {
       return clients.firestore();
     },
-    ...refusingSurplus('', calls, { publish: 3, subscribe: 3, flush: 0 }),
+    ...refusingSurplus('', calls, { publish: 3, subscribe: 3, flush: 0, settled: 1 }),
     topic: topicCallOf(runtime, calls.subscribe),
     delays: refusingSurplus('delays.', withOwnCallErrors(delaysOf(runtime)), { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 }),
     streams: refusingSurplus('streams.', streamsOf(runtime), { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 }),

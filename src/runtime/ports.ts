@@ -29,6 +29,15 @@ export type Ports<Transaction> = {
 export type ReleaseScope = { readonly queues: readonly string[]; readonly service: string; readonly standby: boolean };
 
 export type EmbeddedEmulator = {
-  readonly time: { nowMs(): number; at(dueAtMs: number, run: () => void): () => void; track<T>(work: Promise<T>): Promise<T> };
+  /** Manual time has `waitFor`. */
+  readonly time: {
+    nowMs(): number;
+    at(dueAtMs: number, run: () => void): () => void;
+    track<T>(work: Promise<T>): Promise<T>;
+    settled(): Promise<void>;
+    waitFor?(begin: () => (step: 'start' | 'timers' | 'end') => Promise<void>): () => void;
+  };
+  readonly firestore: { usage(): Readonly<Record<string, { readonly writes: number; readonly deletes: number }>> };
+  unfinished(query: { project: string; subscriptions: readonly string[] }): readonly { readonly id: string; readonly what: string }[];
   readonly tasks: { serveAppEngine(url: string, scope: ReleaseScope): void; leaveAppEngine(url: string): void };
 };

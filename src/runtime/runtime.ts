@@ -11,6 +11,7 @@ import { createOperations } from './operations.ts';
 import type { Ports } from './ports.ts';
 import { createPublishing } from './publisher.ts';
 import { createReadiness } from './readiness.ts';
+import { createSettling } from './settled.ts';
 import { type RunningSubscription, type SubscriptionConfig, subscribe } from './subscribe.ts';
 
 export type Runtime<Transaction = unknown> = ReturnType<typeof createRuntime<Transaction>>;
@@ -26,6 +27,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const handlerOf = createHandlers(context, publishing.send);
   const subscriptions = new Set<RunningSubscription>();
   const inFlight = new Set<Promise<unknown>>();
+  const settling = createSettling(context, { subscriptions, calls: inFlight, runDue: background.runDue });
   let isClosed = false;
   let closing: Promise<void> | undefined;
 
@@ -52,12 +54,14 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
 
   const shutDown = async (): Promise<void> => {
     closeCalled.abort();
+    const left = settling.leave();
     // Handlers may publish until they are done.
     await closeSubscriptions();
     isClosed = true;
     await Promise.allSettled(inFlight);
     // A subscribe call that was in flight may have started to pull.
     await closeSubscriptions();
+    await left;
     await Promise.all([context.meter.close(), publishing.close().finally(background.stop).finally(delays.close)]);
     await ports.close?.();
   };
@@ -80,6 +84,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       await background.flush(Promise.allSettled([...inFlight]).then(publishing.flush));
     },
     health: () => healthOf(subscriptions, closeCalled.signal.aborted),
+    settled: settling.settled,
+    joinSettling: settling.join,
     startBackground: background.start,
     runBackground: background.run,
     /** Whether the stores that this runtime has opened answer. */
@@ -93,7 +99,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
         const running = await subscribe(
           context,
           subscription,
-          handlerOf(subscription.consumer, sink),
+          handlerOf(subscription.consumer, settling.watching(subscription.name, sink)),
           background.start,
           closeCalled.signal,
           publishing.send,

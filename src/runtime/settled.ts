@@ -1,4 +1,5 @@
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
+import { fullSubscriptionName } from '../shared/core/message.ts';
 import { checkedOptions, is } from '../shared/core/option-checks.ts';
 import type { Sink } from './consumer.ts';
 import type { Context } from './context.ts';
@@ -39,7 +40,7 @@ export function createSettling<Transaction>(
 ) {
   const { projectId, emulators } = config;
   const host = emulators.pubsub;
-  const fullName = (name: string) => (name.includes('/') ? name : `projects/${projectId}/subscriptions/${name}`);
+  const fullName = (name: string) => fullSubscriptionName(name, projectId);
   const handlers = new Set<Busy>();
   let runs = 0;
   let group: SettlingGroup | undefined;

@@ -10,7 +10,7 @@ import { longestRetentionSeconds } from '../shared/google/safe-resources.ts';
 import { keyingDeadLetters } from '../shared/keys/key-rules.ts';
 import { type pullOptions, startSharedPull } from '../shared/transports/pull.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../shared/transports/subscription.ts';
-import { type BatchConfig, type Batches, createBatches } from './batches.ts';
+import { type BatchConfig, createBatches } from './batches.ts';
 import { type Consumer, type ConsumerConfig, createConsumer, type FifoConfig, type Sink } from './consumer.ts';
 import type { Context } from './context.ts';
 import { type Controls, createControls, noControls } from './controls.ts';
@@ -23,6 +23,7 @@ import { honouringWaits } from './requested-waits.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 import { expiryOf, guardingRetention } from './retention.ts';
 import { createRetries, defaultPolicyOf } from './retries.ts';
+import type { SubscriptionWork } from './settled.ts';
 import { withShadow } from './shadow.ts';
 import { storeTimeOf, streamRulesOf } from './subscription-streams.ts';
 import { skippingIdleSweeps, sweepingInPull } from './sweeps.ts';
@@ -48,9 +49,8 @@ export type RunningSubscription = {
   readonly sweep?: (stream: string) => Promise<Sweep>;
   /** Starts the retry of one of its dead letters. */
   offerRetry(id: string): void;
-  /** Runs the stored retries that are due, and waits for them. @returns whether there were any */
-  retriesSettled(): Promise<boolean>;
-  readonly batches?: Batches | undefined;
+  /** What `settled` asks of it; absent if it never pulled. */
+  readonly work?: SubscriptionWork;
   close(): Promise<void>;
 };
 
@@ -105,7 +105,7 @@ export async function subscribe<Transaction>(
   const handle = Object.assign<VerdictHandler, object>((...delivery) => deliver(...delivery), periodic ? { sweep: periodic.sweep } : {});
   const client = await broker.pull(name);
   const described = { name, consumer: consumer.name, fifoOptions: consumer.fifo?.options };
-  if (closing.aborted) return { ...described, controls: noControls, offerRetry() {}, retriesSettled: async () => false, async close() {} };
+  if (closing.aborted) return { ...described, controls: noControls, offerRetry() {}, async close() {} };
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
   const pullRules = { ordering: known?.facts.ordering ?? 'unknown', pace: batch ? undefined : controls.pace } as const;
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
@@ -120,8 +120,15 @@ export async function subscribe<Transaction>(
     ...(layers.sweep && { sweep: sweepingInPull(context, pull, layers.sweep) }),
     controls: controls.of(pull, layers.sweep, shadow.counts),
     offerRetry: (id) => retries?.offer(id),
-    retriesSettled: waits.settle,
-    batches,
+    work: {
+      isIdle: pull.isIdle,
+      isPaused: pull.isPaused,
+      flush: () => batches?.flush(),
+      async runDue() {
+        await Promise.all([waits.settle(), layers.sweep?.(undefined, pull.places)]);
+        for (const id of (await retryParts?.store.due(owner, clock.nowMs(), 50)) ?? []) retries?.offer(id);
+      },
+    },
     close: async () =>
       void (await Promise.all([controls.close(), batches?.close(), periodic?.stop(), waits.stop(), retries?.stop(), pull.close()])),
   };
