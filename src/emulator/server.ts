@@ -2,7 +2,7 @@ import type { IncomingMessage, RequestListener } from 'node:http';
 import { checkAddress, checkHost } from './callers.ts';
 import { controlOf } from './control.ts';
 import { createFaults, type FaultPlan } from './core/faults.ts';
-import type { CallParts } from './core/grpc.ts';
+import { type CallParts, prepareProtos } from './core/grpc.ts';
 import { type Journal, noJournal, sqliteJournal } from './core/journal.ts';
 import { createIdentity } from './core/oidc.ts';
 import { realTime, type Time } from './core/time.ts';
@@ -13,6 +13,7 @@ import { createPubsubEmulator, type PubsubOptions } from './pubsub/service.ts';
 import { createRest, isRest } from './rest/rest.ts';
 import { createAppEngineFront } from './tasks/app-engine-front.ts';
 import { createTasksEmulator, type TasksEmulator, type TasksOptions } from './tasks/service.ts';
+import { unfinishedIn } from './unfinished.ts';
 
 export type { Emulator };
 
@@ -48,6 +49,7 @@ export async function startEmulator<T extends Time = Time>(
   const appEngineUrl = options.appEngineUrl?.trim();
   if (appEngineUrl && !/^https?:$/.test(URL.parse(appEngineUrl)?.protocol ?? ''))
     throw new Error(`the URL of the App Engine app is "${appEngineUrl}"; it must be one such as http://127.0.0.1:8080`);
+  await prepareProtos();
   const time: T = options.time ?? (realTime() as Time as T);
   const faults = createFaults(options.faults);
   const journal = options.dataDir === undefined ? noJournal : sqliteJournal(options.dataDir);
@@ -101,6 +103,7 @@ export async function startEmulator<T extends Time = Time>(
       time,
       faults,
       identity,
+      unfinished: (query) => unfinishedIn({ ...services, time }, query),
       async reset(database) {
         if (database !== undefined) {
           services.firestore.reset(database);
