@@ -15,7 +15,7 @@ Runs the toolkit's own code in virtual time through disasters, and checks what i
 
   --seeds N             so many runs, from seed 1 on; 1000 by default. Then each protection is taken out, and must be missed
   --from S              the first seed of those runs, in place of 1
-  --scenario NAME       of those runs and protections only the ones of ${scenarioNames.join(' or ')}
+  --scenario NAME       of those runs and protections only the ones of ${scenarioNames.join(', ')}
   --minutes M           runs that nobody has made before, for so long
   --seed S              one run, told as a story; one that breaks a promise is shortened first
   --record              writes to simulate/seeds.json which run missed each protection: that run is tried first from then on
@@ -90,7 +90,7 @@ async function main(): Promise<number> {
   }
   const scenario = scenarioNames.find((name) => name === values.scenario);
   if (values.scenario !== undefined && !scenario)
-    throw new Error(`--scenario is ${values.scenario}; it must be ${scenarioNames.join(' or ')}`);
+    throw new Error(`--scenario is ${values.scenario}; it must be one of ${scenarioNames.join(', ')}`);
   const missing = unpackReleased();
   if (missing) console.log(`No run mixes versions: ${missing}`);
   const taken = without ? { without } : {};

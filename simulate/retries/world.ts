@@ -1,7 +1,8 @@
 import { basename } from 'node:path';
 import { attribute, hash } from '../../src/shared/core/message.ts';
+import { endOfWait } from '../../src/shared/core/wait.ts';
 import { recordIdOf } from '../../src/shared/dedup/run.ts';
-import { cursorKeyOf } from '../../src/shared/fifo/cursor.ts';
+import { type Cursor, cursorKeyOf } from '../../src/shared/fifo/cursor.ts';
 import { untilDone } from '../asking.ts';
 import { type Broker, createBroker } from '../broker.ts';
 import { type Strike, strikesOn } from '../disasters.ts';
@@ -108,9 +109,16 @@ async function publish(world: World, item: Item): Promise<void> {
   world.seen.accepted.set(id, item);
 }
 
-/** When the stored retries are due. */
-const dueTimesIn = ({ all }: World): number[] =>
-  all<{ readonly dueAt: { toMillis(): number } }>('ptk-retries').map(({ dueAt }) => dueAt.toMillis() - startMs);
+/** When the stored retries and the streams with parked messages are due. A stream without a wait is due at once. */
+function dueTimesIn({ all, documents }: World): number[] {
+  const streams = all<{ readonly consumer: string; readonly stream: string }>('ptk-parked').map(({ consumer, stream }) => {
+    const cursor = documents.get('ptk-cursors', cursorKeyOf(consumer, stream));
+    const { wait, last } = (cursor?.fields ?? {}) as Partial<Cursor>;
+    return cursor && wait && wait.seq - 1 === last ? endOfWait(wait, cursor.updatedAt.toMillis()) : 0;
+  });
+  const stored = all<{ readonly dueAt: { toMillis(): number } }>('ptk-retries').map(({ dueAt }) => dueAt.toMillis());
+  return [...streams, ...stored].map((atMs) => atMs - startMs);
+}
 
 async function runToEnd(world: World): Promise<void> {
   const { plan, seen, time, sinceMs, isTroubled, strike, tell } = world;

@@ -2,10 +2,11 @@ import { expect, test } from 'vitest';
 import { planOf } from '../../../simulate/plan.ts';
 import { promises } from '../../../simulate/promises.ts';
 import { unpackReleased } from '../../../simulate/released.ts';
+import { situations as retriesSituations } from '../../../simulate/retries/situations.ts';
 import { scenarioOf, scenarios } from '../../../simulate/scenarios.ts';
 import recorded from '../../../simulate/seeds.json' with { type: 'json' };
 import { scenarioNameOf } from '../../../simulate/seeds.ts';
-import { situations } from '../../../simulate/teams/situations.ts';
+import { situations as teamsSituations } from '../../../simulate/teams/situations.ts';
 import { simulate } from '../../../simulate/world.ts';
 
 const seeds = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
@@ -60,22 +61,27 @@ test('each program runs, under the preset of connect or of functions, and some r
   ]);
 });
 
-test('the runs of two services bring about every situation, put every promise to the test, and break none', {
-  timeout: 90_000,
-}, async () => {
-  const missing = new Set([...Object.keys(situations), ...scenarios.teams.rows]);
-  for (const seed of seeds(1, 800).filter((one) => scenarioNameOf(one) === 'teams')) {
-    const report = await scenarios.teams.run(seed);
-    expect(
-      report.checks.flatMap(({ broken }) => broken),
-      `seed ${seed}`,
-    ).toEqual([]);
-    for (const [name, times] of Object.entries(report.situations)) if (times > 0) missing.delete(name);
-    for (const { row, tests } of report.checks) if (tests > 0) missing.delete(row);
-    if (missing.size === 0) break;
-  }
-  expect([...missing]).toEqual([]);
-});
+test.for([
+  ['teams', teamsSituations],
+  ['retries', retriesSituations],
+] as const)(
+  'the runs of %s bring about every situation, put every promise to the test, and break none',
+  { timeout: 90_000 },
+  async ([name, situations]) => {
+    const missing = new Set([...Object.keys(situations), ...scenarios[name].rows]);
+    for (const seed of seeds(1, 800).filter((one) => scenarioNameOf(one) === name)) {
+      const report = await scenarios[name].run(seed);
+      expect(
+        report.checks.flatMap(({ broken }) => broken),
+        `seed ${seed}`,
+      ).toEqual([]);
+      for (const [situation, times] of Object.entries(report.situations)) if (times > 0) missing.delete(situation);
+      for (const { row, tests } of report.checks) if (tests > 0) missing.delete(row);
+      if (missing.size === 0) break;
+    }
+    expect([...missing]).toEqual([]);
+  },
+);
 
 test('a seed is the same run again, to the last event', async () => {
   for (const seed of seeds(1, 8)) {
