@@ -27,6 +27,8 @@ export type Machine = {
   readonly killed: Promise<undefined>;
   /** When it was stopped, for a while or for good. */
   readonly stops: readonly number[];
+  /** When each of its freezes ends. */
+  readonly thaws: readonly number[];
   /** Its calls that failed or were slow. */
   readonly badCalls: readonly { readonly what: string; readonly atMs: number }[];
   /** How many timers of its program are set: each holds what it is to work on in memory. */
@@ -74,6 +76,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
   let isDead = false;
   let frozenUntilMs = 0;
   const stops: number[] = [];
+  const thaws: number[] = [];
   const badCalls: Machine['badCalls'][number][] = [];
   const timers = new Set<() => void>();
   const killed = Promise.withResolvers<undefined>();
@@ -108,6 +111,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
     tell(() => `${name} is frozen for ${untilMs - time.nowMs()} ms`);
     frozenUntilMs = Math.max(frozenUntilMs, untilMs);
     stops.push(time.nowMs());
+    thaws.push(frozenUntilMs);
   };
 
   const endOf = (): 'answered' | 'refused' | 'lost' | 'late' | 'slow' => {
@@ -154,6 +158,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
     isRunning: () => !isDead && time.nowMs() >= frozenUntilMs,
     killed: killed.promise,
     stops,
+    thaws,
     badCalls,
     timers: () => timers.size,
     kill() {

@@ -1,6 +1,6 @@
 import { each, type SimulatedPromise, together } from '../checks.ts';
 import { byDelivery, nameOf } from '../once.ts';
-import { minute } from '../plan.ts';
+import { minute, startMs } from '../plan.ts';
 import { hasNoCopies, isCalm } from '../troubles.ts';
 import { type Delivery, deliveriesIn, finishedAtMs, isOf, letterOf, type Outcome, type Run, wasTroubled } from './outcome.ts';
 
@@ -16,13 +16,16 @@ export const followedIn = ({ runs }: Outcome, end: Run['end']): { readonly run: 
     }),
   );
 
+/** Its process was frozen between its transaction's read and the call of the handler, so it acts on what it read long before. */
+const beganAtThaw = ({ machine, beganAtMs }: Run): boolean => machine.thaws.includes(startMs + beganAtMs);
+
 /** Whether the end of a run may be unknown to the next one: its process was in trouble, or a copy ran beside it in another transaction. */
 function mayBeUnrecorded({ runs }: Outcome, run: Run, next: Run): boolean {
   const { machine, beganAtMs, endedAtMs = 0, subscriber } = run;
   if (wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) return true;
   const isBeside = (other: Run) =>
     other !== run && other.beganAtMs <= endedAtMs + recordedMs && (other.endedAtMs ?? beganAtMs) >= beganAtMs;
-  return subscriber.transaction && next.stream === undefined && runs.filter(isOf(run)).some(isBeside);
+  return subscriber.transaction && next.stream === undefined && (runs.filter(isOf(run)).some(isBeside) || [run, next].some(beganAtThaw));
 }
 
 /** The least wait after the failure of an attempt; 0 where the subscription's own policy decides. */
