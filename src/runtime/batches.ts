@@ -42,7 +42,7 @@ export type BatchTransactionContext<Transaction> = BatchContext & {
 
 export type BatchConfig = BatchLimits & { readonly handle: (messages: Message[], context: BatchContext) => unknown };
 
-export type Batches = Pick<Collector<never>, 'flush' | 'close' | 'waiting'> & { readonly layers: BatchLayers };
+export type Batches = Pick<Collector<never>, 'flush' | 'setPaused' | 'close' | 'waiting'> & { readonly layers: BatchLayers };
 
 type BatchParts<Transaction> = {
   readonly consumer: ConsumerConfig;
@@ -58,7 +58,7 @@ export function createBatches<Transaction>(context: Context<Transaction>, parts:
   const { consumer, batch } = parts;
   const layer = { consumer: consumer.name, system, log, meter };
   const call = createCall(context, parts);
-  const withControls = ({ flush, close, waiting }: Omit<Batches, 'layers'>, layers: BatchLayers) => ({ flush, close, waiting, layers });
+  const withControls = (collector: Omit<Batches, 'layers'>, layers: BatchLayers): Batches => ({ ...collector, layers });
 
   if (consumer.mode !== 'inbox') {
     const collector = createCollector(batch, system.clock, createCalls({ ...layer, call }));

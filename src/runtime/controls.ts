@@ -2,6 +2,7 @@ import { type Context as HandlerContext, nack } from '../shared/core/delivery.ts
 import { textOf } from '../shared/core/errors.ts';
 import { attribute, type Message } from '../shared/core/message.ts';
 import type { SharedPull } from '../shared/transports/pull.ts';
+import type { Batches } from './batches.ts';
 import type { Consumer } from './consumer.ts';
 import type { Context } from './context.ts';
 import { type ShadowCounts, type SubscriptionHealth, subscriptionHealthOf } from './health.ts';
@@ -14,6 +15,9 @@ export type Controls = {
   /** `undefined` once the subscription is closing. */
   health(): SubscriptionHealth | undefined;
 };
+
+/** After a short pause the interrupted run may still hold its stream. It has released it after this time. */
+const releaseMs = 2_000;
 
 /** Of a subscription that never began to pull. */
 export const noControls: Controls = { pause() {}, resume() {}, health: () => undefined };
@@ -29,6 +33,7 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
   let isClosing = false;
   /** Streams that a pause has stopped. If their next message is parked, no delivery may come to restart them. */
   const interrupted = new Set<string>();
+  const timers = new Set<() => void>();
   const onPause = new Set<(none: undefined) => void>();
 
   /** No failure: it counts as no attempt, and frees the key and the stream for other workers. */
@@ -65,15 +70,23 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
     /** To be called when the subscription begins to close. */
     close(): void {
       isClosing = true;
+      for (const cancel of timers) cancel();
       rate?.refuseAll();
     },
-    of(pull: SharedPull, sweep: Consumer['sweep'], shadow: () => ShadowCounts | undefined): Controls {
-      const restart = () => {
-        for (const stream of interrupted)
-          pull.places
-            .inPlace(async () => sweep?.(stream, pull.places))
-            .catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'stream not restarted; the next sweep does it'));
-        interrupted.clear();
+    of(pull: SharedPull, sweep: Consumer['sweep'], shadow: () => ShadowCounts | undefined, batches?: Pick<Batches, 'setPaused'>): Controls {
+      const restart = (stream: string, isLastTry: boolean) => {
+        const work = async () => {
+          const found = await sweep?.(stream, pull.places);
+          if (found?.run !== 0 || isLastTry || isClosing) return;
+          const cancel = system.clock.after(releaseMs, () => {
+            timers.delete(cancel);
+            restart(stream, true);
+          });
+          timers.add(cancel);
+        };
+        pull.places
+          .inPlace(work)
+          .catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'stream not restarted; the next sweep does it'));
       };
       return {
         pause() {
@@ -81,14 +94,17 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
           isPaused = true;
           pull.pause();
           rate?.refuseAll();
+          batches?.setPaused(true);
           for (const resolve of onPause) resolve(undefined);
           log.info({ subscription }, 'paused');
         },
         resume() {
           if (!isPaused || isClosing) return;
           isPaused = false;
+          batches?.setPaused(false);
           pull.resume();
-          restart();
+          for (const stream of interrupted) restart(stream, false);
+          interrupted.clear();
           log.info({ subscription }, 'resumed');
         },
         health: () => (isClosing ? undefined : subscriptionHealthOf(subscription, isPaused, pull.fault(), shadow())),

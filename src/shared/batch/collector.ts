@@ -13,6 +13,8 @@ export type Collector<Entry> = {
   withdraw(line: object): readonly Entry[];
   /** Ends the wait of all messages that are here now. Their batches start at once, as far as the concurrency allows. */
   flush(): void;
+  /** During a pause no message waits for its batch, so that its refusal frees it for other workers. */
+  setPaused(isPaused: boolean): void;
   /** Flushes, and lets no later message wait. */
   close(): void;
   /** How many messages wait for their batch. */
@@ -43,6 +45,7 @@ export function createCollector<Entry extends Sortable>(
   let waiting = 0;
   let running = 0;
   let isClosed = false;
+  let isPaused = false;
   const keyOf = (entry: Entry): object => entry.line ?? entry;
 
   const remove = (key: object, count = Number.POSITIVE_INFINITY): Entry[] => {
@@ -112,7 +115,7 @@ export function createCollector<Entry extends Sortable>(
         entries: [],
         isDue: false,
         // After closing, messages that arrive together still share a batch.
-        cancel: clock.after(isClosed ? 0 : waitMs, () => timeOut(key)),
+        cancel: clock.after(isClosed || isPaused ? 0 : waitMs, () => timeOut(key)),
       };
       queue.set(key, queued);
       queued.entries.push(entry);
@@ -131,6 +134,10 @@ export function createCollector<Entry extends Sortable>(
     hurry: endWait,
     withdraw: (line) => remove(line),
     flush,
+    setPaused(given) {
+      isPaused = given;
+      if (isPaused) flush();
+    },
     close() {
       isClosed = true;
       flush();
