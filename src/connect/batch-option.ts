@@ -19,13 +19,14 @@ type Given = {
   readonly transaction?: boolean | undefined;
   readonly batch?: BatchOptions | undefined;
   readonly concurrency?: number | undefined;
-  readonly pull?: { readonly concurrency?: number | undefined } | undefined;
+  readonly pull?: { readonly concurrency?: number | undefined; readonly maxExtensionMs?: number | undefined } | undefined;
+  readonly dedup?: { readonly maxRunMs?: number | undefined } | undefined;
   readonly fifo?: { readonly commitEvery?: number | undefined } | undefined;
 };
 
 /** @throws INVALID_SETTINGS */
 export function batchConfigOf(
-  { batch, concurrency, pull, fifo, rate, transaction }: Given,
+  { batch, concurrency, pull, dedup, fifo, rate, transaction }: Given,
   handle: (messages: Message[], context: Context) => unknown,
   traced: (handle: Call) => Call,
 ): BatchConfig | undefined {
@@ -36,6 +37,10 @@ export function batchConfigOf(
     );
   const asked = concurrency ?? pull?.concurrency;
   const limits = batchLimitsOf(batch, asked, pullOptions.concurrency);
+  // A message that is held for longer than these is given back, and would never reach the handler.
+  for (const [name, heldMs] of Object.entries({ 'pull.maxExtensionMs': pull?.maxExtensionMs, 'dedup.maxRunMs': dedup?.maxRunMs }))
+    if (heldMs !== undefined && limits.waitMs > heldMs / 2)
+      throw invalid(`subscribe: batch.waitMs is ${limits.waitMs}; it must be from 0 to ${Math.floor(heldMs / 2)}, half of ${name}`);
   // A call waits for the rate with its keys claimed, or its transaction open.
   const mostCalls = Math.floor(
     (rate?.perSecond ?? Number.POSITIVE_INFINITY) * (transaction ? longestInTransactionSeconds : longestWaitSeconds),

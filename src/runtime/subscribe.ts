@@ -88,7 +88,7 @@ export async function subscribe<Transaction>(
   });
   const fifo = rules && { ...rules, wake: waits.wake, isExpiring: (message: Message) => isExpiring(message, true) };
   const { clock } = context.system;
-  const ownSink = honouringWaits((message, given) => sink(asPublished(message), given), retry !== undefined);
+  const ownSink = honouringWaits((message, given) => sink(copyOf(asPublished(message)), given), retry !== undefined);
   const dueSink = waits.inTurn(refusingEarly(clock, ownSink));
   const around = (call: Sink) => honouringWaits(ignoringForeignCodes(call), retry !== undefined);
   const batches = batch && createBatches(context, { consumer, batch, write, around });
@@ -118,7 +118,7 @@ export async function subscribe<Transaction>(
   return {
     ...described,
     ...(layers.sweep && { sweep: sweepingInPull(context, pull, layers.sweep) }),
-    controls: controls.of(pull, layers.sweep, shadow.counts),
+    controls: controls.of(pull, layers.sweep, shadow.counts, batches),
     offerRetry: (id) => retries?.offer(id),
     work: {
       isIdle: pull.isIdle,
@@ -133,6 +133,9 @@ export async function subscribe<Transaction>(
       void (await Promise.all([controls.close(), batches?.close(), periodic?.stop(), waits.stop(), retries?.stop(), pull.close()])),
   };
 }
+
+/** A handler may change its message, and what is stored for a retry or as a dead letter must be what was published. */
+const copyOf = (message: Message): Message => ({ ...message, data: Buffer.from(message.data), attributes: { ...message.attributes } });
 
 /** Opens the database and starts the background work; later, if the program may have no database. */
 async function openLayers<Transaction>(

@@ -38,8 +38,8 @@ export async function claim(parts: RunParts, id: string): Promise<Claimed> {
     refuseUnreadable(record, `the retry ${id}`);
     const isDue = record.dueAtMs <= nowMs;
     if (isHeld(current) || !(isDue || record.isQueued)) return false;
-    // A timer that is lost in a crash is covered by the sweep.
-    if (!record.message) return !(await store.remove(id, version)) || (() => parts.sweep(record.stream).then(() => ({})));
+    // A timer that is lost in a crash is covered by the sweep. A deletion whose response was lost looks like another process's, so both sweep.
+    if (!record.message) return store.remove(id, version).then(() => () => parts.sweep(record.stream).then(() => ({})));
     const first = record.queue === '' ? undefined : await store.endOf(record.queue, 'first');
     if (first && first.id !== id) return isDue && postponed(parts, id, current, queuedDueAtMs(first.record, nowMs));
     const runId = system.randomId();

@@ -2,6 +2,8 @@ import { startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { inTimeOf } from '../core/time.ts';
+import { createBodyLimit } from './bodies.ts';
+import { handOver } from './hand-over.ts';
 import { claim, type RunParts } from './run.ts';
 
 /** A timer on an emulator's clock, which may jump. @returns cancels it */
@@ -28,6 +30,7 @@ const pollMs = 3_600_000;
 export function startScheduler(given: SchedulerParts): Scheduler {
   const { store, owner, places, log, alarm } = given;
   const parts = { ...given, signal: places.signal };
+  const bodies = createBodyLimit(given.payloads);
   const onStop = new Set<(result: false) => void>();
   let isStopped = false;
   const inFlight = new Set<Promise<unknown>>();
@@ -36,12 +39,14 @@ export function startScheduler(given: SchedulerParts): Scheduler {
 
   const start = (id: string): Promise<boolean> => {
     const { promise, resolve } = Promise.withResolvers<boolean>();
+    const { payloads, release } = bodies.share();
     const work = async () => {
-      const claimed = !isStopped && (await claim(parts, id));
+      const claimed = !isStopped && (await claim({ ...parts, payloads }, id));
       resolve(claimed !== false);
       if (typeof claimed === 'boolean') return;
       const { next, dueAtMs } = await claimed();
-      if (next !== undefined) void start(next);
+      if (next !== undefined && isStopped) await handOver(parts, next);
+      else if (next !== undefined) void start(next);
       if (dueAtMs !== undefined) expect(dueAtMs);
     };
     const done: Promise<unknown> = places
@@ -49,6 +54,7 @@ export function startScheduler(given: SchedulerParts): Scheduler {
       .catch((error: unknown) => log.warn({ id, ...owner, reason: textOf(error) }, 'retry interrupted; it is started again'))
       .finally(() => {
         inFlight.delete(done);
+        release();
         resolve(false);
       });
     inFlight.add(done);
@@ -120,6 +126,7 @@ export function startScheduler(given: SchedulerParts): Scheduler {
     settle,
     stop() {
       isStopped = true;
+      bodies.close();
       armed?.cancel();
       for (const resolve of onStop) resolve(false);
       return work.stop();
