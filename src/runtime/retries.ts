@@ -55,6 +55,8 @@ export function createRetries<Transaction>(
   const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
   /** Messages that go through the layers only to find out whether they are duplicates. */
   const queued = new WeakSet<Message>();
+  // A queue costs each ordered message a read. A program with Redis alone must not come to depend on the database for that, unless it asks for retries.
+  const storesQueues = config.hasDatabase || isExpiring === undefined;
   const schedulers: Scheduler[] = [];
   let running: Running | undefined;
 
@@ -99,7 +101,7 @@ export function createRetries<Transaction>(
   const warnOfNoDatabase = lazy(async () =>
     log.warn(
       { subscription: owner.subscription },
-      "there is no database, so Pub/Sub redelivers a message until its retry is due, within the subscription's retention and delivery attempts; create a Firestore database to store waits",
+      "a wait cannot be stored, so Pub/Sub redelivers its message until it is due, within the subscription's retention and delivery attempts; create a Firestore database, and give subscribe the option retry",
     ),
   );
 
@@ -134,10 +136,12 @@ export function createRetries<Transaction>(
       (layers: VerdictHandler): VerdictHandler =>
       async (message, given) => {
         try {
-          const place = isOrdered() && message.orderingKey !== '' && !isInStream(message) ? await placeOf(message) : undefined;
+          const hasQueue = isOrdered() && message.orderingKey !== '' && !isInStream(message);
+          const place = hasQueue && storesQueues ? await placeOf(message) : undefined;
           if (place?.last) queued.add(message);
           const verdict = await layers(message, given);
           if (verdict.kind !== 'nack' || !(waitOf(verdict) || place?.last)) return verdict;
+          if (hasQueue && !place) return await warnOfNoDatabase().then(() => verdict);
           const limited = unlessExpired(verdict, message);
           return limited === verdict ? await store(message, verdict, place) : limited;
         } catch (error) {

@@ -65,6 +65,22 @@ describe('parts that are given', () => {
     expect([got, log.warn.mock.calls, log.error.mock.calls]).toEqual([['once', 'next'], [], []]);
   });
 
+  test('with Redis alone, messages with an ordering key do not depend on Firestore', async () => {
+    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const ptk = await connectedAnew({ redis, relay: false });
+    onTestFinished(() => ptk.close().then(() => redis.destroy()));
+    await ptk.pubsub.createTopic('orders');
+    await ptk.pubsub.createSubscription('orders', 'orders', { enableMessageOrdering: true });
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
+    const queries = vi.spyOn(Object.getPrototypeOf(ptk.firestore.collection('any').limit(1)), 'get');
+    onTestFinished(() => queries.mockRestore());
+    queries.mockRejectedValue(Object.assign(new Error('unreachable'), { code: 14 }));
+    await ptk.publish('orders', { text: 'a', orderingKey: 'k' });
+    await until(1);
+    expect(got).toEqual(['a']);
+  });
+
   test('with Redis alone, a subscriber finishes what was left in a database that exists', async () => {
     const publisher = await connectedAnew({ relay: false });
     await createSubscription(publisher, 'orders');
