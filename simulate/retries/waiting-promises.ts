@@ -24,7 +24,7 @@ function mayBeUnrecorded({ runs }: Outcome, run: Run, next: Run): boolean {
   const { machine, beganAtMs, endedAtMs = 0, subscriber } = run;
   if (wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) return true;
   const isBeside = (other: Run) =>
-    other !== run && other.beganAtMs <= endedAtMs + recordedMs && (other.endedAtMs ?? beganAtMs) >= beganAtMs;
+    other !== run && other.beganAtMs <= endedAtMs + recordedMs && (other.endedAtMs ?? beganAtMs) + recordedMs >= beganAtMs;
   return subscriber.transaction && next.stream === undefined && (runs.filter(isOf(run)).some(isBeside) || [run, next].some(beganAtThaw));
 }
 
@@ -47,6 +47,12 @@ const failuresOf = ({ runs }: Outcome, delivery: Delivery, untilMs = Number.POSI
   runs.filter(isOf(delivery)).filter(({ end, endedAtMs = 0 }) => (end === 'failed' || end === 'interrupted') && endedAtMs <= untilMs)
     .length;
 
+/** The claim of a transaction is not renewed, so a copy takes a longer run for a crash. */
+const outlivedIn = ({ plan, runs }: Outcome): Run[] =>
+  runs.filter(
+    ({ subscriber, beganAtMs, endedAtMs = 0 }) => subscriber.transaction && endedAtMs - beganAtMs + recordedMs > plan.setup.leaseMs,
+  );
+
 /** No attempt is counted or forgotten through a fault. `close` may interrupt a handler, which may or may not count. */
 const countsExactly = ({ plan, runs }: Outcome): boolean =>
   isCalm(plan) && runs.every(({ end }) => end !== 'interrupted' && end !== undefined);
@@ -63,7 +69,8 @@ export function faultOfLetter(outcome: Outcome, delivery: ReturnType<typeof deli
   const failures = failuresOf(outcome, delivery);
   // A claim counts as an attempt if its process is stopped, or cannot take it back.
   const mishaps = countsExactly(outcome) ? 0 : outcome.machines.flatMap(({ stops, badCalls }) => [...stops, ...badCalls]).length;
-  if (letter.reason === 'attempts' && failures + mishaps >= limitOf(delivery)) return false;
+  if (letter.reason === 'attempts' && failures + mishaps + outlivedIn(outcome).filter(isOf(delivery)).length >= limitOf(delivery))
+    return false;
   return `${nameOf(delivery)} is a dead letter (${letter.reason}) after ${failures} failures`;
 }
 
@@ -117,6 +124,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
           const hasCopies = !hasNoCopies(outcome.plan) || outcome.published.filter((id) => id === run.id).length > 1;
           const isBeside = hasCopies && subscriber.transaction && !subscriber.retry && run.stream === undefined;
           if (!countsExactly(outcome) || isBeside || run.call.length > 1 || finishedAtMs(outcome, run) < beganAtMs) return false;
+          if (hasCopies && outlivedIn(outcome).some(isOf(run))) return false;
           const failures = failuresOf(outcome, run, beganAtMs - 1);
           return attempt !== failures + 1 && `${nameOf(run)} was told attempt ${attempt} after ${failures} failures`;
         }),
