@@ -175,6 +175,11 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
         found.ending = decision;
         return undefined;
       }
+      // This run outlasted its claim, and a copy has taken the last attempt. The next delivery makes the dead letter.
+      if (claim.maxAttempts > 0 && marker?.record.state !== 'done' && inboxAttemptOf(marker, claim) > claim.maxAttempts) {
+        found.ending = { kind: 'busy', retryAfterMs: contendedRetryMs };
+        return undefined;
+      }
       const idempotencyKey = shadowed?.idempotencyKey ?? effectKeyOf(decision.write);
       const { send, write } = sendingOf(parts, transaction, idempotencyKey);
       begun.attempt = attemptOf(context, shadowed ? 1 : inboxAttemptOf(marker, claim));

@@ -11,8 +11,11 @@ import { simulate } from '../../../simulate/world.ts';
 
 const seeds = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
 
-/** Runs that showed a fault. 664: a stalled publish restores a cancelled message. 9171: a message that follows its own tombstone. */
-const rare = [664, 9_171];
+/**
+ * Runs that showed a fault. 664: a stalled publish restores a cancelled message. 9171: a message that follows its own tombstone.
+ * 15553, 24489: a transaction that has lost its claim runs again beyond the attempt limit.
+ */
+const rare = [664, 9_171, 15_553, 24_489];
 
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
   const broken: string[] = [];
