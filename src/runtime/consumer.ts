@@ -15,7 +15,10 @@ import { type DeadLetterRoute, deadLettersOf, loggingDeadLetters } from './dead-
 import { gapsOf } from './gaps.ts';
 
 export type FifoConfig = Partial<
-  Pick<FifoParts, 'isExpiring' | 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'backOffMs' | 'owns' | 'receives' | 'wake' | 'options'> &
+  Pick<
+    FifoParts,
+    'isExpiring' | 'early' | 'onPoison' | 'onNewEpoch' | 'startAt' | 'backOffMs' | 'owns' | 'receives' | 'wake' | 'onHolds' | 'options'
+  > &
     Pick<Gaps, 'onMissing'>
 >;
 

@@ -12,7 +12,7 @@ export type SubscriptionWork = {
   isPaused(): boolean;
   /** Starts what is due in the store: parked messages and retries. Resolves once that has ended, or once `isIdle` shows it. */
   runDue(): Promise<unknown>;
-  /** Hands over a batch that is not full. Called once no more messages arrive. */
+  /** Hands over a batch that is not full, and parks the early messages of streams. Called once no more messages arrive. */
   flush?(): unknown;
 };
 

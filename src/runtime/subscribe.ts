@@ -86,7 +86,9 @@ export async function subscribe<Transaction>(
     unlessPaused: controls.unlessPaused,
     isExpiring: consumer.retry ? undefined : isExpiring,
   });
-  const fifo = rules && { ...rules, wake: waits.wake, isExpiring: (message: Message) => isExpiring(message, true) };
+  const holdEnds: (() => void)[] = [];
+  const onHolds = (end: () => void) => void holdEnds.push(end);
+  const fifo = rules && { ...rules, wake: waits.wake, onHolds, isExpiring: (message: Message) => isExpiring(message, true) };
   const { clock } = context.system;
   const ownSink = honouringWaits((message, given) => sink(copyOf(asPublished(message)), given), retry !== undefined);
   const dueSink = waits.inTurn(refusingEarly(clock, ownSink));
@@ -123,7 +125,10 @@ export async function subscribe<Transaction>(
     work: {
       isIdle: pull.isIdle,
       isPaused: pull.isPaused,
-      flush: () => batches?.flush(),
+      flush() {
+        batches?.flush();
+        for (const end of holdEnds) end();
+      },
       async runDue() {
         await Promise.all([waits.settle(), layers.sweep?.(undefined, pull.places)]);
         for (const id of (await retryParts?.store.due(owner, clock.nowMs(), 50)) ?? []) retries?.offer(id);

@@ -86,6 +86,14 @@ describe('settled, in real time', () => {
     expect(got).toEqual(['b']);
   });
 
+  test('it does not wait out the hold of a message whose stream waits', async () => {
+    const ptk = await connectedAnew();
+    await ptk.subscribe('crm', () => retry({ delayMs: dayMs }), { fifo: { holdMs: 30_000 } });
+    for (const text of ['a', 'b']) await ptk.publish('crm', { key: text, stream: 's', text });
+    await ptk.settled({ timeoutMs: 10_000 });
+    expect(backlog('crm')).toBe(0);
+  });
+
   test('it hands over a batch that is not full', async () => {
     const ptk = await connectedAnew();
     const texts: string[] = [];
@@ -177,6 +185,25 @@ describe('an advance of manual time', () => {
     expect(days).toEqual([0]);
     await time.advance(5 * dayMs);
     expect(days).toEqual([0, 1, 2]);
+  });
+
+  test.each([false, true])('runs the messages behind a retry at its instant, without a warning (transaction: %s)', async (transaction) => {
+    const warnings: string[] = [];
+    const ptk = await connectedAnew({ log: { ...silentLog, warn: (_, text) => void warnings.push(text) } });
+    const { time } = emulator();
+    const startMs = time.nowMs();
+    const runs: string[] = [];
+    const waited = new Set<string>();
+    const waitOnce = ({ key }: { key: string }) => {
+      runs.push(`${key} ${(time.nowMs() - startMs) / 60_000}`);
+      if (waited.has(key)) return undefined;
+      waited.add(key);
+      return retry({ delayMs: 600_000 });
+    };
+    await (transaction ? ptk.subscribe('crm', waitOnce, { transaction }) : ptk.subscribe('crm', waitOnce));
+    for (const text of ['a', 'b']) await ptk.publish('crm', { key: text, stream: 's', text });
+    await time.advance(3_600_000);
+    expect({ runs, warnings }).toEqual({ runs: ['a 0', 'a 10', 'b 10', 'b 20'], warnings: [] });
   });
 
   test('reads nothing while the store is unchanged and nothing waits there', async () => {

@@ -9,7 +9,7 @@ import { otelTracing } from '../../src/connect/otel-tracing.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { type Delivered, deadLetter, type Outgoing, retry, type SubscribeOptions, type Toolkit } from '../../src/entry/index.ts';
 import { pubsubSettings } from '../../src/shared/google/broker.ts';
-import { testMessage } from '../../src/testing/doubles.ts';
+import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 
 const { connectedAnew, connected, emulator, waitingKeys } = connections();
@@ -241,6 +241,17 @@ describe('trace attributes', () => {
     const ours = exporter.getFinishedSpans().filter(({ instrumentationScope }) => instrumentationScope.name === 'pubsub-toolkit');
     expect(ours.map(({ name }) => name)).toEqual(['send orders']);
   });
+});
+
+// Firestore's client hands whatever a transaction throws to the SDK's `recordException`.
+test.each([undefined, { waitMs: 0 }])('a transaction is rolled back for a verdict while an SDK records (batch: %o)', async (batch) => {
+  const warnings: string[] = [];
+  const ptk = await connectedAnew({ log: { ...silentLog, warn: (_, text) => void warnings.push(text) } });
+  const refuse = () => deadLetter('refused', 'no such customer');
+  await (batch ? ptk.subscribe('orders', refuse, { transaction: true, batch }) : ptk.subscribe('orders', refuse, { transaction: true }));
+  await ptk.publish('orders', { key: 'a', text: 'a' });
+  await expect.poll(() => warnings.length).toBeGreaterThan(0);
+  expect(warnings).toEqual(['dead letter']);
 });
 
 test('a publish that fails has the code of its error', async () => {

@@ -9,7 +9,7 @@ const effects = ['effects', 'reconcile'] as const;
 const fifo = [
   ...layer,
   ...(['store', 'deadLetters', 'blocksOnDeadLetter', 'isExpiring', 'early', 'bursts', 'onPoison', 'onNewEpoch', 'startAt'] as const),
-  ...(['gaps', 'backOffMs', 'owns', 'receives', 'retry', 'wake'] as const),
+  ...(['gaps', 'backOffMs', 'owns', 'receives', 'retry', 'wake', 'onHolds'] as const),
 ] as const;
 const inboxFifo = [...fifo, ...keyRules, 'transactions', 'inbox', 'outbox', 'dedup'] as const;
 const delay = ['ledger', 'payloads', 'scheduler', 'queues', 'publisher', 'system', 'log', 'options', 'finalTopic'] as const;

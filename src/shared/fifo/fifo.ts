@@ -59,6 +59,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
   const { holdMs, holdMessages, sweepAfterMs } = options;
   const { clock } = system;
   const deliveries = createLocalDeliveries(clock);
+  parts.onHolds?.(deliveries.endHolds);
   const watched = telemetry(parts);
   const store = timed(parts.store, clock, options.storeTimeoutMs);
   const base: FifoLayer = { ...parts, ...options, store, clock, telemetry: watched, deliveries, early, startAt, onPoison };
@@ -78,6 +79,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
     const aside = parts.bursts === 'wait' ? context.aside?.() : undefined;
     const room = () => (aside?.hasRoom() && delivery.isInLine() && !context.signal.aborted ? aside : undefined);
     const leftMs = () => {
+      if (delivery.isHoldOver) return 0;
       if (room()) return Math.max(sinceMs, deliveries.movedAtMs(place.stream)) + holdMs - clock.monotonicMs();
       return mayWait(context) ? sinceMs + holdMs - clock.monotonicMs() : 0;
     };

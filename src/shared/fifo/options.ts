@@ -105,6 +105,8 @@ export type FifoParts = LayerParts & {
   readonly retry?: RetryPolicy | undefined;
   /** Has a stream swept as soon as a wait is over; it must not reject. Without it the retry runs with the next periodic sweep. */
   readonly wake?: ((stream: string, wait: Wait) => Promise<void>) | undefined;
+  /** Set by `connect` for `settled`: receives a function that parks the early messages now, without waiting for `holdMs`. */
+  readonly onHolds?: ((end: () => void) => void) | undefined;
   /** Where several subscriptions share the consumer's name: whether a sweep of this layer may run a parked message. */
   readonly owns?: ((place: Place, message: Message) => Promise<boolean>) | undefined;
   /** Set by `connect`: the layer then passes over sequence numbers that this subscription cannot receive. */

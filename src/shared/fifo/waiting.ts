@@ -41,6 +41,8 @@ export type LocalDelivery = Guard & {
   wait(waitMs: number, aside?: Aside): Promise<'answered' | 'again' | 'over'>;
   /** Whether it waits for a run or a lower delivery of this process, and so does not read the cursor meanwhile. */
   isInLine(): boolean;
+  /** Set by `endHolds`. */
+  isHoldOver: boolean;
   leave(): void;
 };
 
@@ -113,6 +115,7 @@ export function createLocalDeliveries(clock: Clock) {
         answer,
         state: 'looking',
         isWoken: false,
+        isHoldOver: false,
         wakeUp: () => {},
         settle(verdict) {
           resolve(verdict);
@@ -212,6 +215,16 @@ export function createLocalDeliveries(clock: Clock) {
         delivery.isWoken = true;
         delivery.wakeUp();
       }
+    },
+    /** Ends the hold of each waiting delivery whose stream is not running here, so that it is parked now. */
+    endHolds(): void {
+      for (const { deliveries, runs } of streams.values())
+        for (const delivery of runs === 0 ? deliveries : []) {
+          if (delivery.state !== 'waiting' || delivery.isHoldOver) continue;
+          delivery.isHoldOver = true;
+          delivery.isWoken = true;
+          delivery.wakeUp();
+        }
     },
     /** Called before this process parks a message. */
     parks({ stream, seq }: Place): void {

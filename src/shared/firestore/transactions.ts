@@ -21,6 +21,9 @@ import {
   writeError,
 } from './records.ts';
 
+/** Thrown to roll a transaction back. It must be an Error: the client records it on its span, and the OpenTelemetry SDK throws on a symbol. */
+const rollback = (why: string) => new Error(`rolled back: ${why}`);
+
 /**
  * The inbox store: writes a dedup record and the user's documents in one transaction.
  *
@@ -29,7 +32,7 @@ import {
  */
 export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, collection: string): InboxStore<Transaction> {
   const { get } = firestoreRecordStore<DedupRecord>(db, clock, collection);
-  const nothing = Symbol('nothing to commit');
+  const nothing = rollback('nothing to commit');
   return {
     get,
     async transact(key, work, keepMs) {
@@ -78,7 +81,7 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
 export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): BatchTransactions<Transaction> {
   withWorkarounds(db);
   const documentIn = (collection: string, id: string) => db.collection(`${prefix}${collection}`).doc(id);
-  const nothing = Symbol('nothing to commit');
+  const nothing = rollback('nothing to commit');
   return {
     async transact(documentIds, work) {
       let isWorking = false;
@@ -138,7 +141,7 @@ type Write = { readonly name: PropertyKey; readonly args: readonly unknown[] };
 export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): FifoTransactions<Transaction> {
   withWorkarounds(db);
   const park = db.collection(`${prefix}ptk-parked`);
-  const lost = Symbol('another transaction won');
+  const lost = rollback('another transaction won');
   return {
     async transact(cursorKey, work) {
       const cursorRef = db.collection(`${prefix}ptk-cursors`).doc(cursorKey);
