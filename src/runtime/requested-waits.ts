@@ -9,7 +9,7 @@ const isLong = (ms: unknown): ms is number => typeof ms === 'number' && ms > hel
 const waitIn = (ms: number) => waitFor(Math.min(ms, longestWaitMs));
 
 /**
- * Honours the other ways in which a handler can ask for a wait: `nack(reason, ms)`, and a `ToolkitError` with `retryAfterMs`.
+ * Honours the other ways in which a handler can ask for a wait: a thrown `retry`, `nack(reason, ms)`, and a `ToolkitError` with `retryAfterMs`.
  * @param countsNacks whether a returned `nack('failed')` is a failed attempt, as a thrown error is
  */
 export const honouringWaits =
@@ -19,6 +19,7 @@ export const honouringWaits =
     try {
       returned = await sink(message, context);
     } catch (error) {
+      if (verdictOf(error).reason === 'retry') return error;
       const { name, retryAfterMs } = Object(error);
       if (name !== 'ToolkitError' || !isLong(retryAfterMs)) throw error;
       const { kind, reason } = verdictOfError(error);

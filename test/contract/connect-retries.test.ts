@@ -290,6 +290,14 @@ test('the example of the manual backs off, pauses, and gives up on an unknown cu
   expect(attempts).toEqual([1, 2, 2]);
 });
 
+test('a retry that is thrown waits as one that is returned', async () => {
+  const ptk = await connectedAnew();
+  await ptk.subscribe('crm', () => Promise.reject(retry({ delayMs: minute })), { retry: { attempts: 1 } });
+  await ptk.publish('crm', { text: 'a' });
+  await ptk.settled();
+  expect([await ptk.deadLetters.count(), (await stored(ptk)).length]).toEqual([0, 1]);
+});
+
 test.each<[SubscribeOptions, string]>([
   [{ retry: { attempts: 0 } }, 'retry.attempts is 0; it must be a whole number from 1 to 1000'],
   [{ retry: { minMs: -1 } }, 'retry.minMs is -1; it must be a whole number from 0 to 31622400000'],

@@ -108,7 +108,7 @@ export function afterRetry(record: DeadLetterRecord, verdict: Verdict, failure: 
   return { ...released(record), dueAtMs: Math.ceil(nowMs + backOffMs) };
 }
 
-export const storedDetail = (detail: string): string => String(detail).slice(0, 1_024).toWellFormed();
+export const storedDetail = (detail = ''): string => String(detail).slice(0, 1_024).toWellFormed();
 
 /** How long a subscription keeps a message, and the limits of its back-off. */
 export type Retention = { readonly retentionMs: number; readonly minBackOffMs: number; readonly maxBackOffMs: number };
