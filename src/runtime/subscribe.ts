@@ -85,6 +85,7 @@ export async function subscribe<Transaction>(
     isOrdered: () => pull.isOrdered(),
     unlessPaused: controls.unlessPaused,
     isExpiring: consumer.retry ? undefined : isExpiring,
+    dedup,
   });
   const holdEnds: (() => void)[] = [];
   const onHolds = (end: () => void) => void holdEnds.push(end);

@@ -136,7 +136,9 @@ export function createCommits<Transaction>(parts: CommitParts<Transaction>): (ba
     // A late renewal of a stream's lease fails the commit, through no fault of the handler.
     if (answer === 'contended' || cursors.includes('changed')) return 'contended';
     const result: Result | undefined = typeof answer === 'object' ? { status: 'rejected', reason: answer.error } : attempt.result;
-    if (!result || decideResult(result) === 'split') return 'split';
+    // A handler that got one message, because the others are duplicates, has given that message's own result.
+    const isOwn = answer === 'nothing' && attempt.joint.filter(({ decision }) => decision.kind === 'run').length === 1;
+    if (!result || (decideResult(result) === 'split' && !isOwn)) return 'split';
     if (typeof answer === 'object') giveBack(entries, answer.error);
     else for (const { entry, decision } of attempt.joint) if (decision.kind === 'run') Object.assign(entry, { isAlone: true, result });
     return 'changed';

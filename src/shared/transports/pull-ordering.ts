@@ -9,8 +9,8 @@ export const onTheWireMs = 3_000;
 export const queueKeyOf = ({ orderingKey, attributes }: Pick<Message, 'orderingKey' | 'attributes'>): string =>
   orderingKey === attributes[attribute.stream] ? '' : orderingKey;
 
-/** A key whose message was nacked, with the deliveries that have arrived since. */
-type Failed = { readonly messageId: string; readonly late: PulledDelivery[]; cancel(): void };
+/** A key whose message was nacked, with the deliveries that have arrived since. `nextId`: the first late delivery that was nacked in its turn. */
+type Failed = { readonly messageId: string; readonly nextId: string | undefined; readonly late: PulledDelivery[]; cancel(): void };
 
 /**
  * A queue for each ordering key. Pub/Sub sends a batch of one key at once, and the client hands all of it over.
@@ -34,13 +34,13 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
    * Any other delivery that arrives now may be from the old batch, and must not pass the failed message. It may also be a new one, after another worker
    * has handled that message, so it is nacked only once, when the time is over: immediate nacks would use up its delivery attempts.
    */
-  const fail = (key: string, { messageId }: Message) => {
+  const fail = (key: string, { messageId }: Pick<Message, 'messageId'>, nextId?: string) => {
     if (isClosed) return;
     const cancel = clock.after(onTheWireMs, () => {
       const [first] = forget(key);
-      if (first) fail(key, first.message);
+      if (first) fail(key, { messageId }, first.message.messageId);
     });
-    failed.set(key, { messageId, late: [], cancel });
+    failed.set(key, { messageId, nextId, late: [], cancel });
   };
   /** @returns the late deliveries, which it has nacked */
   const forget = (key: string): readonly PulledDelivery[] => {
@@ -54,7 +54,10 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
   return {
     add(delivery: PulledDelivery): void {
       const key = queueKeyOf(delivery.message);
-      if (failed.get(key)?.messageId === delivery.message.messageId) forget(key);
+      const { messageId, nextId, late } = failed.get(key) ?? {};
+      const { messageId: id } = delivery.message;
+      // What arrives ahead of `nextId` may be an earlier message of the same batch.
+      if (id === messageId || (id === nextId && late?.length === 0)) forget(key);
       const behind = failed.get(key)?.late ?? queues.get(key);
       if (behind) {
         behind.push(delivery);

@@ -109,6 +109,16 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     expect(unacked()).toBe(0);
   });
 
+  test('a message that fails beside a duplicate has used an attempt', async () => {
+    const { subscribe, inject, advance, calls } = serviceWith(transaction);
+    await subscribe({ retry: { attempts: 1 } }, ([text]) => (text === '2' ? Promise.reject(new Error('down')) : undefined));
+    await inject(['1']);
+    await advance(10_000);
+    await inject(['1', '2']);
+    await advance(10_000);
+    expect(calls).toEqual([['1'], ['2']]);
+  });
+
   test('at most `concurrency` calls run at once, and never two of one stream', async () => {
     const { subscribe, inject, advance, pause, handled } = serviceWith(transaction);
     const running = new Set<string[]>();

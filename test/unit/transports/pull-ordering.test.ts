@@ -43,9 +43,22 @@ test('if another worker has handled the failed message, the next one is nacked o
   await end('a1', nack('failed'));
   deliver('a2');
   await advance(onTheWireMs);
-  deliver('a3', 'a2');
-  expect(fake.done).toEqual(['nack a1', 'nack a2', 'nack a3']);
+  deliver('a2', 'a3');
+  expect(fake.done).toEqual(['nack a1', 'nack a2']);
   expect(started).toEqual(['a1', 'a2']);
+});
+
+test.each([
+  ['the failed message', ['a1', 'a2', 'a3'], ['a1', 'a1']],
+  ['one that was nacked with it', ['a2', 'a3'], ['a1']],
+])('a late delivery that was nacked does not pass %s when both come again', async (_, again, expected) => {
+  const { deliver, end, started, advance } = ordered();
+  deliver('a1', 'a2');
+  await end('a1', nack('failed'));
+  deliver('a3');
+  await advance(onTheWireMs);
+  deliver(...again);
+  expect(started).toEqual(expected);
 });
 
 test('nothing passes a message whose nack is held back', async () => {
