@@ -73,7 +73,11 @@ export function createSettling<Transaction>(
     flush() {
       for (const { work } of subscriptions) work?.flush?.();
     },
-    writes: () => Object.values(emulator?.firestore.usage() ?? {}).reduce((sum, { writes, deletes }) => sum + writes + deletes, 0),
+    writes: () =>
+      Object.entries(emulator?.firestore.usage() ?? {}).reduce(
+        (sum, [name, { writes, deletes }]) => sum + (name.endsWith('ptk-dedup') ? 0 : writes + deletes),
+        0,
+      ),
     async hasWaiting() {
       const opened = store.current();
       if (!opened) return false;

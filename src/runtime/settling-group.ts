@@ -19,7 +19,7 @@ export type Member = {
   unfinished(): Promise<readonly Busy[]>;
   jobs(isCaller: boolean): readonly Job[];
   flush(): void;
-  /** How many writes the emulator's Firestore has had. */
+  /** How many writes the emulator's Firestore has had, but for dedup records, which make nothing due. */
   writes(): number;
   /** Whether its store holds outbox entries or parked messages, which time alone can make due. */
   hasWaiting(): Promise<boolean>;
@@ -70,10 +70,13 @@ export function createSettlingGroup() {
   const givenUp = new Set<string>();
   /** `runs()` when the jobs last found nothing. */
   let cleanAtRuns = -1;
+  /** The same for the writes. An advance needs no jobs after runs that have written nothing. */
+  let cleanAtWrites = -1;
   /** What an advance last saw of the store. While that is unchanged and nothing waits there, an advance reads nothing. */
   let lastSeen = { writes: -1, hasWaiting: false };
 
   const runs = () => [...members].reduce((sum, member) => sum + member.runs(), 0);
+  const writes = () => Math.max(0, ...[...members].map((member) => member.writes()));
   const busyHere = () => [...[...members].flatMap((member) => member.busy()), ...[...jobRuns.values()].filter(isRunning)];
 
   const start = ({ owner, run, ...job }: Job): JobRun => {
@@ -107,16 +110,16 @@ export function createSettlingGroup() {
       if (caller) await caller.runTimers();
       const busy = await look();
       if (busy.length > 0) yield busy;
-      else if (!needsJobs && runs() === cleanAtRuns) return;
+      else if (!needsJobs && (runs() === cleanAtRuns || (!caller && writes() === cleanAtWrites))) return;
       else {
-        const atRuns = runs();
+        const [atRuns, atWrites] = [runs(), writes()];
         const jobs = [...members].flatMap((member) => member.jobs(member === caller));
         const started = jobs.filter(({ owner }) => !jobRuns.has(owner)).map(start);
         const unended = () => counted(started.filter(isRunning));
         while (unended().length > 0) yield [...unended(), ...counted(busyHere())];
         const left = counted(started.flatMap(({ id, left }) => (left === undefined ? [] : [{ id, what: left }])));
         needsJobs = left.length > 0;
-        cleanAtRuns = atRuns;
+        [cleanAtRuns, cleanAtWrites] = [atRuns, atWrites];
         // A handler that is skipped may fail and run again without end.
         if (!needsJobs && skipped.size > 0 && (await look()).length === 0) return;
         if (needsJobs) yield left;
@@ -145,7 +148,7 @@ export function createSettlingGroup() {
     }
   };
 
-  const beginAdvance = ({ log, writes }: Member) => {
+  const beginAdvance = ({ log }: Member) => {
     const here = busyHere();
     if (here.length === 0) givenUp.clear();
     const held = new Set(here.filter(({ isHandler }) => isHandler).map(({ id }) => id));
@@ -175,7 +178,7 @@ export function createSettlingGroup() {
     async remove(member: Member): Promise<void> {
       members.delete(member);
       advancing.delete(member);
-      cleanAtRuns = -1;
+      [cleanAtRuns, cleanAtWrites] = [-1, -1];
       lastSeen = { writes: -1, hasWaiting: false };
       await jobRuns.get(member)?.ended;
     },

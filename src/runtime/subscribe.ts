@@ -109,8 +109,10 @@ export async function subscribe<Transaction>(
   const client = await broker.pull(name);
   const described = { name, consumer: consumer.name, fifoOptions: consumer.fifo?.options };
   if (closing.aborted) return { ...described, controls: noControls, offerRetry() {}, async close() {} };
+  // An advance of manual time waits for each ack, a thousand times in a week of redeliveries.
+  const ackDelayMs = context.emulator?.time.waitFor ? 1 : undefined;
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
-  const pullRules = { ordering: known?.facts.ordering ?? 'unknown', pace: batch ? undefined : controls.pace } as const;
+  const pullRules = { ordering: known?.facts.ordering ?? 'unknown', pace: batch ? undefined : controls.pace, ackDelayMs } as const;
   // No await may follow: grpc-js leaks a stream that is cancelled a few microtasks after its start.
   const pull = startSharedPull({ ...client, handle, deadLetters, log, meter, options, sweepsAtStart: true }, pullRules);
   const { places } = pull;

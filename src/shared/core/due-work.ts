@@ -72,7 +72,7 @@ export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, cl
   let pauseMs = 0;
 
   /**
-   * Rests until something is due. If it is the same as at the last rest, the pass could do nothing for it, and each rest is longer.
+   * Rests until something is due. If it is the same as at the last rest and was due at the pass, the pass could do nothing for it, and each rest is longer.
    * @returns whether the rest ended with nothing to report
    */
   const rest = (fromMs: number): Promise<boolean> =>
@@ -96,7 +96,7 @@ export function startDueWork({ name, pass, watch, pollMs, recheckMs = 10_000, cl
         const { dueAtMs, hasFailed } = current;
         if (hasFailed) wakeAfter(recheckMs);
         if (dueAtMs === undefined) return;
-        pauseMs = dueAtMs === seenDueAtMs ? Math.min(Math.max(pauseMs * 2, firstPauseMs), pollMs()) : 0;
+        pauseMs = dueAtMs === seenDueAtMs && dueAtMs <= fromMs ? Math.min(Math.max(pauseMs * 2, firstPauseMs), pollMs()) : 0;
         seenDueAtMs = dueAtMs;
         wakeAfter(Math.max(dueAtMs - clock.nowMs(), pauseMs));
       };

@@ -202,7 +202,10 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     }
     const written = await finish().catch((error: unknown) => {
       void finishLater(claim, finish);
-      throw error;
+      // There may be no record at all, so a stream that stopped here would run the message again.
+      const { standIn } = asked;
+      if (!standIn) throw error;
+      standIn(finish);
     });
     if (written === 'recordLost') {
       count('ptk.dedup.record_lost');

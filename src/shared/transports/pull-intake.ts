@@ -11,6 +11,7 @@ export type IntakeParts = {
   readonly receive: (received: PubsubMessage) => void;
   readonly concurrency: number;
   readonly maxExtensionMs: number;
+  readonly ackDelayMs?: number | undefined;
   readonly perSecond: number | undefined;
   readonly system: System;
   readonly log: Log;

@@ -16,6 +16,7 @@ export type WindowParts = {
   readonly receive: object;
   readonly concurrency: number;
   readonly maxExtensionMs: number;
+  readonly ackDelayMs?: number | undefined;
   readonly clock: Clock;
   readonly log: Log;
 };
@@ -32,9 +33,10 @@ export type Load = {
 };
 
 /** Sets the limit of the first stream, and opens and closes further ones: Pub/Sub fixes the limit when a stream opens (`docs/facts.md` A.4). */
-function createStreams({ subscription, extraStream, receive, concurrency, maxExtensionMs, clock, log }: WindowParts, firstLimit: number) {
+function createStreams(parts: WindowParts, firstLimit: number) {
+  const { subscription, extraStream, receive, concurrency, maxExtensionMs, clock, log } = parts;
   // Pub/Sub sends more only once it has the acks, which the client collects for 100 ms by default.
-  const maxMilliseconds = Math.min(Math.max(concurrency / 4, 5), 100);
+  const maxMilliseconds = parts.ackDelayMs ?? Math.min(Math.max(concurrency / 4, 5), 100);
   // The limit applies to each stream, and the client opens five by default.
   const optionsFor = (maxMessages: number) => ({
     flowControl: { maxMessages },

@@ -81,6 +81,8 @@ export type PullRules = {
    */
   readonly ordering?: boolean | 'unknown';
   readonly pace?: Pace | undefined;
+  /** How long the client collects acks and nacks; by default it follows the concurrency. */
+  readonly ackDelayMs?: number | undefined;
 };
 
 export type SharedPull = Pull & {
@@ -130,7 +132,7 @@ export function startPull(parts: PullParts): Pull {
 }
 
 /** `startPull`, with what `subscribe` needs besides. */
-export function startSharedPull(parts: PullParts, { ordering = false, pace }: PullRules = {}): SharedPull {
+export function startSharedPull(parts: PullParts, { ordering = false, pace, ackDelayMs }: PullRules = {}): SharedPull {
   checkParts('startPull', parts, { subscription: 'subscription', deadLetters: 'deadLetters', system: 'system', log: 'log' });
   checkHandler('startPull', parts.handle);
   checkClient(parts.subscription);
@@ -156,7 +158,16 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace }: Pu
     (isOrdered() ? keyQueues.add : admit)(pulledDelivery(received, deliveryParts));
     fillPlaces();
   };
-  const intakeParts: IntakeParts = { extraStream, receive, concurrency, maxExtensionMs, perSecond: pace?.perSecond, system, log };
+  const intakeParts: IntakeParts = {
+    ackDelayMs,
+    extraStream,
+    receive,
+    concurrency,
+    maxExtensionMs,
+    perSecond: pace?.perSecond,
+    system,
+    log,
+  };
   /** Absent during a pause. */
   let intake: Intake | undefined = createIntake(subscription, intakeParts);
   const { outstanding } = intake;

@@ -44,6 +44,14 @@ test('a due time beyond the next poll still wakes it, and then it polls with a g
   expect(passesAtMs).toEqual([0, pollMs, 700_000, 710_000, 730_000, 770_000]);
 });
 
+test('work that is due after many polls is not late', async () => {
+  const { time, startMs, passesAtMs, watches } = started();
+  await time.advance(0);
+  watches[0]?.onNext(startMs + 20 * pollMs + 1_000);
+  await time.advance(20 * pollMs + 1_000);
+  expect(passesAtMs.at(-1)).toBe(20 * pollMs + 1_000);
+});
+
 test('a failed pass is retried long before the next poll', async () => {
   const { time, passesAtMs } = started((count) => count < 3 && expect.unreachable());
   await time.advance(20_000);

@@ -66,6 +66,22 @@ describe('a message that is numbered once', () => {
     expect([await process()(dedup(handle))(once(1), context()), handle.runs]).toEqual([ack('duplicate'), [1]]);
   });
 
+  test('does not run again where the store took neither its renewal nor its record', async () => {
+    const { system, process, dedup, puts } = consumers();
+    const hold = gate();
+    const handle = vi.fn(() => hold.opened);
+    const deliver = process()(dedup(handle, { options: { leaseMs, storeTimeoutMs: 100 } }));
+    puts.mockRejectedValue(new ToolkitError('STORE_UNAVAILABLE', 'away'));
+    const first = deliver(once(1), context());
+    await system.time.advance(leaseMs / 2);
+    hold.open();
+    await system.time.advance(leaseMs / 2);
+    await first;
+    puts.mockRestore();
+    await deliver(once(1), context());
+    expect(handle).toHaveBeenCalledTimes(1);
+  });
+
   test('has a record where an operator took the stream from its run, so that a redrive is a duplicate', async () => {
     const { process, dedup, commands, recordOf } = consumers();
     const deliver = process()(dedup(async () => void (await commands().skip('s', 1, { force: true }))));
