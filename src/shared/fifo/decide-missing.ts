@@ -41,8 +41,8 @@ export const creationWaitMs = 3_000;
 /** Such a message is marked as published within this time; a later mark is that of a relay or a release. */
 const creationLagMs = 10_000;
 
-/** How much earlier than its entry says a message may have been published, or a compact one later. */
-const markLagMs = 2 * outboxOptions.handoffMs.default;
+/** How much earlier than its entry says a message may have been published, or a compact one later. It covers a write that lands after its timeout. */
+const markLagMs = 4 * outboxOptions.handoffMs.default;
 /** A published entry is kept at least this long. */
 const entryKeepMs = outboxOptions.stubTtlSeconds.min * 1_000;
 
