@@ -180,7 +180,11 @@ function lifetimesFor(known: KnownSubscription | undefined): typeof defaults {
 
 /** @throws INVALID_SETTINGS with every reason why messages would be lost, duplicated or stuck */
 function checkFits({ log, config }: Pick<Context, 'log' | 'config'>, name: string, facts: SubscriptionFacts, rules: typeof defaults): void {
-  const findings = [...checkSubscription(facts, rules), ...checkFifoSubscription(facts, { early: 'park', leaseMs: rules.leaseMs })];
+  // A stream backs off by itself here, so it needs no retry policy.
+  const ofStreams = checkFifoSubscription(facts, { early: 'park', leaseMs: rules.leaseMs }).filter(
+    ({ text }) => !text.startsWith('retryPolicy is not set'),
+  );
+  const findings = [...checkSubscription(facts, rules), ...ofStreams];
   const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));
   if (refused.length > 0) throw invalid(`subscription ${name} does not fit: ${refused.join('; and ')}`);
   if (!config.isLocal) for (const { text } of findings) log.warn({ subscription: name, reason: text }, 'subscription does not fit');
