@@ -4,7 +4,7 @@ import type { Outgoing } from '../../src/runtime/message.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { hangMs } from '../support/until.ts';
 
-const { connectedAnew } = connections();
+const { connectedAnew, waitingKeys } = connections();
 
 const definitionOf = (...more: object[]) =>
   JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'value', type: 'int' }, ...more] });
@@ -64,6 +64,12 @@ test('a delayed message without a stream is warned about, and is a dead letter w
   await publish('one', { stream: undefined, delayMs: 1 });
   expect(warnings(/does not fit the schema/)).toHaveLength(1);
   await expect.poll(() => ptk.deadLetters.count(), { timeout: hangMs }).toBe(1);
+});
+
+test('a delayed message that is refused when due reaches the dead-letter subscription that connect creates', async () => {
+  const { publish } = await withSchema();
+  await publish('one', { stream: undefined, delayMs: 1 });
+  await expect.poll(() => waitingKeys('dead-letters'), { timeout: hangMs }).toEqual(['kone']);
 });
 
 test('a message may fit any revision that the topic allows, also one that is newer than the last look-up', async () => {
