@@ -11,7 +11,7 @@ import { readStream } from '../../src/console/reads/stream.ts';
 import { readStreams, readWaiting } from '../../src/console/reads/streams.ts';
 import { hash, keyHashOf, shardOf } from '../../src/shared/core/message.ts';
 import { freshCursor } from '../../src/shared/fifo/cursor.ts';
-import { parkedId } from '../../src/shared/firestore/fifo.ts';
+import { parkedId } from '../../src/shared/fifo/store.ts';
 
 /** Of each stream the consumer has done number 1; where more were given, number 2 has not come. */
 export type Size = { readonly streams: number; readonly parked: number; readonly delayed: number };

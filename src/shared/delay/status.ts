@@ -247,3 +247,12 @@ export function createDelayStatus(parts: DelayStatusParts): (hours: number) => P
 /** Whether every queue dispatches, nothing is overdue, and no task is missing. */
 export const isOnTime = ({ queues, ledger, tasks }: DelayStatus): boolean =>
   queues.every(({ state }) => state === 'running') && ledger.overdue === 0 && !tasks?.missing;
+
+/** How long the counts of an hour are kept: `pubsub-toolkit delay status` looks back a week at most. */
+export const latenessKeepMs = 8 * 86_400_000;
+
+/** What is stored, without what is no count: a document that was edited by hand spoils no other. */
+export function readHistogram(stored: unknown): Histogram {
+  const isCount = ([bound, count]: [string, unknown]) => Number(bound) > 0 && Number.isSafeInteger(count) && Number(count) > 0;
+  return Object.fromEntries(Object.entries(Object(stored)).filter(isCount)) as Histogram;
+}

@@ -40,7 +40,7 @@ export interface DelayTransactions<Transaction> {
   claim(mark: TaskMark, dueAtMs: number): Promise<boolean>;
   /** Removes a mark, if it exists. @throws STORE_UNAVAILABLE */
   unmark(id: string): Promise<void>;
-  /** Reports the earliest due time at or after `fromMs`, now and at each change. @returns a function that stops watching */
+  /** Reports the earliest due time at or after `fromMs`, as `StreamStore.watch` does. @returns a function that stops watching */
   watch(fromMs: number, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void): () => void;
 }
 

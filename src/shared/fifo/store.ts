@@ -1,7 +1,7 @@
-import type { Message } from '../core/message.ts';
+import { documentId, hash, type Message } from '../core/message.ts';
 import type { RecordStore, Stored, Version } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
-import type { Cursor } from './cursor.ts';
+import { type Cursor, cursorKeyOf } from './cursor.ts';
 
 /** A sequence number in one consumer's stream. */
 export type Place = { readonly consumer: string; readonly stream: string; readonly epoch: number; readonly seq: number };
@@ -106,3 +106,7 @@ export interface FifoTransactions<Transaction> {
    */
   transact(cursorKey: string, work: (steps: Steps<Transaction>) => Promise<CursorWrite>): Promise<'committed' | 'contended'>;
 }
+
+/** Numbers of one length, as ids are sorted as texts (**wire**). */
+export const parkedId = ({ consumer, stream, epoch, seq }: Place): string =>
+  documentId(hash(cursorKeyOf(consumer, stream)), String(epoch), String(seq).padStart(16, '0'));

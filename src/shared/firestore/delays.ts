@@ -3,7 +3,7 @@ import { documentId, encodeName, keyHashOf, shards } from '../core/message.ts';
 import type { Clock } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DelayLedger, DelayRecord, DelayState } from '../delay/ledger.ts';
-import type { Histogram, LatenessStore } from '../delay/status.ts';
+import { type LatenessStore, latenessKeepMs, readHistogram } from '../delay/status.ts';
 import { withWorkarounds } from './internals.ts';
 import { firestoreRecordStore, guarded, storedOf } from './records.ts';
 
@@ -53,9 +53,6 @@ export function firestoreDelayLedger(db: Firestore, clock: Pick<Clock, 'nowMs'>,
   };
 }
 
-/** How long the counts of an hour are kept: `pubsub-toolkit delay status` looks back a week at most. */
-const latenessKeepMs = 8 * 86_400_000;
-
 /**
  * Counts in `ptk-lateness`, its name with the prefix given. The client is the caller's: connected, and closed by the caller.
  * @example
@@ -78,10 +75,4 @@ export function firestoreLatenessStore(db: Firestore, prefix = ''): LatenessStor
         return docs.filter((document) => isReadable({ v: document.get('v') })).map((document) => readHistogram(document.get('counts')));
       }),
   };
-}
-
-/** What is stored, without what is no count: a document that was edited by hand spoils no other. */
-export function readHistogram(stored: unknown): Histogram {
-  const isCount = ([bound, count]: [string, unknown]) => Number(bound) > 0 && Number.isSafeInteger(count) && Number(count) > 0;
-  return Object.fromEntries(Object.entries(Object(stored)).filter(isCount)) as Histogram;
 }

@@ -1,11 +1,11 @@
 import type { DocumentData, Firestore } from '@google-cloud/firestore';
 import { ToolkitError } from '../core/errors.ts';
-import { documentId, encodeName, hash, type Message, shardOf } from '../core/message.ts';
+import { encodeName, hash, type Message, shardOf } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Clock } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
-import type { FifoStore, Parked, Place } from '../fifo/store.ts';
+import type { Cursor } from '../fifo/cursor.ts';
+import { type FifoStore, type Parked, type Place, parkedId } from '../fifo/store.ts';
 import { oldestFirst } from './oldest-first.ts';
 import {
   attributesOf,
@@ -131,10 +131,6 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
 
 /** A document holds 1 MiB with its names and its own fields (`docs/facts.md` B.8); a publisher numbers a million bytes, and hops add attributes. */
 const messageBytes = 1_040_000;
-
-/** Numbers of one length, as ids are sorted as texts (**wire**). */
-export const parkedId = ({ consumer, stream, epoch, seq }: Place): string =>
-  documentId(hash(cursorKeyOf(consumer, stream)), String(epoch), String(seq).padStart(16, '0'));
 
 export function parkedFields(parked: Parked, clock: Pick<Clock, 'nowMs'>): Record<string, unknown> {
   const { message, ...fields } = parked;

@@ -2,8 +2,9 @@ import type { DocumentSnapshot } from '@google-cloud/firestore';
 import { hash, keyHashOf } from '../core/message.ts';
 import { isReadable } from '../core/records.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
+import { readHistogram } from '../delay/status.ts';
 import type { DelayQueries, DelayRow } from '../store/inspection.ts';
-import { everyShard, readHistogram } from './delays.ts';
+import { everyShard } from './delays.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 

@@ -2,10 +2,9 @@ import type { DocumentSnapshot, Query } from '@google-cloud/firestore';
 import { attribute, consumerIn, decodeName, encodeName } from '../core/message.ts';
 import { isReadable } from '../core/records.ts';
 import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
-import type { Parked } from '../fifo/store.ts';
+import { type Parked, parkedId } from '../fifo/store.ts';
 import type { Counter } from '../outbox/decide.ts';
 import type { BlockedRow, ConsumerStream, CounterRow, ParkedRow, StreamQueries } from '../store/inspection.ts';
-import { parkedId } from './fifo.ts';
 import { afterNames, idField, type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 

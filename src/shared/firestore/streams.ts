@@ -3,17 +3,16 @@ import { ToolkitError } from '../core/errors.ts';
 import { attribute, encodeName, keyHashOf, shardOf } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
+import { type Counter, type CounterState, carriedBy, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
 import {
-  type Counter,
-  type CounterState,
-  carriedBy,
-  counterFault,
-  type Entry,
-  keptAttributesOf,
-  type Numbering,
-} from '../outbox/decide.ts';
-import { outboxOptions } from '../outbox/options.ts';
-import { type DatedEntry, delayedIdOf, entryIdOf, type PendingEntry, type StreamStore } from '../outbox/store.ts';
+  type DatedEntry,
+  delayedIdOf,
+  delayedKeepMs,
+  entryIdOf,
+  type PendingEntry,
+  publishedEntry,
+  type StreamStore,
+} from '../outbox/store.ts';
 import { attemptOf } from './attempts.ts';
 import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.ts';
 import { withWorkarounds } from './internals.ts';
@@ -22,8 +21,6 @@ import { instantOfCommit, storeClock } from './store-clock.ts';
 
 /** Entries read at once to learn which streams are due: of one stream no more than these. */
 const duePage = 100;
-/** How long the number of a delayed message is remembered once it is due: as long as that of any other is by default. */
-const delayedKeepMs = outboxOptions.stubTtlSeconds.default * 1_000;
 /** A clock that differs by less changes nothing that a relay does. */
 const clockErrorMs = 1_000;
 /** The fields that are read of a pending entry: those that the query does not say already, since each costs. */
@@ -58,16 +55,13 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     shard: shardOf(entry.stream || entry.key),
     keyHash: keyHashOf(entry.key),
   });
-  const fieldsOfPublished = ({ nextAttemptAtMs: _, ...entry }: Entry, messageId: string | null, keepMs: number) => {
-    const attributes = entry.stream === '' || entry.keepBody ? undefined : keptAttributesOf(entry);
-    const kept = { message: entry.keepBody ? entry.message : null, ...(attributes && { attributes }) };
-    return fieldsOfEntry({ ...entry, state: 'published', messageId, ...kept }, keepMs);
-  };
+  const fieldsOfPublished = (entry: Entry, messageId: string | null, keepMs: number) =>
+    fieldsOfEntry(publishedEntry(entry, messageId), keepMs);
   /** Of a transaction. */
   const fieldsOfNew = ({ nextAttemptAtMs, ...entry }: Entry) =>
     entry.dueAtMs === undefined
       ? { ...fieldsOfEntry(entry), nextAttemptAt: instantOfCommit(db, nextAttemptAtMs) }
-      : fieldsOfEntry(entry, Math.max(entry.dueAtMs - clock.nowMs(), 0) + delayedKeepMs);
+      : fieldsOfEntry(entry, delayedKeepMs(entry.dueAtMs, clock.nowMs()));
   const found = async (stream: string, query: Query) => {
     const { docs } = await asked(() => query.get());
     const entries = docs.flatMap((document): PendingEntry[] => {

@@ -4,10 +4,10 @@ import { failOwnWrite } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
-import type { FifoTransactions, Step } from '../fifo/store.ts';
+import { type FifoTransactions, parkedId, type Step } from '../fifo/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import { type Attempt, attemptKey, createAttempt, writeTo } from './attempts.ts';
-import { parkedFields, parkedId } from './fifo.ts';
+import { parkedFields } from './fifo.ts';
 import { readAfterWrites, withWorkarounds } from './internals.ts';
 import {
   fieldsOf,

@@ -1,7 +1,8 @@
 import { hash } from '../core/message.ts';
 import type { Version } from '../core/ports.ts';
 import type { TransactionCalls } from './calls.ts';
-import type { Counter, CounterState, Entry, Numbering, Unnumbered } from './decide.ts';
+import { type Counter, type CounterState, type Entry, keptAttributesOf, type Numbering, type Unnumbered } from './decide.ts';
+import { outboxOptions } from './options.ts';
 
 export type PendingEntry = { readonly id: string; readonly entry: Entry; readonly version: Version };
 
@@ -97,7 +98,18 @@ export interface StreamStore<Transaction = unknown> {
   note(pending: PendingEntry, change: { state: 'dead' } | Pick<Entry, 'attempts' | 'nextAttemptAtMs'>): Promise<void>;
   /**
    * Tells, now and at each change, when the next pending entry is due, of the entries that are due at `fromMs` or later; `undefined` where there is none.
+   * A store whose transactions may commit long after their writes reports `fromMs` itself from time to time, while earlier entries are pending.
    * @returns ends it
    */
   watch(fromMs: number, onNext: (dueAtMs: number | undefined) => void, onError: (error: unknown) => void): () => void;
+}
+
+/** How long the entry of a delayed message is kept: until it is due, and then as long as any other entry is by default. */
+export const delayedKeepMs = (dueAtMs: number, nowMs: number): number =>
+  Math.max(dueAtMs - nowMs, 0) + outboxOptions.stubTtlSeconds.default * 1_000;
+
+/** An entry as it is stored once its message is in the topic. */
+export function publishedEntry({ nextAttemptAtMs: _, ...entry }: Entry, messageId: string | null): Omit<Entry, 'nextAttemptAtMs'> {
+  const attributes = entry.stream === '' || entry.keepBody ? undefined : keptAttributesOf(entry);
+  return { ...entry, state: 'published', messageId, message: entry.keepBody ? entry.message : null, ...(attributes && { attributes }) };
 }
