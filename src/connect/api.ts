@@ -23,13 +23,14 @@ import type { ReleaseTarget } from '../shared/delay/tasks.ts';
 import type { CommandOutcome, Forced, StreamStatus } from '../shared/fifo/commands.ts';
 import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
 import type { RedisClient } from '../shared/redis/client.ts';
+import type { Database } from '../shared/store/database.ts';
 import type { pullOptions } from '../shared/transports/pull.ts';
 import type { AdoptionOptions } from './adoption.ts';
 import type { RetryOptions } from './retry-option.ts';
-import type { TopicOptions, TopicPublish } from './topic-api.ts';
+import type { PublishWithin, TopicOptions, TopicPublish } from './topic-api.ts';
 
 /** Every option has a default: a variable of the environment, as the deployables have it, or a client that `connect` makes. */
-export type ConnectOptions = {
+export type ConnectOptions<Transaction = FirestoreTransaction> = {
   /** Else `GOOGLE_CLOUD_PROJECT`, or the project that Google's clients find. */
   readonly projectId?: string | undefined;
   /** `true`: an emulator in this process, which ends with the connection. Or one that runs, as `startEmulator` gives it. */
@@ -37,10 +38,12 @@ export type ConnectOptions = {
   /** Clients of your own, which you close. */
   readonly pubsub?: PubSub | undefined;
   readonly firestore?: Firestore | undefined;
+  /** `postgres(pool)` of `pubsub-toolkit/postgres`, in place of Firestore (`docs/postgres.md`). */
+  readonly database?: Database<Transaction> | undefined;
   /** A connected client of the package `redis`, or what `ioredisClient` makes; dedup keys are kept there then. */
   readonly redis?: RedisClient | undefined;
-  /** Where dedup keys are kept: `firestore` (default), `redis`, `two-tier` (Redis in front, Firestore decides), or a store of your own. */
-  readonly store?: 'firestore' | 'redis' | 'two-tier' | RecordStore<DedupRecord> | undefined;
+  /** Where dedup keys are kept: the database (default), `redis`, `two-tier` (Redis in front, the database decides), or a store of your own. */
+  readonly store?: 'firestore' | 'postgres' | 'redis' | 'two-tier' | RecordStore<DedupRecord> | undefined;
   readonly log?: Log | undefined;
   readonly meter?: Meter | undefined;
   /** `false`: no spans and no trace attributes, even if an OpenTelemetry SDK is registered (`docs/tracing.md`). */
@@ -53,7 +56,7 @@ export type ConnectOptions = {
   readonly queues?: readonly string[] | undefined;
   /** Whom the tasks call: an App Engine service (default), or a URL where `release` is mounted, in the name of a service account. */
   readonly release?: ReleaseTarget | undefined;
-  /** Makes topics, subscriptions and queues that are not there; an emulator's are always made. */
+  /** Creates missing topics, subscriptions and queues, and migrates the Postgres schema. On an emulator it is the default. */
   readonly create?: boolean | undefined;
   /** `false`: no background work. What transactions and dead publishers left is published by other processes, or by `flush`. */
   readonly relay?: boolean | undefined;
@@ -194,7 +197,6 @@ export type Topic<Input = Parsed, Output = Input, Transaction = FirestoreTransac
   readonly receive: Receive<Transaction, Output, 'topic' | 'schema'>;
 };
 
-type PublishWithin<Transaction> = { readonly transaction?: Transaction | undefined };
 type When = Date | string | number | { readonly delayMs: number } | { readonly deliverAt: Date | string | number };
 type DelayedOne = Delayed & { readonly dueAt: Date };
 type NamedStream = StreamStatus & { readonly subscription: string };
@@ -202,11 +204,11 @@ type NamedStream = StreamStatus & { readonly subscription: string };
 /** What `connect` returns. `Transaction` is the database's own transaction. */
 export type Toolkit<Transaction = FirestoreTransaction> = {
   readonly projectId: string;
-  /** The clients in use. */
+  /** The clients in use. With `database`, reading `firestore` throws. */
   readonly pubsub: PubSub;
   readonly firestore: Firestore;
   /**
-   * Resolves once the messages are in their topic, or in Firestore, from where they go there whatever becomes of this process. After an error publish
+   * Resolves once the messages are in their topic, or in the database, from where they go there whatever becomes of this process. After an error publish
    * again, with the same keys.
    *
    * With a `transaction` they are published exactly if it commits. Each message then needs a key. A transaction takes any number of calls, before or

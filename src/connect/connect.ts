@@ -1,3 +1,4 @@
+import type { Database } from '../shared/store/database.ts';
 import type { ConnectOptions, Toolkit } from './api.ts';
 
 /**
@@ -9,7 +10,11 @@ import type { ConnectOptions, Toolkit } from './api.ts';
  * await ptk.subscribe('billing', async (message) => console.log('charged', message.json()), { topic: 'orders' });
  * await ptk.publish('orders', { key: 'order-17', json: { total: 20 } });
  */
-export async function connect(options: ConnectOptions = {}): Promise<Toolkit> {
+export function connect<Transaction>(
+  options: ConnectOptions<Transaction> & { readonly database: Database<Transaction> },
+): Promise<Toolkit<Transaction>>;
+export function connect(options?: ConnectOptions): Promise<Toolkit>;
+export async function connect<Transaction>(options: ConnectOptions<Transaction> = {}): Promise<Toolkit<Transaction>> {
   // Google's clients are loaded here and not with the package.
   const { openToolkit } = await import('./open.ts');
   return openToolkit(options);

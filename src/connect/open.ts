@@ -1,3 +1,4 @@
+import type { Transaction as FirestoreTransaction } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config.ts';
@@ -17,35 +18,44 @@ import { otelTracing } from './otel-tracing.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';
 
 /** Starts the emulator that is asked for, finds the project, and connects. */
-export async function openToolkit(unchecked: ConnectOptions, given: Environment = process.env): Promise<Toolkit> {
+export async function openToolkit<Transaction = FirestoreTransaction>(
+  unchecked: ConnectOptions<Transaction>,
+  given: Environment = process.env,
+): Promise<Toolkit<Transaction>> {
   const options = checkedConnect(unchecked);
   const own = options.emulator === true ? await (await import('../console/emulator.ts')).startEmulator() : undefined;
   const emulator = own ?? (typeof options.emulator === 'object' ? options.emulator : undefined);
   const environment = { ...given, ...emulator?.env };
+  let close = own?.close;
   try {
     const projectId = options.projectId ?? (await findProject(environment, options.pubsub));
     const inProject = { ...environment, GOOGLE_CLOUD_PROJECT: projectId };
     await checkServices(options, configOfOptions(options, inProject));
-    const { toolkit, started, checkStore } = (await loadConnect())(options, inProject, emulator, own?.close);
+    const connectNow = await loadConnect(undefined, options.database === undefined);
+    const { toolkit, started, checkStore } = connectNow(options, inProject, emulator, own?.close);
+    close = toolkit.close;
     await started;
     await checkStore();
     return toolkit;
   } catch (error) {
-    await own?.close();
+    await close?.();
     throw error;
   }
 }
 
 /** Refuses a mix of emulators and Google Cloud that loses messages, and missing credentials. @throws INVALID_SETTINGS */
-async function checkServices({ pubsub, firestore }: ConnectOptions, { projectId, emulators, isLocal, hasDatabase, delays }: Config) {
+async function checkServices(
+  { pubsub, firestore, database }: ConnectOptions<unknown>,
+  { projectId, emulators, isLocal, hasDatabase, delays }: Config,
+) {
   if (isLocal) return;
-  if (emulators.firestore && !pubsub?.isEmulator)
+  if (emulators.firestore && !database && !pubsub?.isEmulator)
     throw invalid(
       'Firestore is an emulator and Pub/Sub is not, so real messages would be acked into the emulator: unset FIRESTORE_EMULATOR_HOST, or set PUBSUB_EMULATOR_HOST',
     );
   if (pubsub?.auth && !pubsub.isEmulator) await checkCredentials(pubsub);
   // The clients that connect creates use the default credentials.
-  const createsFirestore = hasDatabase && !firestore && !emulators.firestore;
+  const createsFirestore = hasDatabase && !firestore && !database && !emulators.firestore;
   const createsTasks = delays.queues.length > 0 && !emulators.tasks;
   if (!pubsub || createsFirestore || createsTasks) await checkCredentials(new PubSub({ projectId }));
 }
@@ -54,35 +64,48 @@ async function checkServices({ pubsub, firestore }: ConnectOptions, { projectId,
 export type Handling = Pick<Runtime, 'subscribe' | 'receive' | 'settled'>;
 
 /** Loads the clients. @returns connects synchronously; `started` resolves once the background work runs */
-export async function loadConnect(replace?: (own: Handling) => Handling) {
-  const createFirestore = await loadFirestore(true);
-  return (options: ConnectOptions, environment: Environment, emulator?: Emulator, afterClose?: () => Promise<void>) => {
+export async function loadConnect(replace?: (own: Handling) => Handling, needsFirestore = true) {
+  const createFirestore = needsFirestore ? await loadFirestore(true) : undefined;
+  return <Transaction = FirestoreTransaction>(
+    options: ConnectOptions<Transaction>,
+    environment: Environment,
+    emulator?: Emulator,
+    afterClose?: () => Promise<void>,
+  ) => {
     const config = configOfOptions(options, environment);
     const pubsub = options.pubsub ?? new PubSub(pubsubSettings(config.projectId, config.emulators.pubsub));
     checkParts('connect', { pubsub }, { pubsub: publishingClient });
     let own: FirestoreClient | undefined;
-    const database = () => {
+    const firestore = () => {
       if (options.firestore) return options.firestore;
+      if (options.database || !createFirestore) throw invalid('this connection has no Firestore client: it was given database');
       own ??= createFirestore(databaseOf(config));
       return own;
     };
-    const { meter, redis } = options;
+    const { meter, redis, database } = options;
     const log = options.log ?? ownLog(config);
+    if (database && config.settings.COLLECTION_PREFIX !== '')
+      log.warn({}, 'COLLECTION_PREFIX has no effect on Postgres; give postgres the option schema');
     const tracing = options.trace === false ? undefined : otelTracing(config.projectId);
-    const runtime = openRuntime(config, { log, meter, tracing, emulator, pubsub, database, redis });
+    const runtime = openRuntime(config, { log, meter, tracing, emulator, pubsub, firestore, database, redis });
     runtime.joinSettling();
-    const replaced = { ...runtime, ...replace?.(runtime) };
+    // The store is that of `database`, or else Firestore's, which is the default of `Transaction`.
+    const replaced = { ...runtime, ...replace?.(runtime) } as Runtime as Runtime<Transaction>;
     const connection = toolkitOf(replaced, {
       pubsub,
-      firestore: database,
+      firestore,
       environment,
       async close() {
         await Promise.all([own && closeFirestore(own), options.pubsub ?? pubsub.close()]);
         await afterClose?.();
       },
     });
-    // An emulator needs no indexes.
-    return { ...connection, checkStore: async () => (config.hasDatabase && !config.isLocal ? runtime.storeSetup.check() : undefined) };
+    const checkStore = async () => {
+      // Opening the store checks its schema. An emulator needs no indexes.
+      if (database) await runtime.store();
+      else if (config.hasDatabase && !config.isLocal) await runtime.storeSetup.check();
+    };
+    return { ...connection, checkStore };
   };
 }
 

@@ -28,8 +28,12 @@ const connectShape: Shape<ConnectOptions> = {
   emulator: is.either(is.boolean, is.having('the awaited result of startEmulator', 'env')),
   pubsub: is.having('a PubSub client of @google-cloud/pubsub', 'topic'),
   firestore: is.having('a Firestore client'),
+  database: is.rule(
+    'postgres(pool) of pubsub-toolkit/postgres; to choose a Firestore database, set FIRESTORE_DATABASE or pass a client as firestore',
+    is.having('', 'openStore').accepts,
+  ),
   redis: is.having('a connected client of the package redis, or ioredisClient(client)', 'evalSha'),
-  store: is.either(is.oneOf('firestore', 'redis', 'two-tier'), is.having('a record store', 'get', 'put')),
+  store: is.either(is.oneOf('firestore', 'postgres', 'redis', 'two-tier'), is.having('a record store', 'get', 'put')),
   log: is.having('a logger with debug, info, warn and error', 'debug', 'info', 'warn', 'error'),
   meter: is.having('a meter with record, such as otelMeter returns', 'record'),
   trace: is.boolean,
@@ -90,13 +94,18 @@ const ofMessage = hint(
   'It belongs in the message',
 );
 
-export function checkedConnect(given: ConnectOptions | undefined, call = 'connect'): ConnectOptions {
+export function checkedConnect<Transaction>(given: ConnectOptions<Transaction> | undefined, call = 'connect'): ConnectOptions<Transaction> {
   const options = checkedOptions(call, given, connectShape, {
     ...ofSubscribe,
     ...hint(['credentials', 'keyFilename', 'apiEndpoint'], 'Create the clients with it, and pass them as pubsub and firestore'),
-    ...hint(['database', 'databaseId'], 'Set FIRESTORE_DATABASE, or pass a client as firestore'),
+    ...hint(['databaseId'], 'Set FIRESTORE_DATABASE, or pass a client as firestore'),
   });
-  const { release = {} } = options;
+  const { release = {}, database, firestore, store } = options;
+  if (database && (firestore || store === 'firestore'))
+    throw invalid(
+      `${call} has both database and ${firestore ? 'firestore' : "store: 'firestore'"}; it uses one database, so remove one of them`,
+    );
+  if (!database && store === 'postgres') throw invalid(`${call}: store is "postgres", which needs database: postgres(pool)`);
   if ('url' in release !== 'account' in release) throw invalid(`${call}: release needs both url and account, or neither`);
   if ('url' in release && 'service' in release) throw invalid(`${call}: release has both url and service; a task calls only one of them`);
   return options;

@@ -35,7 +35,7 @@ import { retryPolicyOf } from './retry-option.ts';
 import { topicCallOf } from './topic.ts';
 
 /** @throws INVALID_SETTINGS */
-export const configOfOptions = (options: ConnectOptions, environment: Environment): Config =>
+export const configOfOptions = (options: ConnectOptions<unknown>, environment: Environment): Config =>
   configOf('connect', { ...environment, GOOGLE_CLOUD_PROJECT: options.projectId ?? environment.GOOGLE_CLOUD_PROJECT }, options);
 
 /** The clients that a toolkit shows to its user, and the variables that they were opened with. */
@@ -115,6 +115,8 @@ export function toolkitOf<Transaction>(
       return runtime.closeWith(clients.close);
     },
   };
+  // Copying or logging the toolkit must not throw.
+  if (runtime.config.database !== 'firestore') Object.defineProperty(toolkit, 'firestore', { enumerable: false });
   // What a dead process left is published as soon as another process starts; otherwise from its first call that needs the database.
   return { toolkit, started: hasDatabase ? runtime.whileOpen(runtime.startBackground) : Promise.resolve() };
 }

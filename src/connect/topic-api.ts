@@ -1,5 +1,6 @@
 import type { Outgoing, Published } from '../runtime/message.ts';
 import type { StandardSchema } from '../runtime/standard-schema.ts';
+import type { Queryable } from '../shared/postgres/driver.ts';
 
 /** What the messages of a topic are. `Input` is what is published, and `Output` what the schema makes of it. */
 export type TopicOptions<Input, Output = Input> = {
@@ -11,10 +12,13 @@ export type TopicOptions<Input, Output = Input> = {
   readonly stream?: ((value: NoInfer<Output>) => string) | undefined;
 };
 
-/** What a message has beside its body, and the transaction to publish it in. `key` and `stream` take precedence over the topic's functions. */
-export type TopicPublishOptions<Transaction> = Omit<Outgoing, 'json' | 'text' | 'data'> & {
-  readonly transaction?: Transaction | undefined;
+/** On Postgres, any client or adapter may be the transaction of a publish. */
+export type PublishWithin<Transaction> = {
+  readonly transaction?: Transaction | (Transaction extends Queryable ? Queryable : never) | undefined;
 };
+
+/** What a message has beside its body, and the transaction to publish it in. `key` and `stream` take precedence over the topic's functions. */
+export type TopicPublishOptions<Transaction> = Omit<Outgoing, 'json' | 'text' | 'data'> & PublishWithin<Transaction>;
 
 /**
  * Validates values and publishes them as JSON, as `publish` of the toolkit does. If one value of a list does not fit, none is published.

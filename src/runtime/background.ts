@@ -16,6 +16,8 @@ import type { DelayParts } from './delays.ts';
 import type { OwnWrites } from './own-writes.ts';
 
 const expireEveryMs = 60_000;
+/** A program without timers may make only one pass a minute. */
+const expiryBatchesInPass = 100;
 /** Listeners report new work, so polling only covers a listener that has gone silent. */
 const idlePollMs = 900_000;
 /** Longer than the lease of a relay that has died. */
@@ -45,6 +47,7 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
   /** Starts all timers. @param onPass called after each pass of the relay that did something */
   const run = async (onPass?: (pass: RelayPass) => void) => {
     const [parts, store, missingTasks] = await Promise.all([relayParts(), context.store(), delays.missingTasks()]);
+    const releases = await delays.startReleasing();
     const relay = startRelay({
       ...parts,
       ...(config.emulators.pubsub && {
@@ -62,7 +65,7 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     const expiry =
       pass && startDueWork({ name: 'the expiry', pass, watch: () => () => {}, pollMs: () => expireEveryMs, clock: system.clock, log });
     const tasks = missingTasks.start(idlePollMs);
-    return { stop: () => Promise.all([tasks.stop(), relay.stop(), expiry?.stop()]) };
+    return { releases, stop: () => Promise.all([tasks.stop(), relay.stop(), expiry?.stop(), releases?.stop()]) };
   };
   let running = lazy(run);
   /** Without timers the work is done within requests. */
@@ -116,14 +119,15 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     return missingTasks.once(signal ?? late.signal).finally(system.clock.after(requestRunMs, () => late.abort()));
   };
 
-  /** For programs without timers. @returns makes one pass of the relay, creates missing tasks, and deletes one batch of expired rows */
+  /** For programs without timers. @returns makes one pass of the relay, creates missing tasks, and deletes expired rows */
   const relayOnce = async (
     tuning?: typeof config.tuning,
   ): Promise<(how?: { readonly signal?: AbortSignal }) => Promise<BackgroundPass>> => {
     const relay = createRelay(await relayParts(tuning));
     return async (how) => {
       const [pass, tasks] = await Promise.all([relay(how), createTasks(how?.signal)]);
-      await (await context.store()).expire?.();
+      const { expire } = await context.store();
+      for (let batches = 0; batches < expiryBatchesInPass && (await expire?.()); ) batches += 1;
       return { ...pass, ...(tasks.created + tasks.failed > 0 && { tasks }) };
     };
   };
@@ -137,7 +141,9 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
   /** @returns whether an entry is due that no relay has published yet */
   const relayDue = async (): Promise<boolean> => {
     await (await ownPass())();
-    if (!config.delays.hasQueue) await delays.releaseStored();
+    const releases = running.current()?.releases;
+    if (releases) await releases.settle();
+    else if (!config.delays.hasQueue) await delays.releaseStored();
     const { streams } = await context.store();
     for await (const stream of streams.dueStreams(system.clock.nowMs())) {
       // Entries wait behind one that backs off.

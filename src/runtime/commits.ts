@@ -56,7 +56,7 @@ export function createCommits<Transaction>(context: Context<Transaction>, { fini
       if (!writes.isEmpty()) await check();
       return result;
     };
-    const result = await store.transaction(attempt, { keepsErrors: true });
+    const result = await store.transaction(attempt, { isUsers: true });
     try {
       if (writes) await finish(writes, transactionStallMs);
       return result;

@@ -121,6 +121,8 @@ export type Overrides = {
   readonly store?: string | RecordStore<DedupRecord> | undefined;
   readonly redis?: unknown;
   readonly firestore?: unknown;
+  /** Postgres, in place of Firestore. */
+  readonly database?: unknown;
   readonly deadLetterTopic?: string | undefined;
   readonly deadLetterRetentionDays?: number | undefined;
   readonly queues?: readonly string[] | undefined;
@@ -154,8 +156,12 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const full = (topic: string) => fullTopicName(topic, projectId);
   const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
   const release: ReleaseTarget = RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };
-  const hasQueue = isLocal ? emulators.tasks !== undefined : queues.length > 0;
-  const keyStore = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
+  const database: 'firestore' | 'postgres' = overrides.database ? 'postgres' : 'firestore';
+  const isPostgres = database === 'postgres';
+  if (isPostgres && numbering === 'compact') throw invalid('numbering is "compact", which only Firestore has; remove the option');
+  const hasQueue = isLocal ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0) : queues.length > 0;
+  const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
+  const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
   return {
     preset,
     settings,
@@ -165,11 +171,13 @@ export function configOf(program: Program, environment: Environment, overrides: 
     isLocal,
     /** The variables of numeric options, for `readOptions`. */
     tuning: { ...preset.defaults, ...(preset.ownsEnvironment && environment) } as Environment,
+    database,
     /** Where dedup records are kept. */
     keyStore,
     hasRedis: Boolean(overrides.redis),
     /** A program that brings another place for its keys may have no database. */
     hasDatabase:
+      isPostgres ||
       Boolean(overrides.firestore) ||
       overrides.store === 'firestore' ||
       overrides.store === 'two-tier' ||
@@ -177,7 +185,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
     deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
     deadLetters: {
       /** A program that keeps its keys elsewhere may have no database. */
-      records: preset.recordsDeadLetters && (keyStore === 'firestore' || keyStore === 'two-tier'),
+      records: preset.recordsDeadLetters && (keyStore === 'database' || keyStore === 'two-tier'),
       keepMs: (overrides.deadLetterRetentionDays ?? 90) * 86_400_000,
     },
     mayCreate: overrides.create ?? isLocal,
@@ -193,6 +201,10 @@ export function configOf(program: Program, environment: Environment, overrides: 
       queues: queues.length === 0 && isLocal ? [`projects/${projectId}/locations/local/queues/ptk`] : queues,
       /** Whether it can create Cloud Tasks for its own messages. */
       hasQueue,
+      /** Whether a delayed message waits in the database, for a timer or a tick. */
+      storesTasks: preset.hasTimers && !hasQueue,
+      /** Whether timers release such messages. On Firestore only a tick does. */
+      releasesByTimer: isPostgres,
       /** These get no new tasks, but their old tasks are still released. */
       drainingQueues: listOf(settings.DRAINING_QUEUES),
       finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
@@ -205,6 +217,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
       /** Whether its release is deployed elsewhere on Google Cloud, and nobody has chosen this program's database. */
       mayMissRelease:
         !preset.isDeployedRelease &&
+        !isPostgres &&
         !emulators.pubsub &&
         !environment.GAE_SERVICE &&
         !environment.FIRESTORE_DATABASE &&

@@ -25,6 +25,7 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
   const store = lazy(async () => {
     const opened = await ports.store();
     if (config.mayCreate) await opened.migrate?.();
+    await opened.checkSchema?.();
     return preset.hasTimers ? ownWrites.recording(opened) : opened;
   });
   const redis = lazy(async () => {
@@ -36,8 +37,8 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
 
   const openRecords = async (): Promise<RecordStore<DedupRecord>> => {
     if (typeof keyStore === 'object') return keyStore;
-    if (!['firestore', 'redis', 'two-tier'].includes(keyStore))
-      throw invalid(`store is "${keyStore}"; it must be firestore, redis, two-tier, or a record store`);
+    if (!['database', 'redis', 'two-tier'].includes(keyStore))
+      throw invalid(`store is "${keyStore}"; it must be firestore, postgres, redis, two-tier, or a record store`);
     const { records } = await keys();
     if (keyStore === 'redis') return records;
     const truth = notingLongRuns(records, system.clock);

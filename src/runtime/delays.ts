@@ -24,6 +24,7 @@ import { deadLettersOf } from './dead-letters.ts';
 import { type HttpHandler, httpHandlerOf } from './http.ts';
 import { checkReleaseDatabase } from './release-database.ts';
 import { type ReleaseServer, serveReleases } from './release-server.ts';
+import { alarmOf } from './retries.ts';
 import { createTaskCalls, type TaskCallsParts } from './task-calls.ts';
 
 const releasesAtOnce = 20;
@@ -34,8 +35,7 @@ export type DelayCommands = Awaited<ReturnType<DelayParts<unknown>['commands']>>
 /** Everything about delayed messages: scheduling, changing and releasing them. */
 export function createDelayParts<Transaction>(context: Context<Transaction>, wake: TaskCallsParts['wake']) {
   const { config, publisher, tasks, resources, system, log, meter } = context;
-  const { drainingQueues, finalTopic, targets } = config.delays;
-  const storesTasks = config.preset.hasTimers && !config.delays.hasQueue;
+  const { drainingQueues, finalTopic, targets, storesTasks, releasesByTimer } = config.delays;
   const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
   const releasedQueues = [...queues, ...drainingQueues];
 
@@ -97,13 +97,13 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
 
   /** For a program that delays messages itself. After a failure the next call tries again: a missing queue may exist by then. */
   const open = lazy(async () => {
-    if (!config.delays.hasQueue && !context.ticks.areExpected)
+    if (!config.delays.hasQueue && !context.ticks.areExpected && !releasesByTimer)
       throw invalid(
         config.isLocal
           ? 'Pub/Sub is an emulator and Cloud Tasks is not, so nothing can be delayed: set CLOUD_TASKS_EMULATOR_HOST'
           : "a delayed message needs a queue of Cloud Tasks: give connect queues, or set TASK_QUEUES (`terraform output task_queues`); or schedule ptk.tick, and give connect cpu: 'requests'",
       );
-    if (storesTasks)
+    if (storesTasks && (!releasesByTimer || config.platform.isThrottled))
       log.warn(
         {},
         'without a queue, a delayed message is published at the first tick after it is due: have a schedule call ptk.work, or set TASK_QUEUES',
@@ -142,6 +142,12 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
       const places = createPushPlaces(releasesAtOnce, system.clock);
       return places.inRequest((scope) => stored.dispatchDue(scope, async (task) => (await ownCalls()).release(task)));
     },
+    /** Releases the messages that wait in the database when they are due, until it is stopped. */
+    async startReleasing() {
+      if (!releasesByTimer) return undefined;
+      const alarm = alarmOf(context, (work) => work);
+      return (await storedTasks()).start({ atOnce: releasesAtOnce, alarm }, async (task) => (await ownCalls()).release(task));
+    },
     nextStoredAtMs: async () => (storesTasks ? (await storedTasks()).nextDueAtMs() : undefined),
     /** For operators. Unlike `client` it checks no queue, and starts nothing. */
     async commands() {
@@ -157,7 +163,7 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
     },
     /** On an emulator any process releases the delayed messages of publishers that have ended. No call waits for that. */
     standBy(): void {
-      if (!config.isLocal || !config.emulators.tasks || isClosed) return;
+      if (!config.isLocal || !config.delays.hasQueue || isClosed) return;
       standby ??= serve(true).catch((error: unknown) => {
         log.warn({ reason: textOf(error) }, 'this process does not release the delayed messages of other processes');
         return undefined;

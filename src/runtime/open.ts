@@ -14,14 +14,18 @@ import type { RedisClient } from '../shared/redis/client.ts';
 import { openRedis } from '../shared/redis/open.ts';
 import { checkRedis } from '../shared/redis/records.ts';
 import { redisStore } from '../shared/redis/store.ts';
+import type { Database } from '../shared/store/database.ts';
+import type { Store } from '../shared/store/store.ts';
 import { type Config, terraformDatabase } from './config.ts';
-import type { Ports } from './ports.ts';
+import type { EmbeddedEmulator, Ports } from './ports.ts';
 import { createRuntime } from './runtime.ts';
 
 export type Given = Pick<Ports<unknown>, 'log' | 'meter' | 'tracing' | 'emulator'> & {
   /** Clients that the caller closes. */
   readonly pubsub?: PubSub | undefined;
-  readonly database?: (() => FirestoreClient) | undefined;
+  readonly firestore?: (() => FirestoreClient) | undefined;
+  /** In place of Firestore. */
+  readonly database?: Database<unknown> | undefined;
   readonly redis?: RedisClient | undefined;
   /** A client of `google-auth-library`, in place of Application Default Credentials. */
   readonly authClient?: object | undefined;
@@ -55,8 +59,17 @@ export function openRuntime(config: Config, given: Given) {
     return client;
   });
 
-  const store = async () => {
-    if (given.database) return firestoreStore(given.database(), system.clock, prefix);
+  /** Opened once, also if its schema has to be checked again. */
+  const otherStore = lazy(async () => {
+    const opened = given.database?.openStore({ system, log, simulatedNowMs: emulator && (() => simulatedNowMs(emulator)) });
+    if (opened) closers.push(() => opened.close());
+    return opened;
+  });
+
+  const store = async (): Promise<Store<unknown>> => {
+    const other = await otherStore();
+    if (other) return other;
+    if (given.firestore) return firestoreStore(given.firestore(), system.clock, prefix);
     const db = (await loadFirestore(settings.DEDUP_MODE === 'inbox'))({ ...databaseOf(config), ...auth });
     const opened = firestoreStore(db, system.clock, prefix);
     if (preset.checksStores) await reach('Firestore', opened.ready());
@@ -65,7 +78,7 @@ export function openRuntime(config: Config, given: Given) {
   };
 
   const lightStore = async () => {
-    const rest = restIn && settings.DEDUP_MODE !== 'inbox' && restOf('firestore', restIn);
+    const rest = restIn && config.database === 'firestore' && settings.DEDUP_MODE !== 'inbox' && restOf('firestore', restIn);
     if (!rest) return undefined;
     const opened = restKeyStore(rest, databaseOf(config), system.clock, prefix);
     await reach('Firestore', opened.records.get('ready'));
@@ -104,6 +117,14 @@ export function openRuntime(config: Config, given: Given) {
     createRuntime(config, { store, lightStore, readTerraformStore, redis, broker, tasks, system, log, meter, tracing, emulator, close }),
     { pubsub },
   );
+}
+
+/** An emulator on real time differs by more only after its clock was advanced. */
+const realTimeMs = 100;
+
+function simulatedNowMs({ time }: EmbeddedEmulator): number | undefined {
+  const nowMs = time.nowMs();
+  return time.waitFor || Math.abs(nowMs - machine.clock.nowMs()) > realTimeMs ? nowMs : undefined;
 }
 
 /** @throws INVALID_SETTINGS */

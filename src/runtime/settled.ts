@@ -76,7 +76,7 @@ export function createSettling<Transaction>(
     writes: () =>
       Object.entries(emulator?.firestore.usage() ?? {}).reduce(
         (sum, [name, { writes, deletes }]) => sum + (name.endsWith('ptk-dedup') ? 0 : writes + deletes),
-        0,
+        store.current()?.writeCount?.() ?? 0,
       ),
     async hasWaiting() {
       const opened = store.current();

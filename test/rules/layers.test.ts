@@ -5,7 +5,7 @@ import { type Import, importsOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, t
 const layers = {
   core: /^src\/shared\/core\//,
   feature: /^src\/shared\/(batch|dead-letters|dedup|fifo|delay|outbox|keys|redrive|retries|store|wake)\//,
-  backend: /^src\/(shared\/((firestore|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
+  backend: /^src\/(shared\/((firestore|postgres|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
   transport: /^src\/(shared\/transports|express)\//,
   entry: /^src\/entry\//,
   connect: /^src\/connect\//,

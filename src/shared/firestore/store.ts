@@ -48,7 +48,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     afterCommit: (transaction, work) => afterCommit(transaction, isHandlers(transaction) ? async () => void work() : work),
     transaction: (work, how) =>
       db.runTransaction(work).catch((error: unknown) => {
-        throw how?.keepsErrors || errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
+        throw how?.isUsers || errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
       }),
     checkSetup: (projectId) => checkFirestoreSetup(db, prefix, projectId),
     // Every deployable may read this collection; the document need not exist.

@@ -54,9 +54,10 @@ export interface Store<Transaction> extends KeyStore {
   readonly probes?: ProbeStore;
   /**
    * Commits what `work` writes, or nothing if it throws. After a conflict `work` may run again.
-   * @throws the error of `work`; STORE_UNAVAILABLE, and then the commit may have been applied. With `keepsErrors`, the errors of the client instead.
+   * @param how `isUsers`: the work is the user's, so the transaction has the user's connection and settings, and throws the errors of the client
+   * @throws the error of `work`; STORE_UNAVAILABLE, and then the commit may have been applied
    */
-  transaction<T>(work: (transaction: Transaction) => Promise<T>, how?: { readonly keepsErrors: boolean }): Promise<T>;
+  transaction<T>(work: (transaction: Transaction) => Promise<T>, how?: { readonly isUsers: boolean }): Promise<T>;
   /**
    * Calls `work` once a running transaction has committed, or may have. A user's transaction resolves only after `work`, which must not reject; the
    * transaction of a handler does not wait for it.
@@ -69,6 +70,10 @@ export interface Store<Transaction> extends KeyStore {
   checkSetup?(projectId: string): Promise<readonly SetupFault[]>;
   /** Creates or upgrades the schema; any number of processes may call it at once. Absent where the database has no schema. */
   migrate?(): Promise<void>;
+  /** @throws INVALID_SETTINGS, with the command to run, unless the schema is the one that this version needs; STORE_UNAVAILABLE */
+  checkSchema?(): Promise<void>;
+  /** Grows with each write of this process that may make work due, for `settled`. Absent where the emulator counts them. */
+  writeCount?(): number;
   /**
    * Deletes one batch of expired rows. Absent where the database deletes them itself.
    * @returns whether more may be left

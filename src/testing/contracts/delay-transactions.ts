@@ -59,7 +59,11 @@ export function delayTransactionsContract<T>({ test }: ContractHooks, open: Open
   test('watch reports when the next mark is due, at once and after a change', async () => {
     const { port, mark } = await marked({ a: 1_000 });
     const { promise, resolve, reject } = Promise.withResolvers<number>();
-    const stop = port.watch(5_000, (dueAtMs) => (dueAtMs === undefined ? void mark('b', 7_000).catch(reject) : resolve(dueAtMs)), reject);
+    const onNext = (dueAtMs: number | undefined) => {
+      if (dueAtMs === undefined) mark('b', 7_000).catch(reject);
+      else if (dueAtMs !== 5_000) resolve(dueAtMs);
+    };
+    const stop = port.watch(5_000, onNext, reject);
     assert.equal(await promise.finally(stop), 7_000);
   });
 }

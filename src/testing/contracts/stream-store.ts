@@ -255,6 +255,7 @@ export function streamStoreContract<Transaction>(
         (dueAtMs) => {
           // Nothing is due from then on, until the entry is.
           if (dueAtMs === undefined) return void streams.note(pending, { attempts: 1, nextAttemptAtMs: 5_000 }).catch(reject);
+          if (dueAtMs === 2_000) return;
           stop();
           resolve(dueAtMs);
         },

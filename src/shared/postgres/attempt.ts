@@ -1,0 +1,160 @@
+import { errorCodeOf } from '../core/errors.ts';
+import { createCalls } from '../outbox/calls.ts';
+import { controlsTransaction, isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
+import type { Queryable, Session } from './driver.ts';
+import type { Server } from './server.ts';
+import { raw, statementOf } from './sql.ts';
+import { oneAtATime, type Within, withinKey } from './within.ts';
+
+/** A client that is lent to the user's code, for one attempt or one step. */
+export type Loan<Client> = {
+  readonly transaction: Client;
+  /** Waits for the toolkit's calls that were not awaited. @throws the error of such a call */
+  finish(): Promise<void>;
+  /** After this the client refuses statements: they would land in a later transaction. */
+  end(): Promise<void>;
+};
+
+export type Attempt<Client> = Pick<Within, 'run'> & {
+  script(text: string): Promise<void>;
+  lend(): Loan<Client>;
+  /** Lends the client for the time of `work`. */
+  withLoan<T>(work: (transaction: Client) => Promise<T>): Promise<T>;
+  /** The SQLSTATE of the statement that failed last, also if the user's code has caught or wrapped its error. */
+  failure(): string | undefined;
+  forgetFailure(): void;
+};
+
+/** `state` is the SQLSTATE of the commit, or of the statement that failed last. */
+export type Outcome<T> = { readonly result: T } | { readonly error: unknown; readonly state: string | undefined };
+
+/**
+ * Runs one attempt of a transaction that the toolkit begins and ends.
+ * @param awaitsHooks whether it waits for the work of `afterCommit`
+ */
+export async function attempt<Client extends Queryable, T>(
+  server: Server<Client>,
+  owner: 'user' | 'toolkit',
+  work: (attempt: Attempt<Client>) => Promise<T>,
+  awaitsHooks = false,
+): Promise<Outcome<T>> {
+  const tables = new Set<string>();
+  const hooks: (() => Promise<void>)[] = [];
+  let failure: unknown;
+  let isCommitting = false;
+
+  const record = (error: unknown): void => {
+    const state = sqlStateOf(error);
+    if (state !== undefined && state !== sqlState.abortedTransaction) failure = error;
+  };
+
+  /** Only a failed statement of the user's aborts the transaction unnoticed, so that is the handler's failure. */
+  const explained = (error: unknown): unknown =>
+    Object(error).code === sqlState.abortedTransaction
+      ? new Error('a statement has failed and aborted the transaction: rethrow its error, or run it in a savepoint', { cause: failure })
+      : error;
+
+  const failOwn = (error: unknown): never => {
+    record(error);
+    const state = sqlStateOf(error);
+    throw state === sqlState.abortedTransaction || isContention(state) ? explained(error) : storeError(error);
+  };
+
+  const attemptIn = (session: Session<Client>): Attempt<Client> => {
+    const run = oneAtATime((statement) => session.query(statementOf(statement)).catch(failOwn));
+    const lend = (): Loan<Client> => {
+      const calls = createCalls();
+      let isEnded = false;
+      const inside: Within = {
+        calls,
+        run: (statement) => (isEnded ? Promise.reject(endedError()) : run(statement)),
+        write: (statement) => inside.run(statement(raw('true'))),
+        wrote: (table) => void tables.add(table),
+        afterCommit: (hook) => void hooks.push(hook),
+      };
+      return {
+        transaction: guarded(session.client, inside, () => isEnded, record),
+        finish: calls.finish,
+        async end() {
+          await calls.finish().catch(() => {});
+          isEnded = true;
+        },
+      };
+    };
+    return {
+      ...{ run, lend },
+      script: (text) => session.script(text).catch(failOwn),
+      async withLoan(use) {
+        const { transaction, finish, end } = lend();
+        try {
+          const result = await use(transaction);
+          await finish();
+          return result;
+        } finally {
+          await end();
+        }
+      },
+      failure: () => sqlStateOf(failure),
+      forgetFailure() {
+        failure = undefined;
+      },
+    };
+  };
+
+  const afterCommit = async () => {
+    for (const table of tables) server.changes.wake(table);
+    if (tables.size > 0) server.changes.countWrite();
+    const running = Promise.all(hooks.map((hook) => hook()));
+    if (awaitsHooks) await running;
+  };
+
+  try {
+    const result = await server.driver.transaction(owner, async (session) => {
+      const done = await work(attemptIn(session));
+      isCommitting = true;
+      return done;
+    });
+    await afterCommit();
+    return { result };
+  } catch (error) {
+    if (isCommitting && errorCodeOf(error) === 'STORE_UNAVAILABLE') await afterCommit();
+    if (isCommitting) record(error);
+    const state = sqlStateOf(failure);
+    return { error: isOutage(state) && errorCodeOf(error) !== 'STORE_UNAVAILABLE' ? storeError(failure) : explained(error), state };
+  }
+}
+
+const endedError = () => new Error('the transaction has ended: await every statement before the handler returns');
+
+/** The client, with its failures recorded, and without what would end the transaction behind the toolkit's back. */
+function guarded<Client extends Queryable>(
+  client: Client,
+  inside: Within,
+  isEnded: () => boolean,
+  onFailure: (error: unknown) => void,
+): Client {
+  const refusalOf = (name: PropertyKey, first: unknown): Error | undefined => {
+    if (isEnded()) return endedError();
+    const text: unknown = typeof first === 'string' ? first : Object(first).text;
+    if (name !== 'rollback' && !(typeof text === 'string' && controlsTransaction(text))) return undefined;
+    return new Error('the toolkit begins and ends this transaction: throw to roll it back, and use SAVEPOINT for a nested one');
+  };
+  return new Proxy(client, {
+    get(target, name) {
+      if (name === withinKey) return inside;
+      // A query builder releases the client that it has borrowed.
+      if (name === 'release' || name === 'end') return async () => {};
+      const member: unknown = Reflect.get(target, name, target);
+      if (typeof member !== 'function' || name === 'constructor') return member;
+      if (!['query', 'exec', 'sql', 'rollback'].includes(String(name))) return member.bind(target);
+      return (...args: unknown[]) => {
+        const refusal = refusalOf(name, args[0]);
+        if (refusal && typeof args.at(-1) === 'function') throw refusal;
+        if (refusal) return Promise.reject(refusal);
+        const result: unknown = member.apply(target, args);
+        if (typeof Object(result).then === 'function') Object(result).then(undefined, onFailure);
+        return result;
+      };
+    },
+  });
+}

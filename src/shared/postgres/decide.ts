@@ -1,0 +1,73 @@
+import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
+
+/** The SQLSTATE codes that the store tells apart. */
+export const sqlState = {
+  uniqueViolation: '23505',
+  abortedTransaction: '25P02',
+  idleInTransaction: '25P03',
+  serializationFailure: '40001',
+  deadlock: '40P01',
+  denied: '42501',
+  lockNotAvailable: '55P03',
+} as const;
+
+/** The SQLSTATE of an error or of its cause; an ORM wraps the error of its client. */
+export function sqlStateOf(error: unknown): string | undefined {
+  for (let depth = 0, one = error; one && depth < 4; depth++, one = Object(one).cause) {
+    const { code } = Object(one);
+    if (typeof code === 'string' && /^(\d[\dA-Z]|XX|P0)[\dA-Z]{3}$/.test(code)) return code;
+  }
+  return undefined;
+}
+
+/** Another transaction won, and a retry may succeed. */
+export const isContention = (state: string | undefined): boolean => state === sqlState.serializationFailure || state === sqlState.deadlock;
+
+/** The server failed, ran out of a resource, or has become read-only. No statement is at fault. */
+export const isOutage = (state: string | undefined): boolean => state !== undefined && /^(08|53|57P|58|XX|25006)/.test(state);
+
+export function storeError(error: unknown): ToolkitError {
+  if (errorCodeOf(error) === 'STORE_UNAVAILABLE') return error as ToolkitError;
+  // A refused connection to a host with two addresses is an AggregateError without a message.
+  const reason = textOf(error) || textOf(Object(error).errors?.[0] ?? Object(error).code);
+  const grant = '; grant this role USAGE on the schema, and SELECT, INSERT, UPDATE and DELETE on its tables';
+  return new ToolkitError('STORE_UNAVAILABLE', `Postgres: ${reason}${sqlStateOf(error) === sqlState.denied ? grant : ''}`, error);
+}
+
+/** Whether a statement would begin or end a transaction. Savepoints are allowed. */
+export const controlsTransaction = (text: string): boolean =>
+  /^\s*(begin|start\s+transaction|commit|end|abort|rollback(?!(\s+(work|transaction))?\s+to\b)|prepare\s+transaction)\b/i.test(text);
+
+/** A name as a `text` column holds it (**wire**). Postgres refuses NUL, so NUL and U+0001 are escaped, in a way that keeps the order. */
+export const storedName = (name: string): string => name.toWellFormed().replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01');
+
+export const nameIn = (stored: string | null | undefined): string =>
+  (stored ?? '')
+    .split('\x01\x01')
+    .map((part) => part.replaceAll('\x01\x02', '\x01'))
+    .join('\0');
+
+/** What `connect` finds on a server. `version` is 0 without the schema. */
+export type SchemaState = { readonly serverVersion: number; readonly encoding: string; readonly version: number };
+
+const oldestServer = 130_000;
+
+/** Why no migration can make the database usable, or `undefined`. */
+export function serverFault({ serverVersion, encoding, version }: SchemaState, schema: string, latest: number): string | undefined {
+  if (serverVersion < oldestServer) return `the server is Postgres ${Math.floor(serverVersion / 10_000)}; the toolkit needs 13 or later`;
+  if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII') return `the database has the encoding ${encoding}; the toolkit needs UTF8`;
+  if (version <= latest) return undefined;
+  const found = `the Postgres schema ${schema} has version ${version}, which a newer "pubsub-toolkit migrate" has written`;
+  return `${found}, and this package knows version ${latest}: run "npm install pubsub-toolkit@latest"`;
+}
+
+export const defaultSchema = 'pubsub_toolkit';
+
+/** Why the store cannot be used as it is, or `undefined`. */
+export function schemaFault(state: SchemaState, schema: string, latest: number): string | undefined {
+  const fault = serverFault(state, schema, latest);
+  if (fault || state.version === latest) return fault;
+  const found = state.version === 0 ? 'is missing' : `has version ${state.version}, and this package needs version ${latest}`;
+  const command = `npx pubsub-toolkit migrate --database-url URL${schema === defaultSchema ? '' : ` --database-schema ${schema}`}`;
+  return `the Postgres schema ${schema} ${found}: run "${command}", or give connect create: true`;
+}

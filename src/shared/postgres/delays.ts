@@ -1,0 +1,88 @@
+import type { Version } from '../core/ports.ts';
+import { isReadable } from '../core/records.ts';
+import { type DelayLedger, keepMsOf, ledgerKeyOf } from '../delay/ledger.ts';
+import type { DelayTransactions, TaskMark } from '../delay/transactional.ts';
+import { storedName } from './decide.ts';
+import type { Queryable } from './driver.ts';
+import { watchingDue } from './due.ts';
+import { checkedRecord, postgresRecordStore } from './records.ts';
+import type { Server } from './server.ts';
+import { instant, raw, sql } from './sql.ts';
+import { hasId, newVersion, storedOf } from './table.ts';
+import type { Tables } from './tables.ts';
+import { within } from './within.ts';
+
+const always = raw('true');
+
+/** The ledger in the table `delays`. */
+export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLedger {
+  const { run } = server;
+  return {
+    ...postgresRecordStore(server, delays),
+    async look(key) {
+      const [row] = await run(sql`SELECT ${delays.fields()} FROM (SELECT) one LEFT JOIN ${delays.name} t ON ${hasId([key])}`);
+      return { nowMs: Math.floor(Number(row?.now)), stored: storedOf(delays.found(row)) };
+    },
+    async inState(state, limit, after) {
+      const behind = after ? sql`(t.due_at, t.id) > (${instant(after.dueAtMs)}, ${storedName(after.key)})` : always;
+      const found = await delays.select(sql`t.state = ${state} AND ${behind} ORDER BY t.due_at, t.id LIMIT ${limit}`);
+      return found.map((one) => ({ key: one.id, stored: storedOf(one) }));
+    },
+    async count(state, dueBeforeMs = Number.POSITIVE_INFINITY) {
+      const counted = sql`state = ${state} AND due_at < ${instant(dueBeforeMs)}`;
+      return Number((await run(sql`SELECT count(*)::text AS count FROM ${delays.name} WHERE ${counted}`))[0]?.count);
+    },
+  };
+}
+
+/** The ledger inside transactions, with its marks in the table `task_marks`. */
+export function postgresDelayTransactions(server: Server, { delays, marks }: Tables): DelayTransactions<Queryable> {
+  const { run } = server;
+  const versions = new WeakMap<TaskMark, Version>();
+  return {
+    nowMs: server.clock.nowMs,
+    watch: watchingDue(server, marks),
+
+    async lookWithin(transaction, keys) {
+      // Each write of an entry in a transaction adds a mark, which names that transaction.
+      const isOwn = sql`EXISTS (SELECT FROM ${marks.name} m WHERE m.entry = t.id AND m.written_by = pg_current_xact_id())::text AS is_own`;
+      const rows = await delays.lock(within(transaction).run, keys, isOwn);
+      return keys.map((key) => {
+        const row = rows.get(key);
+        const stored = checkedRecord(delays, key, storedOf(delays.found(row)));
+        return { nowMs: Math.floor(Number(row?.now)), stored, ...(row?.is_own === 'true' && { isUncommitted: true }) };
+      });
+    },
+
+    async setWithin(transaction, record, markId, dueAtMs, release) {
+      const inside = within(transaction);
+      const [entryKey, version] = [ledgerKeyOf(record.id), newVersion()];
+      const mark = { v: 1, entryKey, attempts: 0, dueAtMs, ...(release && { release }) } as const;
+      inside.wrote(marks.tableName);
+      await inside.write(
+        (isOpen) => sql`WITH entry AS (${delays.insert([{ id: entryKey, record, keepMs: keepMsOf(record) }], version, 'replace', isOpen)}),
+          mark AS (${marks.insert([{ id: markId, record: mark, keepMs: 'forever' }], version, 'fail', isOpen)})
+          SELECT ${server.notifying(marks.tableName)} AS notified FROM mark`,
+      );
+    },
+
+    async marks(nowMs, limit) {
+      const found = await marks.select(sql`t.due_at <= ${instant(nowMs)} ORDER BY t.due_at LIMIT ${limit}`);
+      return found.flatMap(({ id, version, record: { v, dueAtMs: _, ...record } }) => {
+        const mark = { id, ...record };
+        versions.set(mark, version);
+        return isReadable({ v }) ? mark : [];
+      });
+    },
+
+    async claim(mark, dueAtMs) {
+      const { id, ...rest } = mark;
+      const record = { ...rest, v: 1, dueAtMs, attempts: mark.attempts + 1 } as const;
+      return (
+        (await run(marks.update([{ id, record, keepMs: 'forever', expected: versions.get(mark) ?? '' }], newVersion(), always))).length > 0
+      );
+    },
+
+    unmark: async (id) => void (await run(marks.remove([id], always))),
+  };
+}

@@ -1,0 +1,33 @@
+/** Every column is selected as text, so a client's type parsers change nothing. */
+export type Row = Readonly<Record<string, string | null>>;
+
+/** Each placeholder appears once, in the order of the values. */
+export type Statement = { readonly text: string; readonly values: (string | null)[] };
+
+/** An open transaction: a client of `pg`, a transaction of PGlite, or what an adapter returns. */
+export type Queryable = { query(text: string, values: (string | null)[]): PromiseLike<{ readonly rows: readonly unknown[] }> };
+
+/** A transaction that a driver has begun. Its calls throw the errors of the client. */
+export type Session<Client> = {
+  /** For the user's statements. */
+  readonly client: Client;
+  query(statement: Statement): Promise<readonly Row[]>;
+  /** Runs statements without parameters, separated by semicolons. */
+  script(text: string): Promise<void>;
+};
+
+/** How the store reaches Postgres. */
+export interface Driver<Client extends Queryable = Queryable> {
+  /** Runs one statement in a transaction of its own. It never waits for a connection that the user holds. @throws the error of the client */
+  query(statement: Statement): Promise<readonly Row[]>;
+  /**
+   * Commits if `work` resolves, and rolls back otherwise. A transaction that a failed statement has aborted is rejected with 25P02.
+   * @param owner `user` if the user's code runs in it; the toolkit's own are READ COMMITTED
+   * @throws the error of `work` or of a refused commit; STORE_UNAVAILABLE without a connection, and then the commit may have been applied
+   */
+  transaction<T>(owner: 'user' | 'toolkit', work: (session: Session<Client>) => Promise<T>): Promise<T>;
+  /** Reports the payloads of a channel until `close`, and `undefined` whenever some may have been missed. Called at most once. */
+  listen(channel: string, onPayload: (payload: string | undefined) => void): void;
+  /** Closes the connections that the driver has opened. */
+  close(): Promise<void>;
+}

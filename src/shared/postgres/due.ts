@@ -1,0 +1,47 @@
+import type { RetryOwner } from '../dead-letters/store.ts';
+import { nameIn } from './decide.ts';
+import type { Server } from './server.ts';
+import { instant, millis, type Sql, sql } from './sql.ts';
+import { ownerOf } from './tables.ts';
+
+/** A table with a column `due_at`. */
+type DueTable = { readonly tableName: string; readonly name: Sql };
+type OnNext = (dueAtMs: number | undefined) => void;
+type OnError = (error: unknown) => void;
+
+const earliest = ({ name }: DueTable, condition: Sql): Sql =>
+  sql`(SELECT ${millis('due_at')} FROM ${name} WHERE ${condition} ORDER BY due_at LIMIT 1)`;
+
+const dueAtIn = (text: string | null | undefined): number | undefined => (text ? Math.ceil(Number(text)) : undefined);
+
+/** The queries for the due rows of a table that has an `owner`. */
+export function dueByOwner({ run, clock, changes }: Server, table: DueTable) {
+  const nextDueAtMs = async (owner: RetryOwner) => {
+    const next = earliest(table, sql`owner = ${ownerOf(owner)} AND due_at IS NOT NULL`);
+    return dueAtIn((await run(sql`SELECT ${next} AS next, ${millis(clock.now())} AS now`))[0]?.next);
+  };
+  return {
+    nextDueAtMs,
+    async due(owner: RetryOwner, until: Sql, limit: number): Promise<string[]> {
+      const due = sql`owner = ${ownerOf(owner)} AND due_at <= ${until}`;
+      return (await run(sql`SELECT id FROM ${table.name} WHERE ${due} ORDER BY due_at LIMIT ${limit}`)).map(({ id }) => nameIn(id));
+    },
+    watch: (owner: RetryOwner, onNext: OnNext, onError: OnError) =>
+      changes.watch(table.tableName, () => nextDueAtMs(owner), onNext, onError),
+  };
+}
+
+/**
+ * `StreamStore.watch` for a table that users' transactions write. Such a row is due from its write on, but appears only at the commit, which may be any
+ * time later. So every read but the first also looks for rows before `fromMs`. The first follows a pass, which has left those that it could not finish.
+ */
+export const watchingDue =
+  ({ run, clock, changes }: Server, table: DueTable) =>
+  (fromMs: number, onNext: OnNext, onError: OnError) => {
+    const read = async (isFirst: boolean) => {
+      const next = earliest(table, isFirst ? sql`due_at >= ${instant(fromMs)}` : sql`due_at IS NOT NULL`);
+      const dueAtMs = dueAtIn((await run(sql`SELECT ${next} AS next, ${millis(clock.now())} AS now`))[0]?.next);
+      return dueAtMs === undefined ? undefined : Math.max(dueAtMs, fromMs);
+    };
+    return changes.watch(table.tableName, read, onNext, onError);
+  };

@@ -1,0 +1,134 @@
+import { encodeName, hash, type Message } from '../core/message.ts';
+import { isReadable, refuseUnreadable } from '../core/records.ts';
+import { type CursorWrite, type FifoStore, type Parked, type Place, parkedId } from '../fifo/store.ts';
+import { storedName } from './decide.ts';
+import { postgresRecordStore } from './records.ts';
+import { impatient, type Server } from './server.ts';
+import { instant, millis, raw, type Sql, sql } from './sql.ts';
+import { hasId, newVersion, storedOf } from './table.ts';
+import type { Tables } from './tables.ts';
+
+/** Streams whose lowest parked message one query reads. */
+const streamsAtOnce = 100;
+
+export const inStream = (consumer: string, stream: string): Sql =>
+  sql`t.consumer = ${storedName(consumer)} AND t.stream = ${storedName(stream)}`;
+
+const writeOf = ({ message: { deliveryAttempt: _, ...message }, ...parked }: Parked) =>
+  ({ id: parkedId(parked), record: { ...parked, message } as Parked, keepMs: 'forever' }) as const;
+
+/** @throws RECORD_UNREADABLE */
+function messageOf(parked: Parked): Message {
+  refuseUnreadable(parked, 'a parked message');
+  return { ...parked.message, publishTimeMs: parked.message.publishTimeMs, deliveryAttempt: undefined };
+}
+
+/** Adds changes of parked messages to a write of cursors. They apply only if a cursor is written, and the statement returns the written cursors. */
+export function withParking({ parked }: Tables, write: Sql, { unpark, park }: Pick<CursorWrite, 'unpark' | 'park'>): Sql {
+  const isWritten = raw('EXISTS (SELECT FROM written)');
+  const ids = unpark.map(parkedId).filter((id) => !park || id !== parkedId(park));
+  const unparking = ids.length > 0 ? sql`, unparked AS (${parked.remove(ids, isWritten)})` : raw('');
+  const parking = park ? sql`, parked AS (${parked.insert([writeOf(park)], newVersion(), 'replace', isWritten)})` : raw('');
+  return sql`WITH written AS (${write})${unparking}${parking} SELECT id FROM written`;
+}
+
+/** Cursors in the table `cursors`, and waiting messages in `parked`, whose due time is the column `due_at`. */
+export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
+  const { run } = server;
+  const { cursors, parked } = tables;
+
+  /** The lowest parked message of each stream after `after`. It jumps from stream to stream, so a backlog costs nothing. */
+  const heads = async (consumer: string, after: string) => {
+    const lowestAfter = (stream: Sql) => sql`SELECT t.id, t.stream FROM ${parked.name} t
+      WHERE t.consumer = ${storedName(consumer)} AND t.stream > ${stream} ORDER BY t.stream, t.epoch, t.seq LIMIT 1`;
+    const rows = await run(sql`WITH RECURSIVE heads AS (
+        (${lowestAfter(sql`${storedName(after)}`)})
+        UNION ALL SELECT next.* FROM heads, LATERAL (${lowestAfter(raw('heads.stream'))}) next
+      ) SELECT ${parked.fields(false)}, ${millis('t.due_at')} AS due_ms FROM ${parked.name} t
+      WHERE t.id = ANY (ARRAY(SELECT id FROM heads LIMIT ${streamsAtOnce})) ORDER BY t.stream`);
+    return rows.flatMap((row) => {
+      const record = parked.found(row)?.record;
+      return record ? { ...placeOf(record), ...(record.v && { v: record.v }), dueAtMs: Math.round(Number(row.due_ms)) } : [];
+    });
+  };
+
+  async function* headsBetween(consumer: string, after: string, until?: string) {
+    for (let last = after; ; ) {
+      const page = await heads(consumer, last);
+      for (const head of page) {
+        if (until !== undefined && Buffer.compare(Buffer.from(head.stream), Buffer.from(until)) > 0) return;
+        last = head.stream;
+        yield head;
+      }
+      if (page.length < streamsAtOnce) return;
+    }
+  }
+
+  return {
+    ...postgresRecordStore(server, cursors),
+    beside: (change) => postgresRecordStore(server, cursors, (write) => withParking(tables, write, change)),
+
+    async park(message) {
+      const write = writeOf(message);
+      for (;;) {
+        if ((await run(parked.insert([write], newVersion(), 'skip', impatient))).length > 0) return undefined;
+        // This copy needs the row too, so the row gets another version than the one that somebody may be about to remove.
+        const [row] = await run(sql`UPDATE ${parked.name} t SET version = ${newVersion()}::uuid
+          WHERE ${hasId([write.id])} AND ${impatient} RETURNING ${parked.fields()}`);
+        const there = parked.found(row);
+        if (there) return messageOf(there.record);
+      }
+    },
+
+    async unpark(place, seen) {
+      await run(parked.remove([parkedId(place)], seen === undefined ? impatient : sql`t.version::text = ${seen} AND ${impatient}`));
+    },
+
+    async look(cursorKey, place) {
+      const rows = await run(sql`SELECT 'cursor' AS kind, ${cursors.fields()} FROM ${cursors.name} t WHERE ${hasId([cursorKey])}
+        UNION ALL SELECT 'parked', ${parked.fields()} FROM ${parked.name} t WHERE ${hasId([parkedId(place)])}`);
+      const there = parked.found(rows.find(({ kind }) => kind === 'parked'));
+      const cursor = storedOf(cursors.found(rows.find(({ kind }) => kind === 'cursor')));
+      return { cursor, parked: there && messageOf(there.record), parkedVersion: there?.version };
+    },
+
+    async ahead({ consumer, stream, epoch, seq }, limit) {
+      const range = sql`t.epoch = ${epoch} AND t.seq >= ${seq} AND t.seq < ${seq + limit}`;
+      const found = await parked.select(sql`${inStream(consumer, stream)} AND ${range} ORDER BY t.seq`);
+      const gap = found.findIndex(({ record }, index) => record.seq !== seq + index || !isReadable(record));
+      return found.slice(0, gap === -1 ? found.length : gap).map(({ record }) => messageOf(record));
+    },
+
+    async *due(consumer, nowMs, after) {
+      // Ids begin with a hash of the stream, so the stream that follows the hash of an instant is an arbitrary one.
+      const [any] =
+        await run(sql`SELECT (SELECT record FROM ${parked.name} WHERE id >= ${hash(String(nowMs))} ORDER BY id LIMIT 1) AS record
+        FROM ${parked.name} WHERE consumer = ${storedName(consumer)} AND due_at <= ${instant(nowMs)} ORDER BY due_at LIMIT 1`);
+      if (!any) return;
+      const start = after ?? parked.found(any)?.record.stream ?? '';
+      const ranges = [headsBetween(consumer, start), ...(after === undefined && start !== '' ? [headsBetween(consumer, '', start)] : [])];
+      for (const range of ranges) for await (const head of range) if (head.dueAtMs <= nowMs) yield head;
+    },
+
+    async lowest(consumer, stream) {
+      const [found] = await parked.select(sql`${inStream(consumer, stream)} ORDER BY t.epoch, t.seq LIMIT 1`, { withBody: false });
+      return found && { ...placeOf(found.record), parkedAtMs: found.record.parkedAtMs };
+    },
+
+    async postpone(place, dueAtMs) {
+      await run(sql`UPDATE ${parked.name} t SET due_at = ${instant(dueAtMs)}, version = ${newVersion()}::uuid
+        WHERE ${hasId([parkedId(place)])} AND ${impatient}`);
+    },
+
+    waiting: async (consumer, stream) =>
+      Number((await run(sql`SELECT count(*)::text AS count FROM ${parked.name} t WHERE ${inStream(consumer, stream)}`))[0]?.count),
+
+    async blockedStreams(consumer) {
+      const scope = `${encodeName(consumer, 'the consumer')}~`;
+      const found = await cursors.select(sql`t.blocked_at IS NOT NULL AND left(t.id, ${scope.length}::int) = ${scope}`);
+      return found.map((one) => ({ stream: decodeURIComponent(one.id.slice(scope.length)), cursor: storedOf(one) }));
+    },
+  };
+}
+
+const placeOf = ({ consumer, stream, epoch, seq }: Place): Place => ({ consumer, stream, epoch, seq });

@@ -1,0 +1,98 @@
+/** A table with the columns that all have. Names are compared by bytes, whatever the collation of the database. */
+const table = (name: string, columns: readonly string[], storage: string): string => `CREATE TABLE ${name} (
+      ${['id text COLLATE "C" PRIMARY KEY', 'version uuid NOT NULL', 'created_at timestamptz NOT NULL', 'written_at timestamptz NOT NULL', 'expires_at timestamptz', ...columns, 'record text', 'body bytea'].join(',\n      ')}
+    ) WITH (${storage})`;
+
+/** Rows come and go, and dead index entries at the head of a queue slow its queries: vacuum after a fixed number of them. */
+const queue = 'autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 1000, autovacuum_analyze_scale_factor = 0.02';
+/** Rows are updated in place: free space in each page allows heap-only updates. */
+const updated = `fillfactor = 70, ${queue}`;
+
+const name = (column: string) => `${column} text COLLATE "C"`;
+const place = [name('stream'), 'epoch bigint', 'seq bigint'];
+
+/** A released migration never changes, so this one shares nothing with later ones that they may edit. */
+function first(schema: string): string[] {
+  const create = (tableName: string, columns: readonly string[], indexes: Readonly<Record<string, string>>, storage = queue) => [
+    table(`${schema}.${tableName}`, columns, storage),
+    ...Object.entries({ ...indexes, expiry: '(expires_at) WHERE expires_at IS NOT NULL' }).map(
+      ([suffix, definition]) => `CREATE INDEX ${tableName}_${suffix} ON ${schema}.${tableName} ${definition}`,
+    ),
+  ];
+  return [
+    ...create('dedup', [name('failure'), 'renewed_at timestamptz'], {
+      failed: '(failure) WHERE failure IS NOT NULL',
+      renewed: '(renewed_at) WHERE renewed_at IS NOT NULL',
+    }),
+    ...create('cursors', ['blocked_at timestamptz'], { blocked: '(blocked_at) WHERE blocked_at IS NOT NULL' }, updated),
+    ...create('parked', [name('consumer'), ...place, 'due_at timestamptz'], {
+      place: '(consumer, stream, epoch, seq)',
+      due: '(consumer, due_at) WHERE due_at IS NOT NULL',
+    }),
+    ...create('consumers', [], {}, updated),
+    ...create('streams', [], {}, updated),
+    ...create('outbox', ['state text', ...place, name('key_hash'), 'due_at timestamptz'], {
+      published: "(stream, epoch, seq) WHERE state = 'published' AND stream <> ''",
+      pending: "(stream, epoch, seq) WHERE state = 'pending' AND stream <> ''",
+      dead: "(stream, epoch, seq, id) WHERE state = 'dead'",
+      due: '(due_at, id) WHERE due_at IS NOT NULL',
+      due_by_stream: '(stream, due_at, id) WHERE due_at IS NOT NULL',
+      key: '(key_hash)',
+    }),
+    ...create('relays', [], {}),
+    ...create('delays', ['state text', 'due_at timestamptz', name('key_hash')], { due: '(state, due_at, id)', key: '(key_hash)' }),
+    ...create('task_marks', ['due_at timestamptz', name('entry'), 'written_by xid8 DEFAULT pg_current_xact_id()'], {
+      due: '(due_at)',
+      entry: '(entry)',
+    }),
+    ...create('releases', [], {}),
+    ...create(
+      'dead_letters',
+      [
+        ...['state', 'consumer', 'subscription', 'key', 'stream', 'reason', 'error_name', 'error_code', 'owner'].map(name),
+        'due_at timestamptz',
+      ],
+      {
+        state: '(state, id)',
+        consumer: '(state, consumer, id)',
+        key: 'USING hash (key)',
+        due: '(owner, due_at) WHERE due_at IS NOT NULL',
+      },
+    ),
+    ...create('retries', [name('owner'), 'due_at timestamptz', name('queue'), 'position bigint'], {
+      due: '(owner, due_at)',
+      queue: '(queue, position) WHERE queue IS NOT NULL',
+    }),
+    ...create('payloads', [], {}),
+    ...create('lateness', ['hour_at timestamptz'], { hour: '(hour_at)' }),
+    ...create('duplicates', ['hour_at timestamptz'], { hour: '(hour_at)' }),
+  ];
+}
+
+/** The statements of each version, for a quoted schema name (**wire**). Add to the end. */
+const migrations = [first];
+
+export const latestVersion = migrations.length;
+
+/**
+ * Brings a schema to the latest version, inside a READ COMMITTED transaction. It may run twice, and in many processes at once.
+ * @param name matches `schemaName`
+ */
+export function migrationScript(name: string): string {
+  const schema = `"${name}"`;
+  const steps = migrations.map((statementsOf, index) => {
+    const statements = [...statementsOf(schema), `INSERT INTO ${schema}.schema_versions (version) VALUES (${index + 1})`];
+    const body = statements.map((statement) => `    ${statement};\n`).join('');
+    return `  IF NOT EXISTS (SELECT FROM ${schema}.schema_versions WHERE version = ${index + 1}) THEN\n${body}  END IF;\n`;
+  });
+  // The catalogs are queried: IF NOT EXISTS needs the privilege to create, also where nothing is missing.
+  return `DO $migration$ BEGIN
+  PERFORM pg_advisory_xact_lock(hashtextextended('pubsub-toolkit migrate ${name}', 0));
+  IF NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = '${name}') THEN
+    CREATE SCHEMA ${schema};
+  END IF;
+  IF NOT EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname = '${name}' AND tablename = 'schema_versions') THEN
+    CREATE TABLE ${schema}.schema_versions (version integer PRIMARY KEY, applied_at timestamptz NOT NULL DEFAULT now());
+  END IF;
+${steps.join('')}END $migration$;`;
+}

@@ -1,0 +1,132 @@
+import type { Pool, PoolClient, PoolConfig } from 'pg';
+import { ToolkitError, textOf } from '../core/errors.ts';
+import { within } from '../core/time.ts';
+import { createLimiter } from '../outbox/limiter.ts';
+import type { DatabaseParts } from '../store/database.ts';
+import { isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
+import type { Driver, Session } from './driver.ts';
+import { startListener } from './listener.ts';
+import type { PostgresSettings } from './options.ts';
+
+const connectTimeoutMs = 10_000;
+/** The toolkit's own statements wait for no lock, so a connection that takes longer has gone silent. */
+const ownTimeoutMs = 15_000;
+/** For a connection of the user's pool, and for each statement of the toolkit in a transaction. */
+const sessionTimeoutMs = 75_000;
+const rollbackTimeoutMs = 5_000;
+const closeTimeoutMs = 2_000;
+
+/**
+ * The driver for a `pg.Pool`. The user's code runs on that pool. The toolkit's statements run on a pool of its own with the same options: a handler that
+ * holds the user's last connection may be waiting for one of them, such as the renewal of its lease.
+ */
+export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { clock }, log }: DatabaseParts): Driver<PoolClient> {
+  const { connections, isolation, idleTransactionTimeoutMs: idleMs } = settings;
+  // Without a listener, the loss of an idle connection ends the process.
+  const onIdleError = (error: unknown) => log.warn({ reason: textOf(error) }, 'an idle connection to Postgres was lost');
+  const own = poolLike(pool, connections).on('error', onIdleError);
+  pool.setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1).on('error', onIdleError);
+  let listener: ReturnType<typeof startListener> | undefined;
+  // A transaction may need a second connection, for a payload.
+  const limited = createLimiter(clock, Math.max(connections - 2, 1), ownTimeoutMs);
+
+  const limitIdle = idleMs > 0 ? `; SET LOCAL idle_in_transaction_session_timeout = ${idleMs}` : '';
+  const begin = {
+    user: `BEGIN${isolation ? ` ISOLATION LEVEL ${isolation}` : ''}${limitIdle}`,
+    toolkit: `BEGIN ISOLATION LEVEL READ COMMITTED${limitIdle}`,
+  };
+
+  const acquire = (from: Pool): Promise<PoolClient> => {
+    const connecting = from.connect();
+    return within(clock, sessionTimeoutMs, 'STORE_UNAVAILABLE', 'the pool of Postgres connections', connecting).catch((error: unknown) => {
+      connecting.then((late) => late.release()).catch(() => {});
+      throw storeError(error);
+    });
+  };
+
+  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>): Promise<T> {
+    const client = await acquire(from);
+    /** Why the connection cannot be used any more. */
+    let loss: unknown;
+    const onError = (error: unknown) => {
+      loss ??= error;
+    };
+    client.on('error', onError);
+    const send = async (text: string, values?: unknown[], timeoutMs = sessionTimeoutMs) => {
+      if (loss) throw loss;
+      return within(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', client.query(text, values)).catch((error: unknown) => {
+        if (sqlStateOf(error) === undefined) onError(error);
+        throw error;
+      });
+    };
+    const script = async (text: string) => void (await send(text));
+    let phase: 'begin' | 'work' | 'commit' = 'begin';
+    try {
+      await script(beginning);
+      phase = 'work';
+      const result = await work({ client, script, query: async ({ text, values }) => (await send(text, values)).rows });
+      phase = 'commit';
+      // COMMIT alone would roll an aborted transaction back, and report no error.
+      await script('SELECT 1; COMMIT');
+      return result;
+    } catch (error) {
+      await send('ROLLBACK', undefined, rollbackTimeoutMs).catch(onError);
+      if (sqlStateOf(loss) === sqlState.idleInTransaction) throw idleError(loss);
+      if (phase === 'commit' && loss)
+        throw new ToolkitError('STORE_UNAVAILABLE', `Postgres: the commit may or may not have been applied: ${textOf(error)}`, error);
+      if (loss || phase === 'begin' || (phase === 'commit' && isOutage(sqlStateOf(error)))) throw storeError(loss ?? error);
+      throw error;
+    } finally {
+      // A lost connection may report a second error, so it keeps the listener.
+      if (!loss) client.off('error', onError);
+      client.release(loss !== undefined);
+    }
+  }
+
+  return {
+    async query({ text, values }) {
+      const client = await own.connect();
+      try {
+        const { rows } = await client.query(text, values);
+        client.release();
+        return rows;
+      } catch (error) {
+        // `pool.query` would close the connection after a lock timeout or a conflict too.
+        const state = sqlStateOf(error);
+        client.release(state === undefined || isOutage(state));
+        throw error;
+      }
+    },
+    transaction: (owner, work) => (owner === 'user' ? transact(pool, begin.user, work) : limited(() => transact(own, begin.toolkit, work))),
+    listen(channel, onPayload) {
+      listener = startListener(poolLike(pool, 1).on('error', onIdleError), channel, onPayload, { clock, log });
+    },
+    async close() {
+      pool.off('error', onIdleError).setMaxListeners(Math.max(pool.getMaxListeners() - 1, 0));
+      const ended = Promise.all([own.end(), listener?.stop()]);
+      await within(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', ended).catch(() => {});
+    },
+  };
+}
+
+/** It counts as a failure of the handler: as an outage, a handler that is always too slow would be retried for ever. */
+const idleError = (cause: unknown): Error =>
+  new Error(
+    'Postgres has ended a transaction that sent no statement for too long: shorten the handler, or raise idleTransactionTimeoutMs',
+    {
+      cause,
+    },
+  );
+
+/** A new pool that connects as `pool` does, with its `connect` listeners. */
+function poolLike(pool: Pool, max: number): Pool {
+  // The password is not enumerable.
+  const { password, application_name: name } = pool.options;
+  const limits = { max, min: 0, connectionTimeoutMillis: connectTimeoutMs, query_timeout: ownTimeoutMs, keepAlive: true };
+  const config: PoolConfig = { ...pool.options, ...(password && { password }), ...limits, application_name: name ?? 'pubsub-toolkit' };
+  const copy = new (pool.constructor as new (config: PoolConfig) => Pool)(config);
+  // A client that is in use reports a lost connection to its query, and then as an event.
+  copy.on('connect', (client) => client.on('error', () => {}));
+  for (const listener of pool.listeners('connect')) copy.on('connect', listener as (client: PoolClient) => void);
+  return copy;
+}

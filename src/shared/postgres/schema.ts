@@ -1,0 +1,40 @@
+import { invalid, textOf } from '../core/errors.ts';
+import { type SchemaState, schemaFault, serverFault, sqlState, sqlStateOf, storeError } from './decide.ts';
+import { latestVersion, migrationScript } from './migrations.ts';
+import type { Server } from './server.ts';
+import { millis, sql } from './sql.ts';
+
+/** @throws STORE_UNAVAILABLE */
+export async function readSchemaState({ run, clock, name, settings }: Server): Promise<SchemaState> {
+  const [server] = await run(sql`SELECT current_setting('server_version_num') AS version, current_setting('server_encoding') AS encoding,
+    (SELECT 'yes' FROM pg_catalog.pg_tables WHERE schemaname = ${settings.schema} AND tablename = 'schema_versions') AS has_schema,
+    ${millis(clock.now())} AS now`);
+  const [schema] = server?.has_schema ? await run(sql`SELECT max(version)::text AS version FROM ${name('schema_versions')}`) : [];
+  return { serverVersion: Number(server?.version), encoding: server?.encoding ?? '', version: Number(schema?.version ?? 0) };
+}
+
+/** @throws INVALID_SETTINGS for a schema that is missing, older or newer; STORE_UNAVAILABLE */
+export async function checkSchema(server: Server): Promise<void> {
+  const fault = schemaFault(await readSchemaState(server), server.settings.schema, latestVersion);
+  if (fault) throw invalid(fault);
+}
+
+/** A schema that is up to date needs no privilege and takes no lock. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
+export async function migrate(server: Server): Promise<void> {
+  const { schema } = server.settings;
+  const state = await readSchemaState(server);
+  const fault = serverFault(state, schema, latestVersion);
+  if (fault) throw invalid(fault);
+  if (state.version === latestVersion) return;
+  await server.driver
+    .transaction('toolkit', ({ script }) => script(migrationScript(schema)))
+    .catch((error: unknown) => {
+      // Class 42: a missing privilege, or a table of the user's with one of the toolkit's names.
+      if (!sqlStateOf(error)?.startsWith('42')) throw storeError(error);
+      const fix =
+        sqlStateOf(error) === sqlState.denied
+          ? 'run "npx pubsub-toolkit migrate" as a role that may create it'
+          : 'give the toolkit a schema of its own';
+      throw invalid(`the Postgres schema ${schema} cannot be migrated (${textOf(error)}): ${fix}`);
+    });
+}

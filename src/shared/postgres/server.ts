@@ -1,0 +1,54 @@
+import { jittered, pause } from '../core/time.ts';
+import type { DatabaseParts } from '../store/database.ts';
+import { createChanges } from './changes.ts';
+import { serverClock } from './clock.ts';
+import { isContention, sqlStateOf, storeError } from './decide.ts';
+import type { Driver, Queryable, Row } from './driver.ts';
+import type { PostgresSettings } from './options.ts';
+import { raw, type Sql, sql, statementOf } from './sql.ts';
+
+/** Runs a statement: on a connection of the toolkit, or in a transaction. */
+export type Run = (statement: Sql) => Promise<readonly Row[]>;
+
+export type Server<Client extends Queryable = Queryable> = ReturnType<typeof createServer<Client>>;
+
+const conflictTries = 10;
+const conflictPauseMs = 10;
+
+/** How long the toolkit's own statements wait for a row that a user's transaction holds. They would otherwise occupy all of its connections. */
+export const lockTimeoutMs = 250;
+
+/** A condition that is always true, and limits the lock waits of its statement. A session setting would not work behind PgBouncer. */
+export const impatient = raw(`(SELECT set_config('lock_timeout', '${lockTimeoutMs}', true)) IS NOT NULL`);
+
+/** What the parts of a store share: its driver, schema, clock and change notifications. */
+export function createServer<Client extends Queryable>(driver: Driver<Client>, settings: PostgresSettings, parts: DatabaseParts) {
+  const { system, log } = parts;
+  const clock = serverClock(parts);
+
+  /** Runs a statement in a transaction of its own. A column `now` corrects the clock. @throws STORE_UNAVAILABLE */
+  const run: Run = async (given) => {
+    const statement = statementOf(given);
+    for (let tries = 1; ; tries++) {
+      const sentAtMs = system.clock.nowMs();
+      try {
+        const rows = await driver.query(statement);
+        if (rows[0]?.now) clock.observe(Number(rows[0].now), sentAtMs);
+        return rows;
+      } catch (error) {
+        // Where SERIALIZABLE is the default, single statements conflict too.
+        if (!isContention(sqlStateOf(error)) || tries === conflictTries) throw storeError(error);
+        await pause(system.clock, jittered(system, conflictPauseMs * tries));
+      }
+    }
+  };
+
+  return {
+    ...{ driver, settings, system, log, clock, run },
+    changes: createChanges(driver, settings, system.clock),
+    /** The qualified name of a table. */
+    name: (table: string): Sql => raw(`"${settings.schema}".${table}`),
+    /** A column that tells other processes, at the commit, that a table has new work. */
+    notifying: (table: string): Sql => (settings.listen ? sql`pg_notify(${settings.schema}, ${table})::text` : raw('NULL')),
+  };
+}

@@ -1,0 +1,42 @@
+import type { Statement } from './driver.ts';
+
+/** Part of a statement. A string in `parts` is SQL text; an object is a parameter. */
+export type Sql = { readonly parts: readonly (string | { readonly value: string | null })[] };
+
+/** SQL text that the toolkit has written. Never pass it a user's string. */
+export const raw = (text: string): Sql => ({ parts: [text] });
+
+/** Strings, numbers and `null` become parameters. All are sent as text, which every client passes on unchanged. */
+export function sql(texts: TemplateStringsArray, ...values: readonly (Sql | string | number | null)[]): Sql {
+  const parts: Sql['parts'][number][] = [texts[0] ?? ''];
+  values.forEach((value, index) => {
+    if (typeof value === 'number') parts.push({ value: String(value) }, '::text::bigint');
+    else if (typeof value === 'string' || value === null) parts.push({ value }, '::text');
+    else parts.push(...value.parts);
+    parts.push(texts[index + 1] ?? '');
+  });
+  return { parts };
+}
+
+export const joined = (items: readonly Sql[], separator = ', '): Sql => ({
+  parts: items.flatMap(({ parts }, index) => (index === 0 ? parts : [separator, ...parts])),
+});
+
+/** A `text[]` parameter. */
+export function list(items: readonly (string | null)[]): Sql {
+  const quoted = items.map((item) => (item === null ? 'NULL' : `"${item.replace(/["\\]/g, '\\$&')}"`));
+  return sql`${`{${quoted.join(',')}}`}::text[]`;
+}
+
+/** A `timestamptz` parameter; it may be infinite. */
+export const instant = (atMs: number): Sql => sql`to_timestamp(${String(atMs)}::float8 / 1000)`;
+
+/** Selects a `timestamptz` as ms since 1970, with microseconds. */
+export const millis = (timestamp: Sql | string): Sql =>
+  sql`(extract(epoch FROM ${typeof timestamp === 'string' ? raw(timestamp) : timestamp}) * 1000)::text`;
+
+export function statementOf({ parts }: Sql): Statement {
+  const values: Statement['values'] = [];
+  const text = parts.map((part) => (typeof part === 'string' ? part : `$${values.push(part.value)}`)).join('');
+  return { text, values };
+}

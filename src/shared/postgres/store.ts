@@ -1,0 +1,64 @@
+import type { DatabaseParts, OpenedStore } from '../store/database.ts';
+import { postgresDuplicates, postgresLatenessStore } from './counts.ts';
+import { postgresDelayLedger, postgresDelayTransactions } from './delays.ts';
+import type { Driver, Queryable } from './driver.ts';
+import { postgresExpiry } from './expiry.ts';
+import { postgresFifoStore } from './fifo.ts';
+import { postgresInspection } from './inspection.ts';
+import type { PostgresSettings } from './options.ts';
+import { postgresPayloadStore } from './payloads.ts';
+import { postgresRecordStore } from './records.ts';
+import { checkSchema, migrate } from './schema.ts';
+import { createServer } from './server.ts';
+import { sql } from './sql.ts';
+import { postgresStreamStore } from './streams.ts';
+import { createTables } from './tables.ts';
+import { postgresBatchTransactions, postgresFifoTransactions, postgresInbox, postgresTransaction } from './transactions.ts';
+import { postgresDeadLetterStore, postgresRetryStore } from './waiting.ts';
+import { within } from './within.ts';
+
+/** The store on Postgres. Closing it closes the driver. */
+export function postgresStore<Client extends Queryable>(
+  driver: Driver<Client>,
+  settings: PostgresSettings,
+  parts: DatabaseParts,
+): OpenedStore<Client> {
+  const server = createServer(driver, settings, parts);
+  const tables = createTables(server);
+  return {
+    name: 'Postgres',
+    location: `postgres:${settings.schema}/`,
+    records: postgresRecordStore(server, tables.dedup),
+    duplicates: postgresDuplicates(server, tables),
+    inbox: postgresInbox(server, tables),
+    cursors: postgresFifoStore(server, tables),
+    consumers: postgresRecordStore(server, tables.consumers),
+    cursorTransactions: postgresFifoTransactions(server, tables),
+    batchTransactions: postgresBatchTransactions(server, tables),
+    streams: postgresStreamStore(server, tables),
+    relayLeases: postgresRecordStore(server, tables.relays),
+    delays: postgresDelayLedger(server, tables),
+    delayTransactions: postgresDelayTransactions(server, tables),
+    releases: postgresRecordStore(server, tables.releases),
+    deadLetters: postgresDeadLetterStore(server, tables),
+    retries: postgresRetryStore(server, tables),
+    payloads: postgresPayloadStore(server, tables),
+    lateness: postgresLatenessStore(server, tables),
+    inspect: postgresInspection(server, tables),
+    transaction: postgresTransaction(server),
+    afterCommit(transaction, work) {
+      const { afterCommit } = within(transaction);
+      afterCommit?.(work);
+      return afterCommit !== undefined;
+    },
+    ready: () => server.run(sql`SELECT 1`),
+    migrate: () => migrate(server),
+    checkSchema: () => checkSchema(server),
+    expire: postgresExpiry(server, tables),
+    writeCount: server.changes.writeCount,
+    close() {
+      server.changes.stop();
+      return driver.close();
+    },
+  };
+}

@@ -1,0 +1,218 @@
+import { ToolkitError } from '../core/errors.ts';
+import { attribute, encodeName } from '../core/message.ts';
+import { isReadable, refuseUnreadable } from '../core/records.ts';
+import { type CounterState, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
+import {
+  delayedIdOf,
+  delayedKeepMs,
+  entryIdOf,
+  type PendingEntry,
+  publishedEntry,
+  type SequenceRange,
+  type StreamStore,
+} from '../outbox/store.ts';
+import { nameIn, sqlState, sqlStateOf, storedName } from './decide.ts';
+import type { Queryable, Row } from './driver.ts';
+import { watchingDue } from './due.ts';
+import { conditionalWrite } from './records.ts';
+import { impatient, type Server } from './server.ts';
+import { instant, joined, list, millis, raw, type Sql, sql } from './sql.ts';
+import { type Found, hasId, newVersion, type Write } from './table.ts';
+import type { StoredEntry, Tables } from './tables.ts';
+import { gathering, within } from './within.ts';
+
+/** Entries read at once to learn which streams are due. */
+const duePage = 100;
+
+const counterIdOf = (stream: string): string => encodeName(stream, attribute.stream);
+const entryIdsOf = (stream: string, group: readonly Pick<Entry, 'key'>[]): string[] => group.map(({ key }) => entryIdOf({ stream, key }));
+const entryOf = ({ record }: Found<StoredEntry>): Entry => record as Entry;
+const pendingOf = (found: Found<StoredEntry>): PendingEntry => ({ id: found.id, entry: entryOf(found), version: found.version });
+
+/** The lowest entries of a range. Each state has an index of its own, so a backlog and the history of a stream do not slow each other. */
+export function entriesIn({ outbox }: Tables, { stream, epoch, from, to }: SequenceRange, limit: number, withBody: boolean) {
+  const range = sql`stream = ${storedName(stream)} AND stream <> '' AND epoch = ${epoch} AND seq BETWEEN ${from} AND ${to}`;
+  const ids = ['pending', 'published', 'dead'].map(
+    (state) => sql`(SELECT id FROM ${outbox.name} WHERE state = '${raw(state)}' AND ${range} ORDER BY seq LIMIT ${limit})`,
+  );
+  return sql`SELECT ${outbox.fields(withBody)} FROM ${outbox.name} t
+    WHERE t.id = ANY (ARRAY(${joined(ids, ' UNION ALL ')})) ORDER BY t.seq LIMIT ${limit}`;
+}
+
+/** Counters in the table `streams`, and entries in `outbox`. A transaction locks the counters that it reads, so numbers follow the order of commits. */
+export function postgresStreamStore(server: Server, tables: Tables): StreamStore<Queryable> {
+  const { run, clock } = server;
+  const { streams, outbox } = tables;
+
+  /** @throws RECORD_UNREADABLE */
+  const stateOf = (row: Row | undefined): CounterState => {
+    const found = streams.found(row);
+    if (!found) return { absentAtMs: Math.floor(Number(row?.now)) };
+    const fault = counterFault(found.record);
+    if (fault === undefined) return { counter: found.record, version: found.version };
+    throw new ToolkitError('RECORD_UNREADABLE', `the row ${found.id} of table streams is no counter of a stream: ${fault}`);
+  };
+
+  const entriesOf = (found: readonly Found<StoredEntry>[], ids: readonly string[]) => {
+    const byId = new Map(found.map((one) => [one.id, entryOf(one)]));
+    return ids.map((id) => byId.get(id));
+  };
+
+  const inRange = async (range: SequenceRange, limit: number, withBody: boolean) => {
+    const found = (await run(entriesIn(tables, range, limit, withBody))).flatMap((row) => outbox.found(row) ?? []);
+    for (const { record } of found) refuseUnreadable(record, `the entry of number ${record.seq}`);
+    return found;
+  };
+
+  const lock = gathering(async (inside, looks: readonly { readonly stream: string; readonly ids: readonly string[] }[]) => {
+    const counters = await streams.lock(
+      inside.run,
+      looks.map(({ stream }) => counterIdOf(stream)),
+    );
+    // A second statement, whose snapshot has what the last holder of a lock has committed.
+    const ids = looks.flatMap((look) => look.ids);
+    return { counters, found: ids.length > 0 ? await outbox.select(hasId(ids), { run: inside.run }) : [] };
+  });
+
+  type Change = { readonly counter?: Write<Numbering['counter']>; readonly entries: readonly Write<StoredEntry>[] };
+  const write = gathering(async (inside, changes: readonly Change[]) => {
+    const counters = changes.flatMap(({ counter }) => counter ?? []);
+    const entries = [...new Map(changes.flatMap((change) => change.entries).map((entry) => [entry.id, entry])).values()];
+    const version = newVersion();
+    inside.wrote(outbox.tableName);
+    await inside.write((isOpen) => {
+      const counting = counters.length > 0 ? sql`counted AS (${streams.insert(counters, version, 'replace', isOpen)}), ` : raw('');
+      return sql`WITH ${counting}written AS (${outbox.insert(entries, version, 'replace', isOpen)})
+        SELECT ${server.notifying(outbox.tableName)} AS notified WHERE ${isOpen}`;
+    });
+  });
+
+  const newEntry = (id: string, entry: Entry): Write<StoredEntry> =>
+    entry.dueAtMs === undefined
+      ? { id, record: entry, keepMs: 'forever' }
+      : { id, record: entry, keepMs: delayedKeepMs(entry.dueAtMs, clock.nowMs()) };
+
+  const updating = (entries: readonly PendingEntry[], version: string, condition: Sql) =>
+    outbox.update(
+      entries.map(({ id, entry: record, version: expected }) => ({ id, record, expected, keepMs: 'forever' })),
+      version,
+      condition,
+    );
+
+  return {
+    nowMs: clock.nowMs,
+    readClock: async () => Number((await run(sql`SELECT ${millis(clock.now())} AS now`))[0]?.now),
+    watch: watchingDue(server, outbox),
+    callsIn: (transaction) => within(transaction).calls,
+
+    async look(stream, group) {
+      const ids = entryIdsOf(stream, group);
+      const rows = await run(sql`SELECT 'counter' AS kind, ${streams.fields()}
+        FROM (SELECT) one LEFT JOIN ${streams.name} t ON ${hasId([counterIdOf(stream)])}
+        UNION ALL SELECT 'entry', ${outbox.fields()} FROM ${outbox.name} t WHERE ${hasId(ids)}`);
+      const found = rows.flatMap((row) => (row.kind === 'entry' && outbox.found(row)) || []);
+      return { state: stateOf(rows.find(({ kind }) => kind === 'counter')), entries: entriesOf(found, ids) };
+    },
+
+    async append(stream, { counter, expected, entries }) {
+      const version = newVersion();
+      const counting = conditionalWrite(streams, { id: counterIdOf(stream), record: counter, keepMs: 'forever' }, expected, version);
+      const writes = entries.map((record) => ({ id: entryIdOf(record), record, keepMs: 'forever' as const }));
+      const inserting = outbox.insert(writes, version, 'fail', raw('EXISTS (SELECT FROM counted)'));
+      try {
+        const counted = await run(sql`WITH counted AS (${counting}), written AS (${inserting}) SELECT id FROM counted`);
+        return counted.length > 0 ? { counter, version } : undefined;
+      } catch (error) {
+        // A key has its number already, or a transaction holds the counter.
+        if (sqlStateOf(error) === sqlState.uniqueViolation || sqlStateOf(error) === sqlState.lockNotAvailable) return undefined;
+        throw error;
+      }
+    },
+
+    async lookWithin(transaction, stream, group) {
+      const ids = entryIdsOf(stream, group);
+      const { counters, found } = await lock(transaction, { stream, ids });
+      return { state: stateOf(counters.get(counterIdOf(stream))), entries: entriesOf(found, ids) };
+    },
+
+    appendWithin: (transaction, stream, { counter, entries }) =>
+      write(transaction, {
+        counter: { id: counterIdOf(stream), record: counter, keepMs: 'forever' },
+        entries: entries.map((entry) => newEntry(entry.dueAtMs === undefined ? entryIdOf(entry) : delayedIdOf(entry), entry)),
+      }),
+
+    setWithin: (transaction, id, entry) => write(transaction, { entries: [newEntry(id, entry)] }),
+
+    async markPublished(marks, keepMs) {
+      const distinct = [...new Map(marks.map((mark) => [mark.id, mark])).values()];
+      const writes = distinct.map(({ id, entry, messageId, version }) => ({
+        ...{ id, record: publishedEntry(entry, messageId), keepMs },
+        ...(version !== undefined && { expected: version }),
+      }));
+      const { plain = [], conditional = [] } = Object.groupBy(writes, ({ expected }) => (expected === undefined ? 'plain' : 'conditional'));
+      if (plain.length > 0) await run(outbox.insert(plain, newVersion(), 'replace', impatient));
+      if (conditional.length > 0) await run(outbox.update(conditional, newVersion(), impatient));
+    },
+
+    find: async (stream, epoch, seq) => (await inRange({ stream, epoch, from: seq, to: seq }, 1, true)).map(entryOf)[0],
+
+    history: async (range, limit) => (await inRange(range, limit, false)).map((found) => ({ entry: entryOf(found), ...found.preciseMs })),
+
+    async *dueStreams(nowMs, after) {
+      for (let last = after; ; ) {
+        const behind = last === undefined ? raw("stream >= ''") : sql`stream > ${storedName(last)}`;
+        const rows = await run(sql`SELECT stream FROM ${outbox.name}
+          WHERE ${behind} AND due_at <= ${instant(nowMs)} ORDER BY stream, due_at LIMIT ${duePage}`);
+        const names = rows.map(({ stream }) => nameIn(stream));
+        yield* new Set(names);
+        if (names.length < duePage) return;
+        last = names.at(-1);
+      }
+    },
+
+    async pending(stream, limit) {
+      const ofStream = sql`t.state = 'pending' AND t.stream <> '' AND t.stream = ${storedName(stream)}`;
+      const entries = (await outbox.select(sql`${ofStream} ORDER BY t.epoch, t.seq LIMIT ${limit}`)).map(pendingOf);
+      // The entries behind one of a later version wait with it.
+      const later = entries.findIndex(({ entry }) => !isReadable(entry));
+      if (later === 0) refuseUnreadable(entries[0]?.entry ?? {}, 'the lowest entry');
+      return later === -1 ? entries : entries.slice(0, later);
+    },
+
+    async dueUnordered(nowMs, limit, accepts = () => true) {
+      const readable: PendingEntry[] = [];
+      let later: PendingEntry | undefined;
+      for (let behind = raw('true'); readable.length < limit; ) {
+        const due = sql`t.stream = '' AND t.due_at <= ${instant(nowMs)} AND ${behind}`;
+        const page = (await outbox.select(sql`${due} ORDER BY t.due_at, t.id LIMIT ${limit}`)).map(pendingOf);
+        readable.push(...page.filter((pending) => isReadable(pending.entry) && accepts(pending)));
+        later ??= page.find((pending) => !isReadable(pending.entry) && accepts(pending));
+        const last = page.at(-1);
+        if (!last || page.length < limit) break;
+        behind = sql`(t.due_at, t.id) > (${instant(last.entry.nextAttemptAtMs)}, ${storedName(last.id)})`;
+      }
+      // An error only once nothing else is due.
+      if (later && readable.length === 0) refuseUnreadable(later.entry, 'an entry without a stream');
+      return readable.slice(0, limit);
+    },
+
+    pendingUnordered: async (ids) =>
+      (await outbox.select(hasId(ids))).map(pendingOf).filter(({ entry }) => entry.state === 'pending' && isReadable(entry)),
+
+    async claimUnordered(entries, nextAttemptAtMs) {
+      const version = newVersion();
+      const claimed = entries.map((one) => ({ ...one, entry: { ...one.entry, attempts: one.entry.attempts + 1, nextAttemptAtMs } }));
+      const seen = list(entries.map((one) => `${one.version} ${storedName(one.id)}`));
+      // A locked row is being claimed by another relay, or replaced by a transaction.
+      const free = sql`SELECT t.id FROM ${outbox.name} t
+        WHERE ${hasId(entries.map(({ id }) => id))} AND t.version || ' ' || t.id = ANY (${seen}) FOR UPDATE SKIP LOCKED`;
+      const isWhole = sql`(SELECT count(*) FROM free) = ${entries.length}`;
+      const rows = await run(sql`WITH free AS (${free}) ${updating(claimed, version, isWhole)}`);
+      return rows.length === entries.length ? claimed.map((one) => ({ ...one, version })) : undefined;
+    },
+
+    async note(pending, change) {
+      await run(updating([{ ...pending, entry: { ...pending.entry, ...change } }], newVersion(), impatient));
+    },
+  };
+}

@@ -1,0 +1,88 @@
+import { hash, keyHashOf } from '../core/message.ts';
+import type { DeadLetterRecord, RetryOwner } from '../dead-letters/store.ts';
+import type { LongRun } from '../dedup/long-runs.ts';
+import type { DelayRecord } from '../delay/ledger.ts';
+import type { ReleaseRecord } from '../delay/release-record.ts';
+import type { TaskMark } from '../delay/transactional.ts';
+import type { ConsumerRecord } from '../fifo/consumers.ts';
+import type { Cursor } from '../fifo/cursor.ts';
+import type { Parked } from '../fifo/store.ts';
+import type { Counter, Entry, RelayLease } from '../outbox/decide.ts';
+import type { RetryRecord } from '../retries/store.ts';
+import type { Server } from './server.ts';
+import { createTable, type TableShape } from './table.ts';
+
+/** Only a pending entry has `nextAttemptAtMs`. */
+export type StoredEntry = Omit<Entry, 'nextAttemptAtMs'> & { readonly nextAttemptAtMs?: number };
+export type StoredMark = Omit<TaskMark, 'id'> & { readonly v: 1; readonly dueAtMs: number };
+export type StoredPayload = { readonly v: 1; readonly sha256: string; readonly message: { readonly data: Uint8Array } };
+export type HourlyCounts = { readonly v: 1; readonly hourAtMs: number; readonly counts: unknown };
+
+/** Consumer and subscription in one short column (**wire**). */
+export const ownerOf = ({ consumer, subscription }: RetryOwner): string => hash(JSON.stringify([consumer, subscription])).slice(0, 32);
+
+export type Tables = ReturnType<typeof createTables>;
+
+/** The tables of `migrations.ts`, with how their indexed columns follow from a record (**wire**). */
+export function createTables(server: Server) {
+  const table = <R>(name: string, columns: TableShape<R>['columns'] = {}, isLocked = false) =>
+    createTable<R>(server, { name, columns, isLocked });
+  const hourly = (name: string) => table<HourlyCounts>(name, { hour_at: ['time', ({ hourAtMs }) => hourAtMs] });
+  return {
+    dedup: table<LongRun>('dedup', {
+      failure: ['text', ({ state, failure }) => (state === 'failed' && failure ? `${failure.name} ${failure.code}` : null)],
+      renewed_at: ['time', ({ state, renewedAtMs }) => (state === 'running' ? (renewedAtMs ?? null) : null)],
+    }),
+    cursors: table<Cursor>('cursors', { blocked_at: ['time', ({ blocked }) => blocked?.sinceMs ?? null] }),
+    parked: table<Parked>('parked', {
+      consumer: ['text', ({ consumer }) => consumer],
+      stream: ['text', ({ stream }) => stream],
+      epoch: ['bigint', ({ epoch }) => epoch],
+      seq: ['bigint', ({ seq }) => seq],
+      due_at: ['time', ({ dueAtMs }) => dueAtMs],
+    }),
+    consumers: table<ConsumerRecord>('consumers'),
+    streams: table<Counter>('streams', {}, true),
+    outbox: table<StoredEntry>('outbox', {
+      state: ['text', ({ state }) => state],
+      stream: ['text', ({ stream }) => stream],
+      epoch: ['bigint', ({ epoch }) => epoch],
+      seq: ['bigint', ({ seq }) => seq],
+      key_hash: ['text', ({ key }) => keyHashOf(key)],
+      due_at: ['time', ({ state, nextAttemptAtMs }) => (state === 'pending' ? (nextAttemptAtMs ?? 0) : null)],
+    }),
+    relays: table<RelayLease>('relays'),
+    delays: table<DelayRecord>(
+      'delays',
+      {
+        state: ['text', ({ state }) => state],
+        due_at: ['time', ({ dueAtMs }) => dueAtMs],
+        key_hash: ['text', ({ key }) => keyHashOf(key)],
+      },
+      true,
+    ),
+    marks: table<StoredMark>('task_marks', { due_at: ['time', ({ dueAtMs }) => dueAtMs], entry: ['text', ({ entryKey }) => entryKey] }),
+    releases: table<ReleaseRecord>('releases'),
+    deadLetters: table<DeadLetterRecord>('dead_letters', {
+      state: ['text', ({ state }) => state],
+      consumer: ['text', ({ consumer }) => consumer],
+      subscription: ['text', ({ subscription }) => subscription],
+      key: ['text', ({ key }) => key],
+      stream: ['text', ({ stream }) => stream],
+      reason: ['text', ({ reason }) => reason],
+      error_name: ['text', ({ failure }) => failure?.name ?? null],
+      error_code: ['text', ({ failure }) => failure?.code ?? null],
+      owner: ['text', ownerOf],
+      due_at: ['time', ({ state, dueAtMs }) => (state === 'retrying' ? dueAtMs : null)],
+    }),
+    retries: table<RetryRecord>('retries', {
+      owner: ['text', ownerOf],
+      due_at: ['time', ({ dueAtMs }) => dueAtMs],
+      queue: ['text', ({ queue }) => queue || null],
+      position: ['bigint', ({ position }) => position],
+    }),
+    payloads: table<StoredPayload>('payloads'),
+    lateness: hourly('lateness'),
+    duplicates: hourly('duplicates'),
+  };
+}

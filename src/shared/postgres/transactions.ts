@@ -1,0 +1,172 @@
+import type { BatchTransactions, BatchWrites } from '../batch/store.ts';
+import type { Stored } from '../core/ports.ts';
+import { jittered, pause } from '../core/time.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import type { InboxStore } from '../dedup/inbox.ts';
+import type { CursorWrite, FifoTransactions, Step } from '../fifo/store.ts';
+import type { Store } from '../store/store.ts';
+import { type Attempt, attempt, type Outcome } from './attempt.ts';
+import { isContention, isOutage, sqlState, storeError } from './decide.ts';
+import type { Queryable } from './driver.ts';
+import { withParking } from './fifo.ts';
+import { checkedRecord, postgresRecordStore } from './records.ts';
+import { lockTimeoutMs, type Run, type Server } from './server.ts';
+import { raw, sql } from './sql.ts';
+import { hasId, newVersion, storedOf } from './table.ts';
+import type { Tables } from './tables.ts';
+
+type Marker = Stored<DedupRecord> | undefined;
+
+/** Thrown to roll a transaction back. */
+const nothing = new Error('rolled back: nothing to commit');
+const lost = new Error('rolled back: another transaction won');
+
+const always = raw('true');
+const transactionTries = 30;
+const longestPauseMs = 500;
+/** How long a handler waits for a lock while its transaction holds the locks of earlier messages. */
+const laterStepLockTimeoutMs = 20;
+
+function endOf(outcome: Outcome<unknown>): 'committed' | 'nothing' | 'contended' {
+  if ('result' in outcome) return 'committed';
+  if (outcome.error === lost || isContention(outcome.state)) return 'contended';
+  if (outcome.error === nothing) return 'nothing';
+  throw outcome.error;
+}
+
+/** Writes dedup records if they are as they were read. The primary key makes a second insert wait for the first transaction, and lose to it. */
+async function writeRecords({ dedup }: Tables, run: Run, records: BatchWrites['records'], read: ReadonlyMap<string, Marker>) {
+  const version = newVersion();
+  const writes = [...new Map(records.map(({ documentId: id, ...write }) => [id, { id, ...write }])).values()];
+  const fresh = writes.filter(({ id }) => !read.get(id));
+  const changed = writes.flatMap((write) => {
+    const marker = read.get(write.id);
+    return marker ? { ...write, expected: marker.version } : [];
+  });
+  if (fresh.length > 0 && (await run(dedup.insert(fresh, version, 'skip', always))).length < fresh.length) throw lost;
+  if (changed.length > 0 && (await run(dedup.update(changed, version, always))).length < changed.length) throw lost;
+}
+
+async function writeCursors(tables: Tables, run: Run, cursors: readonly (CursorWrite & { readonly key: string })[]) {
+  if (cursors.length === 0) return;
+  const writes = cursors.map(({ key: id, cursor: record, expected }) => ({ id, record, expected, keepMs: 'forever' as const }));
+  const park = cursors[0]?.park;
+  const change = { unpark: cursors.flatMap(({ unpark }) => unpark), ...(park && { park }) };
+  if ((await run(withParking(tables, tables.cursors.update(writes, newVersion(), always), change))).length < writes.length) throw lost;
+}
+
+/** `Store.transaction`: it runs `work` again after a serialization failure or a deadlock. */
+export const postgresTransaction =
+  <Client extends Queryable>(server: Server<Client>): Store<Client>['transaction'] =>
+  async (work, how) => {
+    const isUsers = how?.isUsers ?? false;
+    const once = async ({ script, withLoan }: Attempt<Client>) => {
+      if (!isUsers) await script(`SET LOCAL lock_timeout = ${lockTimeoutMs}`);
+      return withLoan(work);
+    };
+    for (let tries = 1; ; tries++) {
+      const outcome = await attempt(server, isUsers ? 'user' : 'toolkit', once, true);
+      if ('result' in outcome) return outcome.result;
+      const { error, state } = outcome;
+      if (!isContention(state) && (isUsers || state !== sqlState.lockNotAvailable)) throw error;
+      if (tries === transactionTries) throw isUsers ? error : storeError(error);
+      await pause(server.system.clock, jittered(server.system, Math.min(5 * 2 ** tries, longestPauseMs)));
+    }
+  };
+
+/** The inbox: a dedup record and the user's rows in one transaction. */
+export function postgresInbox<Client extends Queryable>(server: Server<Client>, tables: Tables): InboxStore<Client> {
+  const { dedup } = tables;
+  return {
+    get: postgresRecordStore(server, dedup).get,
+    async transact(key, work, keepMs) {
+      const once = async ({ run, withLoan }: Attempt<Client>) => {
+        // The lock only saves a second copy its run; `writeRecords` decides.
+        const lock = sql`pg_try_advisory_xact_lock(hashtextextended(${JSON.stringify([server.settings.schema, key])}, 0))::text`;
+        const [row] = await run(sql`SELECT l.is_locked, ${dedup.fields()}
+          FROM (SELECT ${lock} AS is_locked) l LEFT JOIN ${dedup.name} t ON ${hasId([key])}`);
+        if (row?.is_locked !== 'true') throw lost;
+        const marker = checkedRecord(dedup, key, storedOf(dedup.found(row)));
+        const record = await withLoan((transaction) => work(marker, transaction));
+        if (!record) throw nothing;
+        await writeRecords(tables, run, [{ documentId: key, record, keepMs }], new Map([[key, marker]]));
+      };
+      return endOf(await attempt(server, 'user', once));
+    },
+  };
+}
+
+/** One transaction for the handler of a batch, with the dedup records of its messages and the cursors of their streams. */
+export function postgresBatchTransactions<Client extends Queryable>(server: Server<Client>, tables: Tables): BatchTransactions<Client> {
+  return {
+    async transact(ids, work) {
+      const once = async ({ run, withLoan }: Attempt<Client>) => {
+        const markers = await tables.dedup.read(ids, run);
+        const writes = await withLoan((transaction) => work(markers, transaction));
+        if (!writes) throw nothing;
+        await writeRecords(tables, run, writes.records, new Map(ids.map((id, index) => [id, markers[index]])));
+        await writeCursors(tables, run, writes.cursors);
+      };
+      return endOf(await attempt(server, 'user', once));
+    },
+  };
+}
+
+/**
+ * One transaction for the handlers of consecutive messages, each in a savepoint. Together they take row locks in an order that no handler has chosen,
+ * which could deadlock. So only the first handler waits for a lock: a later one that finds a row locked ends the group, and begins the next one.
+ */
+export function postgresFifoTransactions<Client extends Queryable>(server: Server<Client>, tables: Tables): FifoTransactions<Client> {
+  return {
+    async transact(key, work) {
+      const once = async ({ run, script, lend, forgetFailure, failure }: Attempt<Client>) => {
+        const read = new Map<string, Marker>();
+        const marks = new Map<string, BatchWrites['records'][number]>();
+        let keptCount = 0;
+        let isFirstLost = false;
+
+        const begin = (): Step<Client> => {
+          const { transaction, finish, end } = lend();
+          const own: BatchWrites['records'][number][] = [];
+          let missesMark = false;
+          forgetFailure();
+          const isLost = () => isContention(failure()) || isOutage(failure()) || (keptCount > 0 && failure() === sqlState.lockNotAvailable);
+          return {
+            transaction,
+            async marker(id, following) {
+              missesMark ||= marks.has(id);
+              const ids = read.has(id) ? [] : [id, ...(following?.() ?? []).filter((other) => !read.has(other))];
+              const markers = ids.length > 0 ? await tables.dedup.read(ids, run) : [];
+              for (const [index, one] of ids.entries()) read.set(one, markers[index]);
+              return read.get(id);
+            },
+            mark: (documentId, record, keepMs) => void own.push({ documentId, record, keepMs }),
+            isStale: () => missesMark || isLost(),
+            async keep() {
+              await finish();
+              await end();
+              const impatience = keptCount === 0 ? `SET LOCAL lock_timeout = ${laterStepLockTimeoutMs}; ` : '';
+              await script(`RELEASE ptk_step; ${impatience}SAVEPOINT ptk_step`);
+              keptCount += 1;
+              for (const mark of own) marks.set(mark.documentId, mark);
+            },
+            async discard() {
+              await end();
+              isFirstLost ||= keptCount === 0 && isLost();
+              await script('ROLLBACK TO ptk_step');
+            },
+          };
+        };
+
+        await script('SAVEPOINT ptk_step');
+        const write = await work({ begin });
+        if (isFirstLost) throw lost;
+        forgetFailure();
+        if (keptCount > 0) await script('SET LOCAL lock_timeout TO DEFAULT');
+        await writeRecords(tables, run, [...marks.values()], read);
+        await writeCursors(tables, run, [{ ...write, key }]);
+      };
+      return endOf(await attempt(server, 'user', once)) === 'committed' ? 'committed' : 'contended';
+    },
+  };
+}

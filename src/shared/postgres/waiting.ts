@@ -1,0 +1,53 @@
+import type { DeadLetterQuery, DeadLetterStore } from '../dead-letters/store.ts';
+import type { RetryStore } from '../retries/store.ts';
+import { storedName } from './decide.ts';
+import { dueByOwner } from './due.ts';
+import { notifyingRecordStore } from './records.ts';
+import type { Server } from './server.ts';
+import { instant, joined, raw, type Sql, sql } from './sql.ts';
+import { type Found, storedOf } from './table.ts';
+import type { Tables } from './tables.ts';
+
+const listed = <R>(found: Found<R>) => ({ ...storedOf(found), id: found.id });
+
+/** Messages that wait for a retry, the timers of streams, and the tasks of delayed messages, in the table `retries`. */
+export function postgresRetryStore(server: Server, { retries }: Tables): RetryStore {
+  const { due, nextDueAtMs, watch } = dueByOwner(server, retries);
+  return {
+    ...notifyingRecordStore(server, retries, ({ runId }) => runId === ''),
+    ...{ nextDueAtMs, watch, nowMs: server.clock.nowMs },
+    due: (owner, limit) => due(owner, server.clock.start(), limit),
+    remove: async (id, version) => (await server.run(retries.remove([id], sql`t.version::text = ${version}`))).length > 0,
+    async endOf(queue, end) {
+      const order = raw(end === 'first' ? 'ASC' : 'DESC');
+      return (await retries.select(sql`t.queue = ${storedName(queue)} ORDER BY t.position ${order} LIMIT 1`)).map(listed)[0];
+    },
+  };
+}
+
+const columnOf: Readonly<Record<keyof DeadLetterQuery, string>> = {
+  ...{ state: 'state', consumer: 'consumer', subscription: 'subscription', key: 'key', stream: 'stream', reason: 'reason' },
+  ...{ errorName: 'error_name', errorCode: 'error_code' },
+};
+
+function matching(query: DeadLetterQuery): Sql {
+  const conditions = Object.entries(columnOf).flatMap(([member, column]) => {
+    const value = query[member as keyof DeadLetterQuery];
+    return value === undefined ? [] : sql`t.${raw(column)} = ${storedName(value)}`;
+  });
+  return joined(conditions, ' AND ');
+}
+
+/** Dead letters in the table `dead_letters`. */
+export function postgresDeadLetterStore(server: Server, { deadLetters }: Tables): DeadLetterStore {
+  const { due, watch } = dueByOwner(server, deadLetters);
+  return {
+    ...notifyingRecordStore(server, deadLetters, ({ state, runId }) => state === 'retrying' && runId === ''),
+    watch,
+    due: (owner, nowMs, limit) => due(owner, instant(nowMs), limit),
+    page: async (query, limit, after = '') =>
+      (await deadLetters.select(sql`${matching(query)} AND t.id > ${storedName(after)} ORDER BY t.id LIMIT ${limit}`)).map(listed),
+    count: async (query) =>
+      Number((await server.run(sql`SELECT count(*)::text AS count FROM ${deadLetters.name} t WHERE ${matching(query)}`))[0]?.count),
+  };
+}

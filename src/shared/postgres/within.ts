@@ -1,0 +1,95 @@
+import { invalid } from '../core/errors.ts';
+import { createCalls, type TransactionCalls } from '../outbox/calls.ts';
+import type { Queryable, Row } from './driver.ts';
+import type { Run } from './server.ts';
+import { type Sql, sql, statementOf } from './sql.ts';
+
+/** The toolkit's statements in one transaction. */
+export type Within = {
+  readonly calls: TransactionCalls;
+  readonly run: Run;
+  /** Runs a write that returns rows unless `condition` is false, which it is once the transaction has ended. */
+  write(statement: (condition: Sql) => Sql): Promise<readonly Row[]>;
+  /** Records that the transaction has written new work to a table. */
+  wrote(table: string): void;
+  /** Absent if the toolkit cannot observe the commit. */
+  afterCommit?(work: () => Promise<void>): void;
+};
+
+/** Registered, so that another copy of this package knows it too. */
+export const withinKey = Symbol.for('pubsub-toolkit.postgres.within');
+
+const ofUsers = new WeakMap<object, Within>();
+
+/** @throws INVALID_SETTINGS for an object that cannot run statements */
+export function within(transaction: Queryable): Within {
+  const known: Within | undefined = Reflect.get(transaction, withinKey) ?? ofUsers.get(transaction);
+  if (known) return known;
+  if (typeof transaction.query !== 'function')
+    throw invalid(
+      'the transaction is no client of pg and no transaction of PGlite; wrap that of an ORM: fromDrizzle(tx, sql), fromKysely(trx) or fromPrisma(tx)',
+    );
+  const created = withinUsers(transaction);
+  ofUsers.set(transaction, created);
+  return created;
+}
+
+/**
+ * A transaction that the user has begun. Errors of the client pass through, for the user's own retries. Each call first reads the id of the transaction,
+ * and writes only under that id: a call that was not awaited would otherwise write after ROLLBACK, or into the client's next transaction.
+ */
+function withinUsers(client: Queryable): Within {
+  const calls = createCalls();
+  const run = oneAtATime(async (given) => {
+    const { text, values } = statementOf(given);
+    return (await client.query(text, values)).rows as readonly Row[];
+  });
+  let id: string | null = null;
+  return {
+    run,
+    calls: {
+      finish: calls.finish,
+      run: (call) =>
+        calls.run(async () => {
+          id = (await run(sql`SELECT pg_current_xact_id()::text AS id`))[0]?.id ?? null;
+          return call();
+        }),
+    },
+    async write(statement) {
+      const rows = await run(statement(sql`pg_current_xact_id()::text = ${id}`));
+      if (rows.length > 0) return rows;
+      throw invalid('the transaction is not open: pass the client on which you ran BEGIN, not its pool, and await publish before COMMIT');
+    },
+    wrote() {},
+  };
+}
+
+/** `pg` deprecates a query on a client that is busy. */
+export function oneAtATime(run: Run): Run {
+  let last: Promise<unknown> = Promise.resolve();
+  return (statement) => {
+    const running = last.then(() => run(statement));
+    last = running.catch(() => undefined);
+    return running;
+  };
+}
+
+/** Gathers the calls that are made on one transaction in the same tick, so that they share statements. */
+export function gathering<Item, Result>(flush: (inside: Within, items: readonly Item[]) => Promise<Result>) {
+  const open = new WeakMap<Within, { readonly items: Item[]; readonly result: Promise<Result> }>();
+  return (transaction: Queryable, item: Item): Promise<Result> => {
+    const inside = within(transaction);
+    let batch = open.get(inside);
+    if (!batch) {
+      const items: Item[] = [];
+      const result = Promise.resolve().then(() => {
+        open.delete(inside);
+        return flush(inside, items);
+      });
+      batch = { items, result };
+      open.set(inside, batch);
+    }
+    batch.items.push(item);
+    return batch.result;
+  };
+}
