@@ -20,11 +20,39 @@ const fresh = ({ owner, system }: WaitParts, dueAtMs: number): RetryRecord => ({
   ...{ waitsUntilMs: 0, checkFromMs: 0 },
 });
 
+/** A redelivery that is told the rest of a recorded wait gets nearly the stored due time. That is not worth a write. */
+const sameWaitMs = 1_000;
+
 /**
- * Stores a nacked message, so that it can be acked. The record of an earlier delivery stays as it is.
- * @throws STORE_UNAVAILABLE
+ * Stores a nacked message, so that it can be acked. The record of an earlier delivery stays, but waits no longer than this verdict asks. A longer wait
+ * needs no write: the dedup record enforces it.
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function recordWait(parts: WaitParts, message: Message, verdict: Verdict, place?: QueuePlace): Promise<Recorded> {
+  const { id, record: asked, earlier } = await recordOnce(parts, message, verdict, place);
+  for (let current = earlier; current; ) {
+    const { record, version } = current;
+    if (asked.isQueued || !(record.waitsUntilMs > asked.waitsUntilMs + sameWaitMs)) return { id, dueAtMs: record.dueAtMs };
+    refuseUnreadable(record, `the retry ${id}`);
+    // A record that still waits is held only for a duplicate check, which may lose its lease.
+    const advanced: RetryRecord = {
+      ...{ ...record, rev: record.rev + 1, runId: '', opId: parts.system.randomId(), waitsUntilMs: asked.waitsUntilMs },
+      ...withCheck(asked.waitsUntilMs, record.checkFromMs),
+      agedFromMs: Math.min(record.agedFromMs, asked.waitsUntilMs),
+    };
+    const put = await settledPut(parts, id, advanced, version, 'forever');
+    if (put.kind === 'applied') return { id, dueAtMs: advanced.dueAtMs };
+    ({ current } = put);
+  }
+  return { id, dueAtMs: asked.dueAtMs };
+}
+
+/**
+ * Stores a message, unless it is stored already.
+ * @returns its new record, and as `earlier` the one that stays in its place
+ * @throws STORE_UNAVAILABLE
+ */
+export async function recordOnce(parts: WaitParts, message: Message, verdict: Verdict, place?: QueuePlace) {
   const { owner, store, payloads, system } = parts;
   const id = retryIdOf(owner, message);
   const nowMs = store.nowMs();
@@ -46,7 +74,7 @@ export async function recordWait(parts: WaitParts, message: Message, verdict: Ve
     ),
   };
   const put = await settledPut(parts, id, record, 'absent', 'forever');
-  return { id, dueAtMs: (put.kind === 'lost' ? put.current?.record.dueAtMs : undefined) ?? record.dueAtMs };
+  return { id, record, earlier: put.kind === 'lost' ? put.current : undefined };
 }
 
 /** Sets the timer of a stream. @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */

@@ -8,7 +8,7 @@ import { hopMs } from '../delay/tasks.ts';
 import { retryIdOf } from './decide.ts';
 import { createRequestRetries, type Scope } from './in-request.ts';
 import type { WaitParts } from './parts.ts';
-import { recordWait } from './record.ts';
+import { recordOnce } from './record.ts';
 
 // Without Cloud Tasks, the task of a delayed message is a record among the stored retries, and a tick dispatches it.
 
@@ -36,7 +36,7 @@ export function createStoredTasks(given: StoredTasksParts) {
     async schedule({ id, queue, body, scheduledForMs }) {
       const message = { messageId: id, subscription: queue, data: body, attributes: {}, orderingKey: '' };
       const wait = waiting({ forMs: 0, untilMs: scheduledForMs });
-      await recordWait(parts, { ...message, publishTimeMs: undefined, deliveryAttempt: undefined }, wait);
+      await recordOnce(parts, { ...message, publishTimeMs: undefined, deliveryAttempt: undefined }, wait);
     },
     async remove(name) {
       const { recordId, stored } = await find(name);
