@@ -1,8 +1,21 @@
-import { ack, type Context, type Handler, nack, neverThrowing, telemetry, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import {
+  ack,
+  type Context,
+  type Handler,
+  nack,
+  neverThrowing,
+  telemetry,
+  type Verdict,
+  type VerdictHandler,
+  verdictOf,
+  verdictOfError,
+  waitOf,
+} from '../core/delivery.ts';
 import { isTombstone, type Message } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
+import { jittered, pause } from '../core/time.ts';
 import { claimedBy, createJoining } from '../dedup/dedup.ts';
-import { createInbox, type InboxContext } from '../dedup/inbox.ts';
+import { contentionPauseMs, contentionTries, createInbox, type InboxContext } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
 import type { Delivery } from '../dedup/outcomes.ts';
 import { createClaims } from '../dedup/run.ts';
@@ -61,13 +74,28 @@ export function createBatchInboxFifo<Transaction>(
       last = entry.result ?? (member ? await resultOf(() => call([member], context.transaction)) : givenBack);
       return replayed(last);
     };
+    /**
+     * A shared transaction claims no keys, so a copy may hold one when the handler's wait is to be recorded. That copy may give its claim back without
+     * a run, so the wait is tried again. If the key stays busy, the wait is stored with this message alone.
+     */
+    const verdictAlone = async (): Promise<Verdict> => {
+      for (let tries = 1; ; tries++) {
+        const given = await alone(handle);
+        const { result } = entry;
+        if (route.line || last || !result || given.reason !== 'inProgress') return given;
+        const asked = result.status === 'fulfilled' ? verdictOf(result.value) : verdictOfError(result.reason);
+        if (!waitOf(asked)) return given;
+        if (tries === contentionTries) return asked;
+        await pause(system.clock, jittered(system, contentionPauseMs));
+      }
+    };
     const entry: InboxEntry = {
       ...route,
       joined,
       isAlone: route.isAlone || !joined,
       result: known,
       isEnded: false,
-      handleAlone: async () => entry.end(await alone(handle)),
+      handleAlone: async () => entry.end(await verdictAlone()),
       end(given) {
         entry.isEnded = true;
         verdict.resolve(given);
