@@ -305,6 +305,8 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
       });
     const transaction = {
       ...writing(writes),
+      /** For the simulator's checks; Firestore's client has no such member. */
+      beganAtMs: documents.now().toMillis(),
       _writeBatch: {
         get isEmpty() {
           return writes.length === 0;

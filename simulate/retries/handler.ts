@@ -64,10 +64,11 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
 
   return async (messages: Delivered | readonly Delivered[], given: Given): Promise<Verdict | undefined> => {
     const call: Run[] = [];
+    const transactionAtMs = given.transaction && Reflect.get(given.transaction, 'beganAtMs') - startMs;
     for (const message of [messages].flat()) {
       const { [attribute.stream]: stream, [attribute.sequence]: seq = '0' } = message.attributes;
       const about = { subscriber, id: message.text(), source: basename(message.subscription), stream, seq: Number(seq) };
-      call.push({ ...about, attempt: given.attempt, machine, beganAtMs: sinceMs(), call });
+      call.push({ ...about, attempt: given.attempt, machine, beganAtMs: sinceMs(), transactionAtMs, call });
     }
     seen.runs.push(...call);
     const say = (what: string) => tell(() => `${machine.name}: ${subscriber.name}, ${call.map(({ id }) => id).join(' and ')}: ${what}`);

@@ -14,6 +14,8 @@ export type Run = Delivery & {
   readonly attempt: number;
   readonly machine: Machine;
   readonly beganAtMs: number;
+  /** When its transaction began, if it has one. The handler may be called much later, for example under a rate. */
+  readonly transactionAtMs: number | undefined;
   /** All runs of its call, in the order of the batch. */
   readonly call: readonly Run[];
   /** `split`: its batch failed. `waits`: its call returned `retry`, which is due at `untilMs`. */

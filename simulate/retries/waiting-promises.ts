@@ -19,12 +19,14 @@ export const followedIn = ({ runs }: Outcome, end: Run['end']): { readonly run: 
 /** Its process was frozen between its transaction's read and the call of the handler, so it acts on what it read long before. */
 const beganAtThaw = ({ machine, beganAtMs }: Run): boolean => machine.thaws.includes(startMs + beganAtMs);
 
-/** Whether the end of a run may be unknown to the next one: its process was in trouble, or a copy ran beside it in another transaction. */
+/** Whether the end of a run may be unknown to the next one: its process was in trouble, or the transaction of a copy was open beside it. */
 function mayBeUnrecorded({ runs }: Outcome, run: Run, next: Run): boolean {
   const { machine, beganAtMs, endedAtMs = 0, subscriber } = run;
   if (wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) return true;
   const isBeside = (other: Run) =>
-    other !== run && other.beganAtMs <= endedAtMs + recordedMs && (other.endedAtMs ?? beganAtMs) + recordedMs >= beganAtMs;
+    other !== run &&
+    (other.transactionAtMs ?? other.beganAtMs) <= endedAtMs + recordedMs &&
+    (other.endedAtMs ?? beganAtMs) + recordedMs >= beganAtMs;
   return subscriber.transaction && next.stream === undefined && (runs.filter(isOf(run)).some(isBeside) || [run, next].some(beganAtThaw));
 }
 

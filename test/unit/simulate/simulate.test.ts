@@ -16,8 +16,11 @@ const seeds = (from: number, count: number) => Array.from({ length: count }, (_,
  * Runs that showed a fault. 664: a stalled publish restores a cancelled message. 9171: a message that follows its own tombstone.
  * 15553, 24489: a transaction that has lost its claim runs again beyond the attempt limit.
  * 17820: a delayed message whose task was not created gets no wake-up.
+ * 1974674881: a redelivery asks for a shorter wait than its stored message has.
+ * 1974676413: a copy holds the key when the wait of a batch is to be recorded.
+ * 1974677481: a copy waits for the rate in its transaction, which the check must allow.
  */
-const rare = [664, 9_171, 15_553, 17_820, 24_489];
+const rare = [664, 9_171, 15_553, 17_820, 24_489, 1_974_674_881, 1_974_676_413, 1_974_677_481];
 
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
   const broken: string[] = [];
