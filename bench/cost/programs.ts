@@ -1,13 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { createClient } from 'redis';
 import type { Way } from '../../src/cli/plan/ways.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { firestoreClient, firestoreRecordStore } from '../../src/entry/firestore.ts';
 import { createDedup, createFifo, createPublisher, createSequencer, type DedupRecord, system } from '../../src/entry/index.ts';
 import { pubsubPublisher } from '../../src/entry/pubsub.ts';
 import { startPull } from '../../src/entry/pull.ts';
-import { redisClientOptions } from '../../src/entry/redis.ts';
 import { firestoreFifoStore, firestoreStreamStore } from '../../src/entry/streams.ts';
 import { cloudTasksClient } from '../../src/entry/tasks.ts';
 import { attribute, type Message } from '../../src/shared/core/message.ts';
@@ -15,6 +13,7 @@ import { readOptions } from '../../src/shared/core/options.ts';
 import { outboxOptions } from '../../src/shared/outbox/options.ts';
 import { keptDeadLetters, silentLog as log } from '../../src/testing/doubles.ts';
 import { startAppEngine, startFunction } from '../../test/support/deployables.ts';
+import { connectedRedis } from '../../test/support/redis-client.ts';
 import { createQueues, queues } from '../delay/stack.ts';
 import { projectId, pubsubAt } from '../fifo/clients.ts';
 
@@ -67,7 +66,7 @@ export async function connected(
   work?: Work,
   fifo: { holdMs?: number } = {},
 ): Promise<Program> {
-  const redis = servers.REDIS_URL ? await createClient(redisClientOptions({ url: servers.REDIS_URL })).connect() : undefined;
+  const redis = servers.REDIS_URL ? await connectedRedis(servers.REDIS_URL) : undefined;
   const firestore = firestoreOf(servers);
   const ptk = await openToolkit({ projectId, log, firestore, redis, store: store === 'inbox' ? 'firestore' : store }, servers);
   // Only `close` flushes a connection, so the compact publisher has one of its own.

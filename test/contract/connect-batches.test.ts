@@ -1,10 +1,9 @@
-import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import { addUpPayments } from '../../examples/batch-transaction.ts';
 import { loadRows } from '../../examples/batches.ts';
 import { retry } from '../../src/entry/index.ts';
-import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { connectedRedis } from '../support/redis-client.ts';
 
 const { connectedAnew, backlog } = connections();
 
@@ -27,7 +26,7 @@ describe('batches', () => {
   });
 
   test('with the keys in Redis hold no duplicates, and streams in order', async () => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connectedAnew({ redis });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
     const got: string[] = [];

@@ -1,12 +1,11 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { firestoreClient } from '../../src/shared/firestore/client.ts';
-import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
+import { connectedRedis } from '../support/redis-client.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
 const { emulator, connected, connectedAnew } = connections();
@@ -31,7 +30,7 @@ describe('parts that are given', () => {
   });
 
   test.each(['redis', 'two-tier'] as const)('with Redis dedup keys are kept there: %s', async (store) => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connectedAnew({ redis, store });
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
@@ -47,7 +46,7 @@ describe('parts that are given', () => {
   });
 
   test('with Redis alone and no Firestore, messages are handled once and nothing is logged', async () => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const log = { debug: vi.fn(), info() {}, warn: vi.fn(), error: vi.fn() };
     const ptk = await openToolkit({ projectId: newProjectId(), redis, log }, { PUBSUB_EMULATOR_HOST: emulator().pubsub.address });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
@@ -66,7 +65,7 @@ describe('parts that are given', () => {
   });
 
   test('with Redis alone, messages with an ordering key do not depend on Firestore', async () => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connectedAnew({ redis, relay: false });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
     await ptk.pubsub.createTopic('orders');
@@ -87,7 +86,7 @@ describe('parts that are given', () => {
     await publisher.firestore.runTransaction((transaction) =>
       publisher.publish('orders', { key: 'left', text: 'left', stream: 's' }, { transaction }),
     );
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connected({ redis });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
     const { got, handle, until } = recorder();

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
 import { PubSub } from '@google-cloud/pubsub';
-import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test, vi } from 'vitest';
 import type { ConnectOptions } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
@@ -8,9 +7,9 @@ import { startEmulator } from '../../src/entry/emulator.ts';
 import { firestoreClient } from '../../src/shared/firestore/client.ts';
 import { neededIndexes } from '../../src/shared/firestore/setup.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
-import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
+import { connectedRedis } from '../support/redis-client.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
 const { emulator, backlog, connected, connectedAnew, waitingKeys } = connections();
@@ -67,7 +66,7 @@ test('a recurrence is stored in a spelling that older versions read', async () =
 });
 
 test('each move of keys to or from Redis is warned of once', async () => {
-  const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+  const redis = await connectedRedis(inject('redisUrl'));
   onTestFinished(() => redis.destroy());
   const consumer = newKeyPrefix();
   const deploy = async (options: ConnectOptions, transaction = false) => {

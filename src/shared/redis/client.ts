@@ -31,6 +31,7 @@ export const silentMs = 8_000;
 /**
  * Options for a client of the `redis` package by which a connection that died without a word is replaced within 20 s, and not after a
  * quarter of an hour: `createClient(redisClientOptions({ url }))`, `createCluster({ rootNodes, defaults: redisClientOptions() })`.
+ * The client needs a listener for `error`, where it also reports a ping that `destroy()` cuts short.
  *
  * @param own options, which come first, those of `socket` one by one
  */
