@@ -102,7 +102,7 @@ const publishingPromises: readonly SimulatedPromise<Outcome>[] = [
 
 const platformPromises: readonly SimulatedPromise<Outcome>[] = [
   {
-    row: 'A receiver runs no handler outside a request',
+    row: "A receiver runs no handler outside a request, unless `cpu` is `'always'`",
     check: ({ runs, strays }) =>
       each(runs, (run) => {
         const stray = strays.find((one) => one.run === run);
