@@ -97,8 +97,6 @@ describe.each([
     });
     await publish(ptk, stream, first);
     await eventually(() => letters(ptk)).toEqual(['attempts order-1']);
-    // In a stream the dead letter is stored before the commit that ends its attempts.
-    await eventually(() => backlog('orders')).toBe(0);
     isDown = false;
     await ptk.deadLetters.retry({});
     await until(1);

@@ -168,12 +168,18 @@ async function verdictOfRetry(parts: RetryParts, record: DeadLetterRecord, signa
   if (!loaded?.isWhole) return deadLetter('payloadMissing', 'its body is no longer stored');
   const { message } = loaded;
   if (record.stream !== '' && message.attributes[attribute.tombstone] !== undefined) return ack('tombstone');
-  const obstacle = await freeKey(parts, record);
-  if (obstacle) return obstacle;
   const unnumbered = { ...message, attributes: withoutSequence(message).attributes };
   originals.set(unnumbered, message);
-  return parts.handle(unnumbered, lazyContext(signal, record.round > 0 ? { round: record.round } : {}));
+  const attempt = async () =>
+    (await freeKey(parts, record)) ?? parts.handle(unnumbered, lazyContext(signal, record.round > 0 ? { round: record.round } : {}));
+  const verdict = await attempt();
+  // A stream stores a dead letter before it commits the last attempt, so that commit may land after the reset.
+  return isExhausted(verdict) ? attempt() : verdict;
 }
+
+/** Whether dedup found the attempts used up, and so did not call the handler. Only then does such a dead letter carry evidence. */
+const isExhausted = (verdict: Verdict): boolean =>
+  verdict.kind === 'deadLetter' && verdict.reason === 'attempts' && evidenceOf(verdict.reason, verdict.detail) !== undefined;
 
 /** Resets the attempts of the message's key; after a conflict, lets it run in place of what is done. @returns why it cannot run now, if so */
 async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Verdict | undefined> {
