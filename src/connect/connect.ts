@@ -1,3 +1,4 @@
+import type { Transaction as FirestoreTransaction } from '@google-cloud/firestore';
 import type { Database } from '../shared/store/database.ts';
 import type { ConnectOptions, Toolkit } from './api.ts';
 
@@ -10,7 +11,7 @@ import type { ConnectOptions, Toolkit } from './api.ts';
  * await ptk.subscribe('billing', async (message) => console.log('charged', message.json()), { topic: 'orders' });
  * await ptk.publish('orders', { key: 'order-17', json: { total: 20 } });
  */
-export function connect<Transaction>(
+export function connect<Transaction = FirestoreTransaction>(
   options: ConnectOptions<Transaction> & { readonly database: Database<Transaction> },
 ): Promise<Toolkit<Transaction>>;
 export function connect(options?: ConnectOptions): Promise<Toolkit>;
