@@ -11,6 +11,7 @@ const build = 'test/support/build.ts';
 const chromium = 'test/support/chromium.ts';
 const google = 'test/support/google-emulators.ts';
 const pack = 'test/package/pack.ts';
+const postgres = 'test/support/postgres-server.ts';
 const redis = 'test/support/redis-server.ts';
 
 /** These files patch globals of their process for good, so each gets a process of its own. */
@@ -40,12 +41,12 @@ function officialProjects() {
   const portable = /^test\/e2e\/(bad-input|crash|delay|examples|functions|sigterm)\.(long\.)?test\.ts$/;
   const filesOf = (folder: string) => testFiles(folder).filter((file) => tierOf(file) !== 'nightly');
   return [
-    project('contract', filesOf('contract'), { globalSetup: [redis, google] }),
-    project('emulator', filesOf('emulator'), { globalSetup: [google] }),
+    project('contract', filesOf('contract'), { globalSetup: [redis, postgres, google] }),
+    project('emulator', filesOf('emulator'), { globalSetup: [postgres, google] }),
     project(
       'e2e',
       filesOf('e2e').filter((file) => portable.test(file)),
-      { globalSetup: [build, google] },
+      { globalSetup: [build, postgres, google] },
     ),
   ];
 }
@@ -73,10 +74,10 @@ function projects(tier: Tier | undefined) {
     // `npm run check` runs the rules.
     project('rules', tier === undefined ? filesOf('rules') : []),
     project('terraform', filesOf('terraform'), { globalSetup: [build] }),
-    project('contract', filesOf('contract'), { globalSetup: [redis] }),
-    project('emulator', filesOf('emulator'), { globalSetup: [google] }),
+    project('contract', filesOf('contract'), { globalSetup: [redis, postgres] }),
+    project('emulator', filesOf('emulator'), { globalSetup: [postgres, google] }),
     project('package', filesOf('package'), { globalSetup: [build, pack] }),
-    project('e2e', filesOf('e2e'), { globalSetup: [build, chromium] }),
+    project('e2e', filesOf('e2e'), { globalSetup: [build, chromium, postgres] }),
   ];
 }
 
