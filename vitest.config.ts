@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { runsOnPostgres } from './test/support/both-databases.ts';
 import { isSeeded, type Tier, testFiles, tierOf, tiers } from './test/support/tiers.ts';
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
@@ -10,6 +11,7 @@ process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
 const build = 'test/support/build.ts';
 const chromium = 'test/support/chromium.ts';
 const google = 'test/support/google-emulators.ts';
+const ownEnvironment = 'test/support/own-environment.ts';
 const pack = 'test/package/pack.ts';
 const postgres = 'test/support/postgres-server.ts';
 const redis = 'test/support/redis-server.ts';
@@ -27,7 +29,7 @@ const project = (name: string, include: readonly string[], extra: Record<string,
     env: { METADATA_SERVER_DETECTION: 'none', GOOGLE_CLOUD_PROJECT: 'ptk-test' },
     // A file leaves nothing behind, so one process takes many: Google's clients alone take longer to load than most files to run.
     isolate: false,
-    setupFiles: ['test/support/own-environment.ts'],
+    setupFiles: [ownEnvironment],
     // Time limits only end a hang. No busy machine may reach them.
     testTimeout: 120_000,
     hookTimeout: 120_000,
@@ -35,6 +37,16 @@ const project = (name: string, include: readonly string[], extra: Record<string,
     ...extra,
   },
 });
+
+/** A project, and a second one that runs some of its files again with Postgres as the database. */
+const onBothDatabases = (name: string, include: readonly string[], globalSetup: readonly string[]) => [
+  project(name, include, { globalSetup }),
+  project(`${name}-postgres`, include.filter(runsOnPostgres), {
+    globalSetup: globalSetup.filter((setup) => setup !== google),
+    setupFiles: [ownEnvironment, 'test/support/postgres-cleanup.ts'],
+    provide: { database: 'postgres' },
+  }),
+];
 
 /** With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of `test/e2e` are about our own command. */
 function officialProjects() {
@@ -74,10 +86,10 @@ function projects(tier: Tier | undefined) {
     // `npm run check` runs the rules.
     project('rules', tier === undefined ? filesOf('rules') : []),
     project('terraform', filesOf('terraform'), { globalSetup: [build] }),
-    project('contract', filesOf('contract'), { globalSetup: [redis, postgres] }),
-    project('emulator', filesOf('emulator'), { globalSetup: [postgres, google] }),
+    ...onBothDatabases('contract', filesOf('contract'), [redis, postgres]),
+    ...onBothDatabases('emulator', filesOf('emulator'), [postgres, google]),
     project('package', filesOf('package'), { globalSetup: [build, pack] }),
-    project('e2e', filesOf('e2e'), { globalSetup: [build, chromium, postgres] }),
+    ...onBothDatabases('e2e', filesOf('e2e'), [build, chromium, postgres]),
   ];
 }
 

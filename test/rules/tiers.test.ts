@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { relative } from 'node:path';
 import { expect, test } from 'vitest';
-import { isSeeded, tierOf } from '../support/tiers.ts';
+import { firestoreOnly, runsOnPostgres } from '../support/both-databases.ts';
+import { imports, isSeeded, tierOf } from '../support/tiers.ts';
 import { nonEmpty, ourFiles, root, textOf } from './source.ts';
 
 const { scripts } = JSON.parse(textOf('package.json')) as { readonly scripts: Readonly<Record<string, string>> };
@@ -17,8 +18,9 @@ function filesOf(script: string): readonly string[] {
 
 const all = nonEmpty(ourFiles('test').filter((path) => /\.test\.[cm]?[jt]s$/.test(path)));
 
-test('.ci/run runs each test file once, except those named *.nightly.test.ts', () => {
-  expect(['test', 'rules', 'test:long'].flatMap(filesOf).sort()).toEqual(all.filter((path) => tierOf(path) !== 'nightly').sort());
+test('.ci/run runs each test file once for each of its databases, except those named *.nightly.test.ts', () => {
+  const files = all.filter((path) => tierOf(path) !== 'nightly');
+  expect(['test', 'rules', 'test:long'].flatMap(filesOf).sort()).toEqual([...files, ...nonEmpty(files.filter(runsOnPostgres))].sort());
   expect(textOf('.ci/run').match(/^run npm .*/gm)).toEqual(['run npm test', 'run npm run check', 'run npm run test:long']);
   expect(scripts.check).toContain('npm run rules');
 });
@@ -26,6 +28,10 @@ test('.ci/run runs each test file once, except those named *.nightly.test.ts', (
 test('the nightly tier runs those, and every file with random input', () => {
   const expected = [...nonEmpty(all.filter((path) => tierOf(path) === 'nightly')), ...nonEmpty(all.filter((path) => isSeeded(path)))];
   expect(filesOf('test:nightly')).toEqual(expect.arrayContaining(expected));
+});
+
+test('a file is listed as running on Firestore alone only if it would otherwise run on Postgres too', () => {
+  expect(Object.keys(firestoreOnly).filter((path) => !imports(path, 'test/support/database-under-test.ts'))).toEqual([]);
 });
 
 test('no configuration retries a test', () => {

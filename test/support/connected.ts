@@ -6,6 +6,7 @@ import '@google-cloud/tasks';
 import type { Time } from '../../src/emulator/core/time.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/entry/emulator.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
+import { databaseEnvironment, databaseOptions, onPostgres } from './database-under-test.ts';
 import { stretchSystemTimeouts } from './patient-system.ts';
 import { newProjectId } from './unique-names.ts';
 import { hangMs } from './until.ts';
@@ -13,7 +14,10 @@ import { hangMs } from './until.ts';
 /** The store timeouts of `connect` are longer than this; its waits for an early message and for a publisher's own task are shorter. */
 const shortestTimeoutMs = 6_000;
 
-/** One emulator for the tests of a file, each of which has a project of its own; what a test connects is closed after it. */
+/**
+ * One emulator for the tests of a file, each of which has a project of its own, and on Postgres a schema of its own; what a test connects is closed
+ * after it.
+ */
 export function connections<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}) {
   let emulator: Emulator<T>;
   let projectId = newProjectId();
@@ -28,12 +32,22 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
   afterAll(() => emulator.close());
   const connected = async (given: ConnectOptions = {}): Promise<Toolkit> => {
     stretchSystemTimeouts(shortestTimeoutMs);
-    const ptk = await connect({ projectId, emulator, log: shownOnFailure(), ...given });
+    const ptk = await connect({ projectId, emulator, log: shownOnFailure(), ...databaseOptions(given.projectId ?? projectId), ...given });
     open.push(ptk);
     return ptk;
   };
+  const anew =
+    (connectOne: typeof connected) =>
+    (given?: ConnectOptions): Promise<Toolkit> => {
+      projectId = newProjectId();
+      return connectOne(given);
+    };
+  const queued: typeof connected = (given) =>
+    connected({ ...(onPostgres && { queues: [`projects/${projectId}/locations/local/queues/ptk`] }), ...given });
   return {
     emulator: () => emulator,
+    /** The variables of a command or a console for this test's project. */
+    environment: () => ({ ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(projectId) }),
     /** Of this test's project alone: an earlier test leaves a duplicate behind that came while its connection closed. */
     backlog: (subscription: string) => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${subscription}`),
     /** The keys of the messages that wait on a subscription of this test's project. */
@@ -44,10 +58,9 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
     /** Another process of the same project. */
     connected,
     /** The first of a project. */
-    connectedAnew(given?: ConnectOptions): Promise<Toolkit> {
-      projectId = newProjectId();
-      return connected(given);
-    },
+    connectedAnew: anew(connected),
+    /** The same with the Cloud Tasks queue `ptk`. On Firestore an emulator gives every connection that queue; on Postgres it must be named. */
+    withQueue: { connected: queued, connectedAnew: anew(queued) },
   };
 }
 

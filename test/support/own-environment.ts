@@ -6,6 +6,8 @@ import { afterAll, vi } from 'vitest';
  */
 // Google's clients prefer these to the address that a test gives them, so those of the developer's shell must not count.
 for (const name of ['FIRESTORE_EMULATOR_HOST', 'PUBSUB_EMULATOR_HOST', 'CLOUD_TASKS_EMULATOR_HOST']) delete process.env[name];
+// A command under test must not open the developer's own database.
+for (const name of ['DATABASE_URL', 'DATABASE_SCHEMA']) delete process.env[name];
 const before = { ...process.env };
 
 afterAll(() => {

@@ -13,11 +13,14 @@ export const tierOf = (path: string): Tier => tiers.find((tier) => path.endsWith
 /** The test files in a folder of `test/`, as paths from the root of the repository. */
 export const testFiles = (folder: string): string[] => globSync(`test/${folder}/**/*.test.ts`, { cwd: root }).sort();
 
-/** Whether a file takes its random input from `seed.ts`, directly or through other files of `test/`. */
-export function isSeeded(path: string, seen = new Set<string>()): boolean {
-  if (path === 'test/support/seed.ts') return true;
+/** Whether a file takes its random input from `seed.ts`. */
+export const isSeeded = (path: string): boolean => imports(path, 'test/support/seed.ts');
+
+/** Whether a file imports a module, directly or through other files of `test/`. */
+export function imports(path: string, module: string, seen = new Set<string>()): boolean {
+  if (path === module) return true;
   if (seen.has(path) || !path.startsWith('test/')) return false;
   seen.add(path);
-  const imports = readFileSync(join(root, path), 'utf8').matchAll(/^(?:import (?!type )[^;']*|\} )from '(\.[^']+\.ts)';$/gm);
-  return [...imports].some(([, target = '']) => isSeeded(join(dirname(path), target), seen));
+  const found = readFileSync(join(root, path), 'utf8').matchAll(/^(?:import (?!type )[^;']*|\} )from '(\.[^']+\.ts)';$/gm);
+  return [...found].some(([, target = '']) => imports(join(dirname(path), target), module, seen));
 }
