@@ -8,6 +8,9 @@ import { payloadKey } from '../../src/shared/keys/keys.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { hangMs } from '../support/until.ts';
+import { userData } from '../support/user-data.ts';
+import { storedIn } from '../support/stored-rows.ts';
+import { failStore } from '../support/store-faults.ts';
 
 const { connectedAnew, backlog, emulator } = connections();
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: hangMs, interval: 10 });
@@ -39,7 +42,7 @@ test.each([
   await ptk.subscribe('orders', async (message) => {
     events.push(`(${message.text()}`);
     if (events.join('') === '(1)(2') throw new Error('503');
-    await ptk.firestore.doc('a/b').get();
+    await userData(ptk).get('a/b');
     events.push(')');
   });
   await eventually(() => events.join('')).toBe('(1)(2(2)(3)(4)(5)');
@@ -158,7 +161,7 @@ test("onOutage: 'open' runs messages while the store is down", async () => {
   const ptk = await connectedAnew();
   const { handle, until } = recorder();
   await ptk.subscribe('orders', handle, { onOutage: 'open', dedup: { storeTimeoutMs: 100 } });
-  const mend = emulator().faults.add({ kind: 'fail-before', rpc: 'Firestore.Commit' });
+  const mend = failStore(emulator());
   await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from('a') });
   await until(1);
   mend();
@@ -173,7 +176,7 @@ test("effects: 'external' asks reconcile about a run that died", async () => {
   await until(3);
   await eventually(() => backlog('orders')).toBe(0);
   // As a process leaves them that died in the handler.
-  for (const { ref } of (await ptk.firestore.collection('ptk-dedup').get()).docs) await ref.update({ state: 'running', leaseMs: 0 });
+  await storedIn(ptk, 'dedup').update({ state: 'running', leaseMs: 0 });
   await publish(ptk, undefined, 'charged', 'not', 'unknown');
   await eventually(() => backlog('orders')).toBe(0);
   expect([got.slice(3), await letters(ptk)]).toEqual([['not'], ['abandoned unknown']]);

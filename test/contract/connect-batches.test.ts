@@ -5,6 +5,7 @@ import { loadRows } from '../../examples/batches.ts';
 import { retry } from '../../src/entry/index.ts';
 import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { onFirestore } from '../support/database-under-test.ts';
 
 const { connectedAnew, backlog } = connections();
 
@@ -61,18 +62,20 @@ describe('the examples of batches', () => {
     expect(inserted).toEqual(rows(3, 's').map(({ key, json }) => ({ insertId: key, json })));
   });
 
-  test('add up payments, with a receipt for each', async () => {
-    const ptk = await connectedAnew();
-    const receipts = recorder();
-    await ptk.subscribe('receipts', receipts.handle);
-    await addUpPayments(ptk);
-    await ptk.publish(
-      'payments',
-      [100, 20, 3, 20].map((cents) => ({ key: `payment-${cents}`, json: { cents } })),
-    );
-    await receipts.until(3);
-    expect((await ptk.firestore.doc('totals/payments').get()).data()).toEqual({ cents: 123 });
-  });
+  // The example writes with Firestore's client.
+  if (onFirestore)
+    test('add up payments, with a receipt for each', async () => {
+      const ptk = await connectedAnew();
+      const receipts = recorder();
+      await ptk.subscribe('receipts', receipts.handle);
+      await addUpPayments(ptk);
+      await ptk.publish(
+        'payments',
+        [100, 20, 3, 20].map((cents) => ({ key: `payment-${cents}`, json: { cents } })),
+      );
+      await receipts.until(3);
+      expect((await ptk.firestore.doc('totals/payments').get()).data()).toEqual({ cents: 123 });
+    });
 });
 
 describe.each([false, true])('batches with other options, transaction: %s', (transaction) => {

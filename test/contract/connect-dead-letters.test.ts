@@ -9,10 +9,11 @@ import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { invocationOf } from '../support/invocation.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const time = manualTime();
 const indexes = checkIndexes(JSON.parse(readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8')));
-const { connectedAnew, connected, backlog, waitingKeys, emulator } = connections({ time, firestore: { indexes } });
+const { connectedAnew, connected, backlog, waitingKeys, emulator, environment } = connections({ time, firestore: { indexes } });
 const { retryAfterOutage } = await import(new URL('../../examples/dead-letters.mjs', import.meta.url).href);
 const day = 86_400_000;
 
@@ -24,7 +25,7 @@ async function listed(ptk: Toolkit, filter?: DeadLetterFilter) {
 
 const untilCount = (ptk: Toolkit, count: number, filter?: DeadLetterFilter) => expect.poll(() => ptk.deadLetters.count(filter)).toBe(count);
 const untilRetried = (ptk: Toolkit) => untilCount(ptk, 0, { state: 'retrying' });
-const documents = async (ptk: Toolkit) => (await ptk.firestore.collection('ptk-dead-letters').get()).docs;
+const stored = (ptk: Toolkit) => storedIn(ptk, 'dead-letters');
 
 /** As on Google Cloud by default: no dead-letter topic, and nothing is created. */
 async function withoutTopic(options?: ConnectOptions): Promise<Toolkit> {
@@ -70,7 +71,7 @@ describe('a dead letter', () => {
     const [letter] = await listed(ptk);
     expect(letter).toMatchObject({ key: 'a', consumer: 'payments', reason: 'attempts', attempts: 2, error: { causes: ['ECONNREFUSED'] } });
     expect([letter?.message.json(), letter?.message.attributes.__name__]).toEqual([{ total: 20 }, 'x']);
-    expect(JSON.stringify((await documents(ptk))[0]?.data())).not.toContain('4111');
+    expect(JSON.stringify(await stored(ptk).records())).not.toContain('4111');
     await expect.poll(() => backlog('payments')).toBe(0);
   });
 
@@ -113,7 +114,7 @@ describe('a dead letter', () => {
     });
     await ptk.publish('orders', { key: 'a', text: 'no json' });
     await expect.poll(() => waitingKeys('dead')).toEqual(['a']);
-    expect(await documents(ptk)).toHaveLength(1);
+    expect(await stored(ptk).records()).toHaveLength(1);
   });
 
   test('is kept by a named topic that connect creates', async () => {
@@ -134,10 +135,9 @@ describe('a dead letter', () => {
     );
     await expect.poll(() => backlog('payments')).toBe(0);
     state.isMended = true;
-    const environment = { ...emulator().env, GOOGLE_CLOUD_PROJECT: ptk.projectId };
     await runRedrive(
       invocationOf('redrive', ['--subscription', 'dead-letters', '--as', 'accept-new', '--key', 'a']),
-      environment,
+      environment(),
       () => {},
     );
     await expect.poll(() => state.got).toEqual(['a']);
@@ -178,7 +178,7 @@ describe('a dead letter', () => {
     await ptk.publish('orders', { stream: 's', text: 'no json' });
     await expect.poll(() => ptk.streams.status('payments', 's')).toMatchObject({ state: 'blocked', parked: 1, heldMs: 0 });
     expect(await ptk.streams.skip('payments', 's', 1)).toEqual({ kind: 'refused', reason: expect.stringContaining('deadLetterTopic') });
-    expect(await documents(ptk)).toEqual([]);
+    expect(await stored(ptk).records()).toEqual([]);
     await expect(ptk.deadLetters.count()).rejects.toThrow("give connect store: 'two-tier'");
   });
 });
@@ -306,7 +306,7 @@ describe('a retry', () => {
     const { ptk, state, subscribe, subscribed } = await withLetters(['a']);
     await subscribed.close();
     await ptk.deadLetters.retry({});
-    await (await documents(ptk))[0]?.ref.update({ runId: 'dead process', leaseMs: 60_000, starts: 1 });
+    await stored(ptk).update({ runId: 'dead process', leaseMs: 60_000, starts: 1 });
     expect(await ptk.deadLetters.discard({ state: 'retrying' })).toBe(0);
     await time.advance(60_000);
     await subscribe(ptk);
@@ -349,10 +349,8 @@ describe('a retry', () => {
 describe('list and discard', () => {
   test('reach more dead letters than one page holds', async () => {
     const { ptk } = await withLetters(['a']);
-    const [first] = await documents(ptk);
-    const batch = ptk.firestore.batch();
-    for (let n = 0; n < 120; n++) batch.set(ptk.firestore.doc(`ptk-dead-letters/${String(n).padStart(32, '0')}`), first?.data() ?? {});
-    await batch.commit();
+    const [first] = await listed(ptk);
+    await stored(ptk).copyTo(Array.from({ length: 120 }, (_, n) => String(n).padStart(32, '0')));
     expect(new Set((await listed(ptk)).map(({ id }) => id)).size).toBe(121);
     expect([await ptk.deadLetters.discard(first?.id ?? ''), await ptk.deadLetters.discard({}), await ptk.deadLetters.count()]).toEqual([
       1, 120, 0,

@@ -3,6 +3,8 @@ import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import type { Outgoing } from '../../src/runtime/message.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { onFirestore } from '../support/database-under-test.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const { backlog, connectedAnew, emulator, waitingKeys } = connections({ time: manualTime() });
 
@@ -14,12 +16,12 @@ const statusOf = (ptk: Toolkit) => ptk.streams.status('late', 's');
 /** Resolves once the entries are marked as published. */
 async function publish(ptk: Toolkit, ...texts: string[]): Promise<void> {
   await ptk.publish('orders', texts.map(messageOf));
-  await expect.poll(async () => (await ptk.firestore.collection('ptk-outbox').where('state', '==', 'pending').get()).size).toBe(0);
+  await expect.poll(storedIn(ptk, 'outbox').records).not.toContainEqual(expect.objectContaining({ state: 'pending' }));
 }
 
 /** Delivers a message of the stream as Pub/Sub does when it is late. */
 async function deliver(ptk: Toolkit, text: string, sequence: number): Promise<void> {
-  const epoch = String((await ptk.firestore.doc('ptk-streams/s').get()).get('epoch'));
+  const epoch = String((await storedIn(ptk, 'streams').records())[0]?.epoch);
   const attributes = { 'ptk-key': text, 'ptk-stream': 's', 'ptk-seq': String(sequence), 'ptk-epoch': epoch };
   await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from(text), attributes });
 }
@@ -54,15 +56,17 @@ describe('a subscription that is added later', () => {
     expect(got).toEqual(['delayed', 'a']);
   });
 
-  test('joins a compact stream that was published to a moment ago, without time passing', async () => {
-    const ptk = await connectedAnew({ numbering: 'compact' });
-    await publish(ptk, 'old');
-    const { got, handle, until } = recorder();
-    await ptk.subscribe('late', handle, { topic: 'orders', fifo: { holdMs: 30_000 } });
-    await publish(ptk, 'a');
-    await until(1);
-    expect(got).toEqual(['a']);
-  });
+  // Postgres has no compact streams.
+  if (onFirestore)
+    test('joins a compact stream that was published to a moment ago, without time passing', async () => {
+      const ptk = await connectedAnew({ numbering: 'compact' });
+      await publish(ptk, 'old');
+      const { got, handle, until } = recorder();
+      await ptk.subscribe('late', handle, { topic: 'orders', fifo: { holdMs: 30_000 } });
+      await publish(ptk, 'a');
+      await until(1);
+      expect(got).toEqual(['a']);
+    });
 
   test('with a startAt waits for that sequence number', async () => {
     const ptk = await connectedAnew();
@@ -173,7 +177,7 @@ describe('a subscription with a filter', () => {
     await until(1);
     await expect.poll(() => backlog('late')).toBe(0);
     await emulator().time.advance(9 * 1_440 * minute);
-    await ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-outbox'));
+    await storedIn(ptk, 'outbox').clear();
     await publish(ptk, 'viewed3', 'paid2');
     await until(2);
     expect(got).toEqual(['paid1', 'paid2']);

@@ -10,6 +10,7 @@ import type { Environment } from '../../src/shared/core/options.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
 const { emulator, backlog, tasks, connected, connectedAnew, waitingKeys } = connections({ time });
@@ -186,7 +187,7 @@ describe('a delayed message', () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'dead-letters');
     await ptk.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
-    await ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-delays'));
+    await storedIn(ptk, 'delays').clear();
     await time.advance(1_000);
     await expect.poll(tasks).toEqual([]);
     expect(waitingKeys('dead-letters')).toHaveLength(1);
@@ -196,7 +197,7 @@ describe('a delayed message', () => {
     const creating = await connectedAnew();
     await creating.subscribe('calls', recorder().handle);
     await creating.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
-    await creating.firestore.recursiveDelete(creating.firestore.collection('ptk-delays'));
+    await storedIn(creating, 'delays').clear();
     await creating.close();
     const warnings: object[] = [];
     const strict = await connected({

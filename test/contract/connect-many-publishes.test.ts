@@ -1,6 +1,10 @@
 import type { Transaction } from '@google-cloud/firestore';
+import type { PoolClient } from 'pg';
 import { describe, expect, test } from 'vitest';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const { connectedAnew, waitingKeys } = connections();
 
@@ -11,9 +15,9 @@ describe('several publish calls in one transaction', () => {
     await ptk.subscribe('orders', orders.handle);
     await ptk.subscribe('mails', mails.handle);
     await ptk.publish('orders', { key: 'created', stream: 's', text: 'created' });
-    const published = await ptk.firestore.runTransaction(async (transaction) => {
+    const published = await userData(ptk).transaction(async (transaction) => {
       const order = (key: string, more = {}) => ptk.publish('orders', { key, stream: 's', text: key, ...more }, { transaction });
-      transaction.set(ptk.firestore.doc('orders/17'), {});
+      await userData(ptk).set('orders/17', {}, transaction);
       await ptk.publish('mails', { key: 'mail', text: 'mail' }, { transaction });
       return [await order('a'), ...(await Promise.all([order('b', { delayMs: 1 }), order('c'), order('a'), order('d')]))];
     });
@@ -28,7 +32,7 @@ describe('several publish calls in one transaction', () => {
     await ptk.subscribe('orders', handle);
     const order = (key: string, transaction?: Transaction) => ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
     await order('a');
-    const published = await ptk.firestore.runTransaction((transaction) => Promise.all([...'bcd'].map((key) => order(key, transaction))));
+    const published = await userData(ptk).transaction((transaction) => Promise.all([...'bcd'].map((key) => order(key, transaction))));
     expect(published.map(({ sequence }) => sequence)).toEqual([2, 3, 4]);
     await until(4);
     expect(got.join('')).toBe('abcd');
@@ -38,7 +42,8 @@ describe('several publish calls in one transaction', () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
-    await ptk.firestore.runTransaction(async (transaction) => {
+    // The toolkit cannot hold back a COMMIT that the application sends to Postgres itself.
+    await (onPostgres ? ptk : userData(ptk)).transaction(async (transaction) => {
       for (const key of ['a', 'b']) void ptk.publish('orders', { key, stream: 's', text: key }, { transaction });
     });
     await until(2);
@@ -49,7 +54,7 @@ describe('several publish calls in one transaction', () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
-    await ptk.firestore.runTransaction(async (transaction) => {
+    await userData(ptk).transaction(async (transaction) => {
       for (const key of ['a', 'b', 'c'])
         await ptk.publish('orders', { key, id: 'call', stream: 's', text: key, delayMs: 1 }, { transaction });
       await ptk.publish('orders', { key: 'end', stream: 's', text: 'end' }, { transaction });
@@ -64,7 +69,7 @@ describe('several publish calls in one transaction', () => {
     const call = (key: string, transaction?: Transaction) =>
       ptk.publish('orders', { key, id: 'call', stream: 's', text: key, delayMs: 3_600_000 }, { transaction });
     await call('first');
-    const failing = ptk.firestore.runTransaction(async (transaction) => {
+    const failing = userData(ptk).transaction(async (transaction) => {
       for (const key of ['a', 'b']) await call(key, transaction);
       throw new Error('out of stock');
     });
@@ -107,23 +112,23 @@ describe('several publish calls in one transaction', () => {
 
 test('a read that fails beside a pending publish fails the transaction, and leaves no unhandled rejection', async () => {
   const ptk = await connectedAnew();
-  const invalid = ptk.firestore.collection('orders').where(
-    'a',
-    'in',
-    Array.from({ length: 31 }, (_, index) => index),
+  const tooMany = Array.from({ length: 31 }, (_, index) => index);
+  const invalidRead = (transaction: Transaction): Promise<unknown> =>
+    onPostgres
+      ? (transaction as unknown as PoolClient).query('select 1 / 0')
+      : transaction.get(ptk.firestore.collection('orders').where('a', 'in', tooMany));
+  const running = userData(ptk).transaction((transaction) =>
+    Promise.all([invalidRead(transaction), ptk.publish('orders', { key: 'a', text: 'a' }, { transaction })]),
   );
-  const running = ptk.firestore.runTransaction((transaction) =>
-    Promise.all([transaction.get(invalid), ptk.publish('orders', { key: 'a', text: 'a' }, { transaction })]),
-  );
-  await expect(running).rejects.toMatchObject({ code: 3 });
+  await expect(running).rejects.toMatchObject({ code: onPostgres ? '22012' : 3 });
 });
 
 test('other data under a key that still waits in the outbox are reported as a conflict, and replace nothing', async () => {
   const ptk = await connectedAnew({ relay: false });
   await ptk.subscribe('payments', () => {});
   const payments = [100, 999, 100].map((json) => ({ key: 'payment-1', json }));
-  await ptk.firestore.runTransaction((transaction) => ptk.publish('payments', payments, { transaction }));
-  expect((await ptk.firestore.collection('ptk-outbox').get()).size).toBe(2);
+  await userData(ptk).transaction((transaction) => ptk.publish('payments', payments, { transaction }));
+  expect(await storedIn(ptk, 'outbox').count()).toBe(2);
   await ptk.flush();
   await expect.poll(() => ptk.deadLetters.count({ reason: 'conflict' }), { timeout: 60_000 }).toBe(1);
 });

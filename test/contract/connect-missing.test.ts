@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { userData } from '../support/user-data.ts';
 
-const { connected, connectedAnew } = connections();
+const { connected, connectedAnew, withQueue } = connections();
 
 /** As in the cloud, where nothing is made. */
 const strictly = () => connectedAnew({ create: false });
@@ -24,7 +25,7 @@ describe('what is not there, and may not be made', () => {
 
   test('a topic in a transaction ends it', async () => {
     const ptk = await strictly();
-    const failing = ptk.firestore.runTransaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
+    const failing = userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
     await expect(failing).rejects.toMatchObject({ code: 'NOT_FOUND' });
   });
 
@@ -36,8 +37,8 @@ describe('what is not there, and may not be made', () => {
   });
 
   test('a queue is named, with what makes it', async () => {
-    const ptk = await strictly();
-    await (await connected()).publish('orders', { text: 'makes the topic' });
+    const ptk = await withQueue.connectedAnew({ create: false });
+    await (await withQueue.connected()).publish('orders', { text: 'makes the topic' });
     await expect(ptk.publish('orders', { text: 'a', delayMs: 1_000 })).rejects.toThrow(
       `queue projects/${ptk.projectId}/locations/local/queues/ptk is not there. \`gcloud tasks queues create ptk --location=local --max-attempts=-1 `,
     );

@@ -4,9 +4,12 @@ import { openToolkit } from '../../src/connect/open.ts';
 import { useEmulator } from '../../src/testing/use-emulator.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
+import { testPool } from '../support/postgres-schemas.ts';
 import { newProjectId } from '../support/unique-names.ts';
+import { databaseOptions, onPostgres } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
 
-const { emulator, connectedAnew, waitingKeys, tasks } = connections();
+const { emulator, connectedAnew, waitingKeys, tasks, withQueue } = connections();
 const account = 'tasks@shop.iam.gserviceaccount.com';
 const refusal = (text: string) => ({ code: 'INVALID_SETTINGS', message: expect.stringContaining(text) });
 const untyped = (call: (...given: never[]) => unknown, ...given: unknown[]) => call(...(given as never[])) as Promise<unknown>;
@@ -77,7 +80,9 @@ describe('the toolkit refuses', () => {
       'the message and the recurrence have different ids',
       (ptk) => untyped(ptk.delays.schedule, 'orders', { ...message, id: 'a' }, { everyMs: 1e6, id: 'b' }),
     ],
-    ['publish: transaction is an instance of Firestore', (ptk) => publish({ transaction: ptk.firestore })(ptk)],
+    onPostgres
+      ? ['pool', (ptk) => publish({ transaction: testPool() })(ptk)]
+      : ['publish: transaction is an instance of Firestore', (ptk) => publish({ transaction: ptk.firestore })(ptk)],
     [
       'no option fifo.onPoison.divert.subscription',
       subscribe({ fifo: { onPoison: { divert: { publisher: {}, topic: 'slow', subscription: 'a' } } } }),
@@ -90,7 +95,7 @@ describe('the toolkit refuses', () => {
   test('a transaction without braces, and publishes nothing', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'orders');
-    const work = ptk.firestore.runTransaction((transaction) => ptk.publish('orders', message, transaction as never));
+    const work = userData(ptk).transaction((transaction) => ptk.publish('orders', message, transaction as never));
     await expect(work).rejects.toMatchObject(refusal('write publish(topic, message, { transaction })'));
     expect(waitingKeys('orders')).toEqual([]);
   });
@@ -123,7 +128,7 @@ test("a handler's context is valid as the options of publish, and null is the de
 });
 
 test.each(['/', '/tasks/release'])('a release URL may end in %s', async (ending) => {
-  const ptk = await connectedAnew({ release: { url: `http://127.0.0.1:8080${ending}`, account } });
+  const ptk = await withQueue.connectedAnew({ release: { url: `http://127.0.0.1:8080${ending}`, account } });
   await ptk.publish('orders', { ...message, delayMs: 3_600_000 });
   expect(JSON.stringify(tasks())).toContain('"http://127.0.0.1:8080/tasks/release"');
   expect(JSON.stringify(tasks())).not.toMatch(/\/\/tasks|release\/tasks/);
@@ -133,7 +138,8 @@ test('subscribe warns of a variable that only the functions read, unless its opt
   stretchSystemTimeouts();
   const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
   const environment = { DEDUP_MAX_ATTEMPTS: '1', FIFO_MAX_ATTEMPTS: '2' };
-  const ptk = await openToolkit({ projectId: newProjectId(), emulator: emulator(), log }, environment);
+  const projectId = newProjectId();
+  const ptk = await openToolkit({ projectId, emulator: emulator(), log, ...databaseOptions(projectId) }, environment);
   await ptk.subscribe('billing', () => {}, { fifo: { maxAttempts: 2 } });
   await ptk.close();
   expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([

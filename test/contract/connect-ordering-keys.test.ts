@@ -3,13 +3,15 @@ import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
 import type { Outgoing } from '../../src/runtime/message.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { hangMs } from '../support/until.ts';
+import { userData } from '../support/user-data.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const { emulator, connected, connectedAnew, waitingKeys } = connections();
 
 const keysUpTo = (last: number) => Array.from({ length: last }, (_, index) => String(index + 1));
 const ordered = (key: string, more?: Outgoing): Outgoing => ({ key, orderingKey: 'account-7', text: key, ...more });
 const commit = (ptk: Toolkit, ...calls: (Outgoing | Outgoing[])[]) =>
-  ptk.firestore.runTransaction((transaction) => Promise.all(calls.map((one) => ptk.publish('orders', [one].flat(), { transaction }))));
+  userData(ptk).transaction((transaction) => Promise.all(calls.map((one) => ptk.publish('orders', [one].flat(), { transaction }))));
 const slowFirstPublish = () => emulator().faults.add({ kind: 'slow-call', rpc: 'Publisher.Publish', times: 1, delayMs: 200 });
 
 async function withTopic(options?: ConnectOptions) {
@@ -64,7 +66,7 @@ test('a key that is committed again under an ordering key is published again, an
   await commit(ptk, ordered('1', { text: 'other data' }));
   await ptk.flush();
   expect(waitingKeys('orders')).toEqual(['1', '1']);
-  expect((await ptk.firestore.collection('ptk-streams').get()).size).toBe(0);
+  expect(await storedIn(ptk, 'streams').count()).toBe(0);
 });
 
 test.each(['list', 'calls'])('an ordering key keeps its order across streams and plain messages: %s', async (way) => {

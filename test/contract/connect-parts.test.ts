@@ -8,6 +8,10 @@ import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
+import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
+import { storedIn } from '../support/stored-rows.ts';
+import { refuseReads } from '../support/store-faults.ts';
 
 const { emulator, connected, connectedAnew } = connections();
 
@@ -15,19 +19,19 @@ describe('parts that are given', () => {
   test('are used, and clients are left open', async () => {
     const { address } = emulator().pubsub;
     const pubsub = new PubSub({ projectId: 'given', apiEndpoint: address });
-    const firestore = firestoreClient({ projectId: 'given', host: emulator().firestore.address, ssl: false });
+    const firestore = onFirestore ? firestoreClient({ projectId: 'given', host: emulator().firestore.address, ssl: false }) : undefined;
     const meter = keptMeter();
     const ptk = await connectedAnew({ projectId: 'given', pubsub, firestore, meter });
-    expect([ptk.pubsub, ptk.firestore]).toEqual([pubsub, firestore]);
+    expect([ptk.pubsub, firestore && ptk.firestore]).toEqual([pubsub, firestore]);
     const { handle, until } = recorder();
     await ptk.subscribe('orders', handle, { consumer: 'billing', concurrency: 3 });
     await ptk.publish('orders', { key: 'a', text: 'a' });
     await until(1);
     await ptk.close();
     expect(meter.counts.get('ptk.dedup.handled processed')).toBe(1);
-    expect((await firestore.collection('ptk-dedup').get()).docs.map(({ id }) => id.startsWith('billing'))).toEqual([true]);
+    expect(await storedIn(ptk, 'dedup').records()).toMatchObject([{ id: expect.stringMatching(/^billing/) }]);
     expect(await pubsub.topic('orders').exists()).toEqual([true]);
-    await Promise.all([pubsub.close(), firestore.terminate()]);
+    await Promise.all([pubsub.close(), firestore?.terminate()]);
   });
 
   test.each(['redis', 'two-tier'] as const)('with Redis dedup keys are kept there: %s', async (store) => {
@@ -41,31 +45,35 @@ describe('parts that are given', () => {
     await ptk.publish('orders', [message, { key: `${message.key} next`, text: 'next' }]);
     await until(2);
     expect(got).toEqual(['once', 'next']);
-    expect((await ptk.firestore.collection('ptk-dedup').get()).size).toBe(store === 'redis' ? 0 : 2);
+    expect(await storedIn(ptk, 'dedup').count()).toBe(store === 'redis' ? 0 : 2);
     await ptk.close();
     redis.destroy();
   });
 
-  test('with Redis alone and no Firestore, messages are handled once and nothing is logged', async () => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
-    const log = { debug: vi.fn(), info() {}, warn: vi.fn(), error: vi.fn() };
-    const ptk = await openToolkit({ projectId: newProjectId(), redis, log }, { PUBSUB_EMULATOR_HOST: emulator().pubsub.address });
-    onTestFinished(() => ptk.close().then(() => redis.destroy()));
-    const { got, handle, until } = recorder();
-    await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
-    await expect.poll(() => log.debug.mock.calls.map(([, text]) => text)).toContain('there is no database, so no relay and no sweep runs');
-    await ptk.publish('orders', { key: 'a', text: 'once' });
-    await until(1);
-    await ptk.publish('orders', [
-      { key: 'a', text: 'once' },
-      { key: 'b', text: 'next' },
-    ]);
-    await until(2);
-    await ptk.close();
-    expect([got, log.warn.mock.calls, log.error.mock.calls]).toEqual([['once', 'next'], [], []]);
-  });
+  // No database is used, so one run is enough.
+  if (onFirestore)
+    test('with Redis alone and no Firestore, messages are handled once and nothing is logged', async () => {
+      const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+      const log = { debug: vi.fn(), info() {}, warn: vi.fn(), error: vi.fn() };
+      const ptk = await openToolkit({ projectId: newProjectId(), redis, log }, { PUBSUB_EMULATOR_HOST: emulator().pubsub.address });
+      onTestFinished(() => ptk.close().then(() => redis.destroy()));
+      const { got, handle, until } = recorder();
+      await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
+      await expect
+        .poll(() => log.debug.mock.calls.map(([, text]) => text))
+        .toContain('there is no database, so no relay and no sweep runs');
+      await ptk.publish('orders', { key: 'a', text: 'once' });
+      await until(1);
+      await ptk.publish('orders', [
+        { key: 'a', text: 'once' },
+        { key: 'b', text: 'next' },
+      ]);
+      await until(2);
+      await ptk.close();
+      expect([got, log.warn.mock.calls, log.error.mock.calls]).toEqual([['once', 'next'], [], []]);
+    });
 
-  test('with Redis alone, messages with an ordering key do not depend on Firestore', async () => {
+  test('with Redis alone, messages with an ordering key do not depend on the database', async () => {
     const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
     const ptk = await connectedAnew({ redis, relay: false });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
@@ -73,9 +81,7 @@ describe('parts that are given', () => {
     await ptk.pubsub.createSubscription('orders', 'orders', { enableMessageOrdering: true });
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
-    const queries = vi.spyOn(Object.getPrototypeOf(ptk.firestore.collection('any').limit(1)), 'get');
-    onTestFinished(() => queries.mockRestore());
-    queries.mockRejectedValue(Object.assign(new Error('unreachable'), { code: 14 }));
+    refuseReads();
     await ptk.publish('orders', { text: 'a', orderingKey: 'k' });
     await until(1);
     expect(got).toEqual(['a']);
@@ -84,7 +90,7 @@ describe('parts that are given', () => {
   test('with Redis alone, a subscriber finishes what was left in a database that exists', async () => {
     const publisher = await connectedAnew({ relay: false });
     await createSubscription(publisher, 'orders');
-    await publisher.firestore.runTransaction((transaction) =>
+    await userData(publisher).transaction((transaction) =>
       publisher.publish('orders', { key: 'left', text: 'left', stream: 's' }, { transaction }),
     );
     const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
@@ -107,7 +113,8 @@ describe('parts that are given', () => {
 
 describe('options', () => {
   test('that are null mean the default, and inherited options count', async () => {
-    const given = { projectId: newProjectId(), emulator: emulator(), log: null };
+    const projectId = newProjectId();
+    const given = { projectId, emulator: emulator(), log: null, ...databaseOptions(projectId) };
     const ptk = await connect(Object.assign(Object.create({ create: false }), given));
     onTestFinished(ptk.close);
     await expect(ptk.publish('orders', { text: 'a' })).rejects.toMatchObject({ code: 'NOT_FOUND' });

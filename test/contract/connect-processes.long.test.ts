@@ -2,6 +2,8 @@ import { expect, test } from 'vitest';
 import type { Toolkit, TransactionHandler } from '../../src/connect/api.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { searchSize, seed } from '../support/seed.ts';
+import { numberings } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
 
 const { connected, connectedAnew, emulator, backlog } = connections({ faults: { seed, rules: [] } });
 
@@ -26,12 +28,12 @@ test('deployments that overlap and change numbering and transaction handle each 
   let previous: Toolkit | undefined;
 
   for (const [index, { numbering, transaction }] of deployments.entries()) {
-    const ptk = await connected({ numbering });
-    const book: TransactionHandler = (message, context) => {
+    const ptk = await connected({ numbering: numberings.includes(numbering) ? numbering : 'outbox' });
+    const book: TransactionHandler = async (message, context) => {
       const [stream = '', n] = [message.attributes['ptk-stream'], Number(message.text())];
       const numbers = booked.get(stream) ?? [];
       // A transaction may run again. Its effect cannot be committed twice: the second create would block the stream.
-      if (transaction) context.transaction.create(ptk.firestore.doc(`bookings/${stream}-${n}`), {});
+      if (transaction) await userData(ptk).create(`bookings/${stream}-${n}`, {}, context.transaction);
       if (!transaction || numbers.at(-1) !== n) numbers.push(n);
     };
     const sweepsSoon = { fifo: { holdMs: 100, sweepAfterMs: 1_000 }, pull: { sweepEveryMs: 1_000 } };

@@ -4,6 +4,8 @@ import { manualTime } from '../../src/emulator/core/time.ts';
 import type { Outgoing, Published } from '../../src/runtime/message.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
+import { userData } from '../support/user-data.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
 const { connectedAnew, waitingKeys, tasks } = connections({ time });
@@ -51,7 +53,7 @@ describe('sequence numbers follow', () => {
 
 describe('a delayed message of a stream that is published again', () => {
   const inTransaction = (ptk: Toolkit, list: Outgoing[]) =>
-    ptk.firestore.runTransaction((transaction) => ptk.publish('orders', list, { transaction }));
+    userData(ptk).transaction((transaction) => ptk.publish('orders', list, { transaction }));
   const traced = (id: string, text = 'open') => step('open', { text, delayMs: 1_000, attributes: { requestId: id } });
 
   test.each([
@@ -63,7 +65,7 @@ describe('a delayed message of a stream that is published again', () => {
     await ptk.subscribe('orders', handle);
     await publish(ptk, [traced('1'), step('close')]);
     expect(sequencesOf(await publish(ptk, [traced('2'), step('close')]))).toEqual([1, 2]);
-    await expect.poll(async () => (await ptk.firestore.collection('ptk-untasked').get()).size).toBe(0);
+    await expect.poll(storedIn(ptk, 'untasked').count).toBe(0);
     await time.advance(1_000);
     await until(2);
     expect(got).toEqual(['open', 'close']);

@@ -5,6 +5,7 @@ import { PubSub as OldestPubSub } from 'pubsub-oldest';
 import { expect, onTestFinished, test } from 'vitest';
 import { connections, recorder } from '../support/connected.ts';
 import { newProjectId } from '../support/unique-names.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const { connected, connectedAnew, emulator, waitingKeys } = connections();
 
@@ -66,7 +67,7 @@ test('a burst that waits in one stream does not hold up other messages', async (
     await ptk.publish('orders', burst);
     await ptk.publish('orders', { text: 'other' });
     await other.until(1);
-    expect((await ptk.firestore.collection('ptk-parked').get()).size).toBe(0);
+    expect(await storedIn(ptk, 'parked').count()).toBe(0);
   } finally {
     slow.open();
   }

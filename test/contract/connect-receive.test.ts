@@ -6,9 +6,12 @@ import { manualTime } from '../../src/entry/emulator.ts';
 import { deadLetter, retry } from '../../src/entry/index.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { envelope, lines, numbered, post, push, served } from '../support/pushes.ts';
+import { newProjectId } from '../support/unique-names.ts';
 import { hangMs } from '../support/until.ts';
+import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
+import { alreadyExists, userData } from '../support/user-data.ts';
 
-const { connected, connectedAnew, emulator, tasks } = connections();
+const { connected, connectedAnew, emulator, tasks, withQueue } = connections();
 const token = { audience: 'https://shop.example.com', account: 'push@shop.iam.gserviceaccount.com' };
 
 const bearer = async (audience = token.audience, email = token.account) => ({
@@ -38,7 +41,7 @@ async function service(handle: Parameters<Toolkit['receive']>[1] | ((...given: n
     receiver = await ptk.receive('shipping', handle as never, { topic: 'orders', token, endpoint, ...options } as never);
     return ptk;
   };
-  return { ptk: await start(connectedAnew), restart: () => start(connected), receiver: () => receiver };
+  return { ptk: await start(withQueue.connectedAnew), restart: () => start(withQueue.connected), receiver: () => receiver };
 }
 
 describe('the forms of a receiver', () => {
@@ -131,7 +134,7 @@ describe('the forms of a receiver', () => {
     const ptk = await connectedAnew();
     const handle = async () => {
       running.most = Math.max(running.most, ++running.now);
-      await ptk.firestore.doc('a/b').get();
+      await userData(ptk).get('a/b');
       running.now -= 1;
     };
     const shipping = await ptk.receive('shipping', handle, { concurrency: 1 });
@@ -246,7 +249,7 @@ describe('what is due later', () => {
     const { ptk, receiver } = await service(() => deadLetter('refused', 'no'));
     expect(await push(receiver(), envelope('a'), await bearer())).toBe(204);
     // A connection without the receiver stores the retry and wakes nobody, like a process that dies in between.
-    expect([await (await connected()).deadLetters.retry({}), tasks()]).toEqual([1, []]);
+    expect([await (await withQueue.connected()).deadLetters.retry({}), tasks()]).toEqual([1, []]);
     expect(await ptk.deadLetters.retry({})).toBe(0);
     expect(tasks()).toHaveLength(1);
   });
@@ -258,7 +261,7 @@ describe('what is due later', () => {
       const headers = { authorization: String(request.headers.authorization), 'x-cloudtasks-queuename': 'ptk' };
       response.writeHead((await ptk.release.fetch(new Request('http://localhost/', { method: 'POST', headers, body }))).status).end();
     });
-    ptk = await connectedAnew({ cpu: 'requests', release: { url, account: token.account } });
+    ptk = await withQueue.connectedAnew({ cpu: 'requests', release: { url, account: token.account } });
     let runs = 0;
     const shipping = await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 1_100 }));
     await shipping.event({ data: envelope('a') });
@@ -285,7 +288,8 @@ describe('what is due later', () => {
   test('in manual time, a wait of a month ends', async () => {
     const { startEmulator } = await import('../../src/entry/emulator.ts');
     const own = await startEmulator({ time: manualTime() });
-    const ptk = await connect({ emulator: own, log: lines().log });
+    const projectId = newProjectId();
+    const ptk = await connect({ projectId, emulator: own, log: lines().log, ...databaseOptions(projectId) });
     onTestFinished(() => ptk.close().then(own.close));
     let runs = 0;
     await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 40 * 86_400_000 }), { topic: 'orders', token });
@@ -312,9 +316,9 @@ describe('what a transaction publishes, without timers', () => {
 
   test.each([
     ['ptk.transaction', (ptk: Toolkit) => ptk.transaction((transaction) => three(ptk, transaction as never))],
-    ['runTransaction', (ptk: Toolkit) => ptk.firestore.runTransaction((transaction) => three(ptk, transaction as never))],
+    ["the application's own transaction", (ptk: Toolkit) => userData(ptk).transaction((transaction) => three(ptk, transaction as never))],
   ])('is published when %s resolves', async (_, run) => {
-    const ptk = await connectedAnew({ cpu: 'requests' });
+    const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
     const keys = await watched(ptk, 'orders');
     expect(await run(ptk)).toHaveLength(3);
     expect(keys().sort()).toEqual(['a', 'b']);
@@ -325,7 +329,7 @@ describe('what a transaction publishes, without timers', () => {
     const dead = await connectedAnew({ relay: false });
     const keys = await watched(dead, 'orders');
     const message = { key: 'b', stream: 's', text: 'b' };
-    await dead.firestore.runTransaction((transaction) => dead.publish('orders', message, { transaction }));
+    await userData(dead).transaction((transaction) => dead.publish('orders', message, { transaction }));
     expect(keys()).toEqual([]);
     const ptk = await connected({ cpu: 'requests' });
     await ptk.transaction((transaction) => ptk.publish('orders', message, { transaction }));
@@ -333,28 +337,28 @@ describe('what a transaction publishes, without timers', () => {
   });
 
   test('a tick publishes what others left', async () => {
-    const dead = await connectedAnew({ relay: false });
+    const dead = await withQueue.connectedAnew({ relay: false });
     const keys = await watched(dead, 'orders');
-    await dead.firestore.runTransaction((transaction) => three(dead, transaction as never));
-    expect(await (await connected({ cpu: 'requests' })).tick()).toMatchObject({ published: 2, tasksCreated: 1, failed: 0 });
+    await userData(dead).transaction((transaction) => three(dead, transaction as never));
+    expect(await (await withQueue.connected({ cpu: 'requests' })).tick()).toMatchObject({ published: 2, tasksCreated: 1, failed: 0 });
     expect(keys()).toHaveLength(2);
   });
 
-  test("the errors of the work and of Firestore are the user's own, and publish nothing", async () => {
+  test("the errors of the work and of the database are the user's own, and publish nothing", async () => {
     const ptk = await connectedAnew({ cpu: 'requests' });
     const keys = await watched(ptk, 'orders');
-    await ptk.firestore.doc('orders/1').set({});
+    await userData(ptk).set('orders/1', {});
     const creating = ptk.transaction(async (transaction) => {
       await three(ptk, transaction as never);
-      transaction.create(ptk.firestore.doc('orders/1'), {});
+      await userData(ptk).create('orders/1', {}, transaction);
     });
-    await expect(creating).rejects.toMatchObject({ code: 6 });
+    await expect(creating).rejects.toMatchObject({ code: alreadyExists });
     await ptk.tick();
     expect(keys()).toEqual([]);
   });
 
   test('a failure after the commit says that it is committed', async () => {
-    const ptk = await connectedAnew({ cpu: 'requests' });
+    const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
     await watched(ptk, 'orders');
     emulator().faults.add({ kind: 'fail-before', rpc: 'CloudTasks.CreateTask', probability: 1 });
     const running = ptk.transaction((transaction) => three(ptk, transaction as never).then(() => 17));
@@ -375,7 +379,7 @@ describe('what a transaction publishes, without timers', () => {
   test('a delayed message whose task cannot be created asks for a wake-up', async () => {
     await service(() => {});
     const { log, logged } = lines();
-    const own = await connected({ cpu: 'requests', log });
+    const own = await withQueue.connected({ cpu: 'requests', log });
     await own.receive('shipping', () => {}, { token });
     await own.publish('orders', { text: 'a', delayMs: 60_000 });
     const { cloudTasksClient } = await import('../../src/entry/tasks.ts');
@@ -387,17 +391,19 @@ describe('what a transaction publishes, without timers', () => {
     expect(logged.filter((line) => line.startsWith('wake-up not created'))).toHaveLength(1);
   });
 
-  test('a wake-up is followed by another while the counter of a compact stream carries messages', async () => {
-    const { ptk, receiver } = await service(() => {});
-    const dead = await connected({ relay: false, numbering: 'compact' });
-    await dead.publish('shipped', { key: 'a', text: 'a' });
-    await ptk.pubsub.topic('shipped').delete();
-    await dead.publish('shipped', { key: 'b', stream: 's', text: 'b' });
-    expect((await ptk.firestore.doc('ptk-streams/s').get()).get('carried')).toBeTruthy();
-    const headers = { ...(await bearer()), 'x-cloudtasks-taskname': 'a' };
-    expect(await push(receiver(), '{"ptkWake":1,"subscription":"shipping"}', headers)).toBe(204);
-    expect(tasks()).toHaveLength(1);
-  });
+  // Postgres has no compact streams.
+  if (onFirestore)
+    test('a wake-up is followed by another while the counter of a compact stream carries messages', async () => {
+      const { ptk, receiver } = await service(() => {});
+      const dead = await connected({ relay: false, numbering: 'compact' });
+      await dead.publish('shipped', { key: 'a', text: 'a' });
+      await ptk.pubsub.topic('shipped').delete();
+      await dead.publish('shipped', { key: 'b', stream: 's', text: 'b' });
+      expect((await ptk.firestore.doc('ptk-streams/s').get()).get('carried')).toBeTruthy();
+      const headers = { ...(await bearer()), 'x-cloudtasks-taskname': 'a' };
+      expect(await push(receiver(), '{"ptkWake":1,"subscription":"shipping"}', headers)).toBe(204);
+      expect(tasks()).toHaveLength(1);
+    });
 
   test('the redelivery after a crash has a wake-up publish what the handler sent', async () => {
     const handle = (_: unknown, { send }: { send(message: object): unknown }) => send({ topic: 'shipped', text: 'x' });
@@ -433,12 +439,14 @@ describe('on Cloud Run', () => {
 });
 
 describe('the cost of a pass', () => {
-  test('a relay pass ends although each query takes more than a second', async () => {
-    const ptk = await connectedAnew({ cpu: 'requests' });
-    emulator().faults.add({ kind: 'slow-call', rpc: 'Firestore.RunQuery', resource: ptk.projectId, delayMs: 1_100 });
-    expect(await ptk.tick()).toMatchObject({ failed: 0 });
-    expect(emulator().faults.counts()['slow-call']).toBeLessThan(10);
-  });
+  // The fault is one of Firestore's emulator.
+  if (onFirestore)
+    test('a relay pass ends although each query takes more than a second', async () => {
+      const ptk = await connectedAnew({ cpu: 'requests' });
+      emulator().faults.add({ kind: 'slow-call', rpc: 'Firestore.RunQuery', resource: ptk.projectId, delayMs: 1_100 });
+      expect(await ptk.tick()).toMatchObject({ failed: 0 });
+      expect(emulator().faults.counts()['slow-call']).toBeLessThan(10);
+    });
 
   test('of wake-ups that follow each other, only the first runs the relay; a later one is scheduled for that', async () => {
     const { ptk, receiver } = await service(() => {});
@@ -447,7 +455,7 @@ describe('the cost of a pass', () => {
       push(receiver(), '{"ptkWake":1,"subscription":"shipping"}', { ...(await bearer()), 'x-cloudtasks-taskname': 'a' });
     const dead = await connected({ relay: false });
     const leave = (key: string) =>
-      dead.firestore.runTransaction((transaction) => dead.publish('shipped', { key, text: key }, { transaction }));
+      userData(dead).transaction((transaction) => dead.publish('shipped', { key, text: key }, { transaction }));
     await leave('a');
     expect([await wake(), keys(), tasks()]).toEqual([204, ['a'], []]);
     await leave('b');
@@ -490,7 +498,7 @@ describe('a receiver beside other code', () => {
     let closing: Promise<void> | undefined;
     await ptk.transaction(async (transaction) => {
       closing ??= ptk.close();
-      await transaction.get(ptk.firestore.doc('orders/1'));
+      await userData(ptk).get('orders/1', transaction);
       await ptk.publish('orders', { key: 'a', text: 'a' }, { transaction });
     });
     await closing;

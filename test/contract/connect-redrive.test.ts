@@ -5,7 +5,7 @@ import { deadLetterSubscription } from '../../src/shared/google/dead-letter-subs
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 
-const { connectedAnew, emulator, waitingKeys } = connections();
+const { connectedAnew, waitingKeys, emulator } = connections();
 
 test.each([false, true])('a redrive in a compact stream runs only where it was given up; transaction: %s', async (transaction) => {
   const ptk = await connectedAnew({ numbering: 'compact' });

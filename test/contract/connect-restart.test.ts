@@ -8,6 +8,8 @@ import { startEmulator } from '../../src/entry/emulator.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
+import { newProjectId } from '../support/unique-names.ts';
+import { databaseOptions } from '../support/database-under-test.ts';
 
 const { connectedAnew } = connections();
 
@@ -21,7 +23,8 @@ test.each(['empty', 'from its data folder'])(
     const ports = { pubsub: await freePort(), firestore: await freePort(), tasks: await freePort() };
     const start = () => startEmulator({ ports, ...(how !== 'empty' && { dataDir }) });
     let emulator = await start();
-    const ptk = await openToolkit({ projectId: 'shop', log: silentLog }, emulator.env);
+    const projectId = newProjectId();
+    const ptk = await openToolkit({ projectId, log: silentLog, ...databaseOptions(projectId) }, emulator.env);
     onTestFinished(() => ptk.close().then(() => emulator.close()));
     const { got, handle, until } = recorder();
     await ptk.subscribe('billing', handle, { topic: 'orders' });

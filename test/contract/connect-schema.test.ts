@@ -3,6 +3,8 @@ import type { ConnectOptions } from '../../src/connect/api.ts';
 import type { Outgoing } from '../../src/runtime/message.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { hangMs } from '../support/until.ts';
+import { numberings } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
 
 const { connectedAnew, waitingKeys } = connections();
 
@@ -23,13 +25,13 @@ async function withSchema(options?: ConnectOptions, fifo: object = { gapTimeoutM
   return {
     ...{ ptk, schema, until },
     publish: (value: unknown, more?: Outgoing) => ptk.publish('readings', reading(value, more)),
-    commit: (...messages: Outgoing[]) => ptk.firestore.runTransaction((transaction) => ptk.publish('readings', messages, { transaction })),
+    commit: (...messages: Outgoing[]) => userData(ptk).transaction((transaction) => ptk.publish('readings', messages, { transaction })),
     values: () => got.map((text) => JSON.parse(text).value),
     warnings: (pattern: RegExp) => log.warn.mock.calls.filter(([, text]) => pattern.test(text)),
   };
 }
 
-test.each(['outbox', 'compact'] as const)(
+test.each(numberings)(
   'a message of a stream that breaks the schema fails its publish and holds nothing up, also as the first of its stream: %s',
   async (numbering) => {
     const { publish, until, values } = await withSchema({ numbering });
@@ -106,7 +108,7 @@ test('a topic without a schema costs no call', async () => {
   const ptk = await connectedAnew();
   await ptk.publish('orders', { text: 'creates the topic' });
   const spies = [vi.spyOn(ptk.pubsub, 'getSchemaClient'), vi.spyOn(ptk.pubsub, 'topic')];
-  await ptk.firestore.runTransaction((transaction) => ptk.publish('orders', reading(1), { transaction }));
+  await userData(ptk).transaction((transaction) => ptk.publish('orders', reading(1), { transaction }));
   for (const spy of spies) expect(spy).not.toHaveBeenCalled();
 });
 

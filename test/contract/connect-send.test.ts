@@ -7,6 +7,8 @@ import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { createOutbox } from '../../src/shared/outbox/outbox.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
+import { onFirestore } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
 
 const { connectedAnew, emulator } = connections();
 const hourMs = 3_600_000;
@@ -38,10 +40,10 @@ describe('send', () => {
     let runs = 0;
     await handleOne(ptk, async (_, { send, transaction }) => {
       if (++runs === 1) void send({ topic: 'steps', txt: 'mistyped' } as never);
-      await transaction.get(ptk.firestore.doc('orders/17'));
-      transaction.set(ptk.firestore.doc('orders/17'), { runs });
+      await userData(ptk).get('orders/17', transaction);
+      await userData(ptk).set('orders/17', { runs }, transaction);
     });
-    await expect.poll(async () => (await ptk.firestore.doc('orders/17').get()).data()).toEqual({ runs: 2 });
+    await expect.poll(() => userData(ptk).get('orders/17')).toEqual({ runs: 2 });
   });
 
   test('of two consumers of one message reaches one stream twice', async () => {
@@ -72,8 +74,8 @@ describe('send', () => {
     const got = await listen(ptk, 'steps');
     await handleOne(ptk, async (_, { send, transaction }) => {
       await send({ topic: 'steps', stream: 's', json: 1 });
-      await transaction.get(ptk.firestore.doc('orders/17'));
-      transaction.set(ptk.firestore.doc('orders/17'), {});
+      await userData(ptk).get('orders/17', transaction);
+      await userData(ptk).set('orders/17', {}, transaction);
       void send({ topic: 'steps', stream: 's', text: 'two', delayMs: 1 });
       const data = Buffer.from('3');
       void send({ topic: 'steps', stream: 's', data });
@@ -91,20 +93,22 @@ describe('send', () => {
     await expect.poll(() => delayed(ptk)).toMatchObject([{ dueAtMs }, { dueAtMs }]);
   });
 
-  test('continues a stream that began without sequence numbers, to any topic', async () => {
-    const ptk = await connectedAnew();
-    const got = await listen(ptk, 'steps', 'mails');
-    const outbox = createOutbox({ streams: firestoreStreamStore(ptk.firestore, system.clock), system });
-    await ptk.firestore.runTransaction((transaction) => outbox.add(transaction, { topic: 'steps', stream: 's', key: 'old', data: 'old' }));
-    await handleOne(ptk, async (_, { send }) => {
-      await send({ topic: 'steps', stream: 's', text: 'new' });
-      await send({ topic: 'mails', stream: 's', text: 'mail' });
-      await send({ topic: 'mails', stream: 's', text: 'later', delayMs: 1 });
+  // Such streams come from the low-level outbox, which exists for Firestore alone.
+  if (onFirestore)
+    test('continues a stream that began without sequence numbers, to any topic', async () => {
+      const ptk = await connectedAnew();
+      const got = await listen(ptk, 'steps', 'mails');
+      const outbox = createOutbox({ streams: firestoreStreamStore(ptk.firestore, system.clock), system });
+      await userData(ptk).transaction((transaction) => outbox.add(transaction, { topic: 'steps', stream: 's', key: 'old', data: 'old' }));
+      await handleOne(ptk, async (_, { send }) => {
+        await send({ topic: 'steps', stream: 's', text: 'new' });
+        await send({ topic: 'mails', stream: 's', text: 'mail' });
+        await send({ topic: 'mails', stream: 's', text: 'later', delayMs: 1 });
+      });
+      await expect
+        .poll(() => got.toSorted())
+        .toEqual(['mails k>1 - - mail', 'mails k>2 - - later', 'steps k>0 - - new', 'steps old - - old']);
     });
-    await expect
-      .poll(() => got.toSorted())
-      .toEqual(['mails k>1 - - mail', 'mails k>2 - - later', 'steps k>0 - - new', 'steps old - - old']);
-  });
 
   test('may use one stream name for several topics', async () => {
     const ptk = await connectedAnew();
@@ -117,16 +121,18 @@ describe('send', () => {
       .toEqual(['mails k>2 s@mails 1 x', 'mails k>3 s@mails 2 x', 'steps k>0 s 1 x', 'steps k>1 s 2 x']);
   });
 
-  test('without queues leaves the delay to a delay function, and warns', async () => {
-    const { projectId, pubsub, firestore } = await connectedAnew();
-    const warn = vi.fn();
-    // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
-    const ptk = await openToolkit({ projectId, pubsub, firestore, create: true, relay: false, log: { ...silentLog, warn } }, {});
-    onTestFinished(() => ptk.close());
-    await handleOne(ptk, (_, { send }) => send({ topic: 'calls', json: {}, deliverAt: '2100-01-01T00:00:00Z' }));
-    const entries = async () => (await firestore.collection('ptk-outbox').get()).docs.map((entry) => entry.get('key'));
-    await expect.poll(entries).toEqual(['k>0']);
-    expect(warn.mock.calls).toContainEqual([{ consumer: 'orders' }, expect.stringContaining('give connect queues')]);
-    await ptk.close();
-  });
+  // On Postgres a delay needs no queue.
+  if (onFirestore)
+    test('without queues leaves the delay to a delay function, and warns', async () => {
+      const { projectId, pubsub, firestore } = await connectedAnew();
+      const warn = vi.fn();
+      // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
+      const ptk = await openToolkit({ projectId, pubsub, firestore, create: true, relay: false, log: { ...silentLog, warn } }, {});
+      onTestFinished(() => ptk.close());
+      await handleOne(ptk, (_, { send }) => send({ topic: 'calls', json: {}, deliverAt: '2100-01-01T00:00:00Z' }));
+      const entries = async () => (await firestore.collection('ptk-outbox').get()).docs.map((entry) => entry.get('key'));
+      await expect.poll(entries).toEqual(['k>0']);
+      expect(warn.mock.calls).toContainEqual([{ consumer: 'orders' }, expect.stringContaining('give connect queues')]);
+      await ptk.close();
+    });
 });

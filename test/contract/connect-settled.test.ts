@@ -8,6 +8,8 @@ import { deadLetter, retry } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { newProjectId } from '../support/unique-names.ts';
+import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
 
 const dayMs = 86_400_000;
 
@@ -16,7 +18,8 @@ describe('settled, in real time', () => {
 
   /** A connection that knows the emulator only by its variables, as one in another process does. */
   const byVariables = async (variables = emulator().env) => {
-    const ptk = await openToolkit({ projectId: newProjectId(), log: silentLog }, variables);
+    const projectId = newProjectId();
+    const ptk = await openToolkit({ projectId, log: silentLog, ...databaseOptions(projectId) }, variables);
     onTestFinished(() => ptk.close());
     return ptk;
   };
@@ -35,7 +38,7 @@ describe('settled, in real time', () => {
     await ptk.settled();
     expect(got).toEqual(['mail a']);
 
-    await ptk.firestore.runTransaction((transaction) => ptk.publish('orders', { key: 'b', text: 'b' }, { transaction }));
+    await userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'b', text: 'b' }, { transaction }));
     await ptk.settled();
     expect(got).toEqual(['mail a', 'mail b']);
 
@@ -48,7 +51,7 @@ describe('settled, in real time', () => {
   });
 
   test('with emulator: true it shows that a duplicate did not run', async () => {
-    const ptk = await connect({ emulator: true, log: silentLog });
+    const ptk = await connect({ emulator: true, log: silentLog, ...databaseOptions(newProjectId()) });
     onTestFinished(() => ptk.close());
     const { got, handle } = recorder();
     await ptk.subscribe('orders', handle);
@@ -60,7 +63,7 @@ describe('settled, in real time', () => {
   test('it waits for another connection of the process, and for entries that a closed one left', async () => {
     const publisher = await connectedAnew({ relay: false });
     await createSubscription(publisher, 'orders');
-    await publisher.firestore.runTransaction((transaction) =>
+    await userData(publisher).transaction((transaction) =>
       publisher.publish('orders', { key: 'a', stream: 's', text: 'a' }, { transaction }),
     );
     await publisher.close();
@@ -166,7 +169,7 @@ describe('an advance of manual time', () => {
     const note = () => void hours.push((time.nowMs() - startMs) / 3_600_000);
     await ptk.subscribe('reminders', note);
     await ptk.subscribe('digests', async () => {
-      await ptk.firestore.doc('digests/last').get();
+      await userData(ptk).get('digests/last');
       note();
       if (hours.length === 1) await ptk.publish('reminders', { text: 'read it', delayMs: 3_600_000 });
     });
@@ -206,16 +209,18 @@ describe('an advance of manual time', () => {
     expect({ runs, warnings }).toEqual({ runs: ['a 0', 'a 10', 'b 10', 'b 20'], warnings: [] });
   });
 
-  test('reads nothing while the store is unchanged and nothing waits there', async () => {
-    const [ptk, { time, firestore }] = [await connectedAnew(), emulator()];
-    await ptk.subscribe('orders', () => {});
-    await ptk.settled();
-    await time.advance(1);
-    const before = firestore.documentReads();
-    for (let step = 0; step < 100; step++) await time.advance(1_000);
-    // The connection's own listeners may still be opening.
-    expect(firestore.documentReads() - before).toBeLessThan(50);
-  });
+  // The emulator sees Firestore's writes, and not those to Postgres.
+  if (onFirestore)
+    test('reads nothing while the store is unchanged and nothing waits there', async () => {
+      const [ptk, { time, firestore }] = [await connectedAnew(), emulator()];
+      await ptk.subscribe('orders', () => {});
+      await ptk.settled();
+      await time.advance(1);
+      const before = firestore.documentReads();
+      for (let step = 0; step < 100; step++) await time.advance(1_000);
+      // The connection's own listeners may still be opening.
+      expect(firestore.documentReads() - before).toBeLessThan(50);
+    });
 
   test('passes a handler that the test holds, and still waits for others', async () => {
     const [ptk, { time }] = [await connectedAnew(), emulator()];

@@ -12,6 +12,7 @@ import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
+import { userData } from '../support/user-data.ts';
 
 const { emulator, backlog, connected, connectedAnew, waitingKeys } = connections();
 
@@ -122,7 +123,7 @@ describe('without the variables of emulators', () => {
     const ptk = await openToolkit({ ...clientsOf(bare), log }, {});
     onTestFinished(ptk.close);
     expect(matching(/gcloud firestore indexes composite create .*--collection-group=ptk-parked/)).toHaveLength(1);
-    const work = ptk.firestore.runTransaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
+    const work = userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
     await expect(work).rejects.toMatchObject({ code: 'NOT_FOUND', message: expect.stringContaining('--collection-group=ptk-outbox') });
   });
 

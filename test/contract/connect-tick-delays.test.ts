@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, createSubscription } from '../support/connected.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
-const { connected, connectedAnew, emulator, tasks, waitingKeys } = connections({ time: manualTime() });
+const { connected, connectedAnew, emulator, tasks, waitingKeys, withQueue } = connections({ time: manualTime() });
 const minute = 60_000;
 const advance = (ms: number) => emulator().time.advance(ms);
 
@@ -32,7 +33,7 @@ describe('delayed messages without a queue', () => {
     expect(keys().sort()).toEqual(['plain', 'within']);
     for (const days of [18, 18, 3]) expect(await tickAfter(days * 1_440 * minute)).toBe(0);
     expect(await tickAfter(1_440 * minute)).toBe(1);
-    expect([tasks(), (await ptk.firestore.collection('ptk-retries').get()).size]).toEqual([[], 0]);
+    expect([tasks(), await storedIn(ptk, 'retries').count()]).toEqual([[], 0]);
   });
 
   test('recur, are tried again after a failure, and are still released once there is a queue', async () => {

@@ -11,6 +11,9 @@ import { type Delivered, deadLetter, type Outgoing, retry, type SubscribeOptions
 import { pubsubSettings } from '../../src/shared/google/broker.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
+import { numberings } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const { connectedAnew, connected, emulator, waitingKeys } = connections();
 const exporter = new InMemorySpanExporter();
@@ -72,12 +75,12 @@ describe('one trace', () => {
     ]);
   });
 
-  test.each(['outbox', 'compact'] as const)('runs through parking, and not into that of the predecessor (%s)', async (numbering) => {
+  test.each(numberings)('runs through parking, and not into that of the predecessor (%s)', async (numbering) => {
     const ptk = await connectedAnew({ numbering });
     await received(ptk, 'orders', { fifo: { holdMs: 0 } });
     await inTrace('head', () => ptk.publish('orders', { stream: 's', text: '1', id: 'head', delayMs: 3_600_000 }));
     await inTrace('parked', () => ptk.publish('orders', { stream: 's', text: '2' }));
-    await expect.poll(async () => (await ptk.firestore.collection('ptk-parked').get()).size).toBe(1);
+    await expect.poll(storedIn(ptk, 'parked').count).toBe(1);
     await ptk.delays.reschedule('head', { delayMs: 0 });
     await expect.poll(linesOf('process orders')).toEqual(['head > send orders > process orders', 'parked > send orders > process orders']);
   });
@@ -86,9 +89,7 @@ describe('one trace', () => {
     const ptk = await connectedAnew({ relay: false });
     await ptk.subscribe('orders', (_, { send }) => send({ topic: 'mails', text: 'm' }), { transaction: true });
     await received(ptk, 'mails');
-    await ptk.firestore.runTransaction((transaction) =>
-      inTrace('web', () => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction })),
-    );
+    await userData(ptk).transaction((transaction) => inTrace('web', () => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction })));
     await connected({ trace: false });
     await expect.poll(linesOf('process mails')).toEqual(['web > send orders > process orders > send mails > process mails']);
   });
@@ -161,7 +162,7 @@ describe('one trace, in manual time,', () => {
     const first = await manual.connectedAnew();
     await first.subscribe('orders', () => retry({ delayMs: 3_600_000 }));
     await inTrace('web', () => first.publish('orders', { stream, text: 'a' }));
-    await expect.poll(async () => (await first.firestore.collection('ptk-retries').get()).size).toBe(1);
+    await expect.poll(storedIn(first, 'retries').count).toBe(1);
     await expect.poll(() => manual.backlog('orders')).toBe(0);
     await first.close();
     await received(await manual.connected());

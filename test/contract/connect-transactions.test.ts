@@ -1,10 +1,12 @@
-import { FieldValue } from '@google-cloud/firestore';
+import { FieldValue, Query } from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { openToolkit } from '../../src/connect/open.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { onFirestore } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
 
-const { connected, connectedAnew, tasks } = connections();
+const { connected, connectedAnew, tasks, withQueue } = connections();
 
 // A connection with `relay: false` that is neither flushed nor closed stands for a process that died after its commit.
 describe('what is published in a transaction', () => {
@@ -12,7 +14,7 @@ describe('what is published in a transaction', () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('billing', handle, { topic: 'orders' });
-    const published = await ptk.firestore.runTransaction(async (transaction) => {
+    const published = await userData(ptk).transaction(async (transaction) => {
       const sent = await ptk.publish(
         'orders',
         [
@@ -24,7 +26,7 @@ describe('what is published in a transaction', () => {
         ],
         { transaction },
       );
-      transaction.set(ptk.firestore.doc('orders/17'), { state: 'paid' });
+      await userData(ptk).set('orders/17', { state: 'paid' }, transaction);
       return sent;
     });
     expect(published).toEqual([
@@ -42,7 +44,7 @@ describe('what is published in a transaction', () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
     await ptk.subscribe('billing', handle, { topic: 'orders' });
-    const failing = ptk.firestore.runTransaction(async (transaction) => {
+    const failing = userData(ptk).transaction(async (transaction) => {
       await ptk.publish(
         'orders',
         [
@@ -65,7 +67,7 @@ describe('what is published in a transaction', () => {
   test('comes also where its process died at once, by the next one', async () => {
     const dying = await connectedAnew({ relay: false });
     await createSubscription(dying, 'billing', 'orders');
-    await dying.firestore.runTransaction((transaction) =>
+    await userData(dying).transaction((transaction) =>
       dying.publish(
         'orders',
         [
@@ -83,56 +85,61 @@ describe('what is published in a transaction', () => {
   });
 
   test('has its task once close() has resolved, also if the connection had not yet seen the commit', async () => {
-    const job = await connectedAnew();
-    const { firestore: db } = job;
-    // Hides the commit from the listener, which would otherwise race with close().
-    const listen = vi.spyOn(Object.getPrototypeOf(db.collection('any').limit(1)), 'onSnapshot').mockReturnValue(() => {});
+    const job = await withQueue.connectedAnew();
+    // Hides the commit from Firestore's listener, which would otherwise race with close().
+    const listen = vi.spyOn(Query.prototype, 'onSnapshot').mockReturnValue(() => {});
     onTestFinished(() => listen.mockRestore());
-    await db.runTransaction((transaction) => job.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+    await userData(job).transaction((transaction) => job.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
     await job.close();
     expect(tasks()).toHaveLength(1);
   });
 
   test('gets a task that calls its publisher’s release, whichever process creates it', async () => {
-    const dying = await connectedAnew({ relay: false, release: { url: 'http://127.0.0.1:9/shop', account: 'shop@example.com' } });
-    await dying.firestore.runTransaction((transaction) =>
+    const dying = await withQueue.connectedAnew({ relay: false, release: { url: 'http://127.0.0.1:9/shop', account: 'shop@example.com' } });
+    await userData(dying).transaction((transaction) =>
       dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
     );
-    await connected({ queues: [`projects/${dying.projectId}/locations/local/queues/other`] });
+    await withQueue.connected({ queues: [`projects/${dying.projectId}/locations/local/queues/other`] });
     await expect
       .poll(tasks)
       .toMatchObject([{ name: expect.stringContaining('/queues/ptk/'), url: 'http://127.0.0.1:9/shop/tasks/release' }]);
   });
 
-  test('is reported, with the fix, by a process that has no queue to create its task', async () => {
-    const dying = await connectedAnew({ relay: false });
-    const { projectId, pubsub, firestore } = dying;
-    await firestore.runTransaction((transaction) => dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
-    const warn = vi.fn();
-    // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
-    const other = await openToolkit({ projectId, pubsub, firestore, log: { ...silentLog, warn } }, {});
-    try {
-      await expect.poll(() => warn.mock.calls).toContainEqual([{}, expect.stringContaining('give connect queues, or set TASK_QUEUES')]);
-    } finally {
-      await other.close();
-    }
-    expect(tasks()).toEqual([]);
-  });
+  // On Postgres a process without a queue releases from the table.
+  if (onFirestore)
+    test('is reported, with the fix, by a process that has no queue to create its task', async () => {
+      const dying = await withQueue.connectedAnew({ relay: false });
+      const { projectId, pubsub, firestore } = dying;
+      await userData(dying).transaction((transaction) =>
+        dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
+      );
+      const warn = vi.fn();
+      // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
+      const other = await openToolkit({ projectId, pubsub, firestore, log: { ...silentLog, warn } }, {});
+      try {
+        await expect.poll(() => warn.mock.calls).toContainEqual([{}, expect.stringContaining('give connect queues, or set TASK_QUEUES')]);
+      } finally {
+        await other.close();
+      }
+      expect(tasks()).toEqual([]);
+    });
 
-  test('gets its task from a mark of 0.2.0, which names no release', async () => {
-    const dying = await connectedAnew({ relay: false });
-    const { firestore: db } = dying;
-    await db.runTransaction((transaction) => dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
-    const { docs } = await db.collection('ptk-untasked').get();
-    expect(docs.map((mark) => mark.get('release'))).toEqual([{ service: '' }]);
-    await docs[0]?.ref.update({ release: FieldValue.delete() });
-    await connected();
-    await expect.poll(tasks).toMatchObject([{ url: '/tasks/release' }]);
-  });
+  // 0.2.0 had no Postgres store.
+  if (onFirestore)
+    test('gets its task from a mark of 0.2.0, which names no release', async () => {
+      const dying = await connectedAnew({ relay: false });
+      const { firestore: db } = dying;
+      await db.runTransaction((transaction) => dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }));
+      const { docs } = await db.collection('ptk-untasked').get();
+      expect(docs.map((mark) => mark.get('release'))).toEqual([{ service: '' }]);
+      await docs[0]?.ref.update({ release: FieldValue.delete() });
+      await connected();
+      await expect.poll(tasks).toMatchObject([{ url: '/tasks/release' }]);
+    });
 
   test('can be cancelled from the commit on, before anybody has made its task', async () => {
     const dying = await connectedAnew({ relay: false });
-    await dying.firestore.runTransaction((transaction) =>
+    await userData(dying).transaction((transaction) =>
       dying.publish('orders', { key: 'a', id: 'call', text: 'call', delayMs: 300 }, { transaction }),
     );
     expect(await dying.delays.cancel('call')).toBe('cancelled');
@@ -164,10 +171,10 @@ describe('what is published in a transaction', () => {
 
   test('needs keys, and one delay id at most once in a list', async () => {
     const ptk = await connectedAnew();
-    const { firestore: db } = ptk;
-    const keyless = db.runTransaction((transaction) => ptk.publish('orders', { text: 'a' }, { transaction }));
+    const db = userData(ptk);
+    const keyless = db.transaction((transaction) => ptk.publish('orders', { text: 'a' }, { transaction }));
     await expect(keyless).rejects.toThrow('needs a key of its own');
-    const sameId = db.runTransaction((transaction) =>
+    const sameId = db.transaction((transaction) =>
       ptk.publish(
         'orders',
         [
@@ -182,45 +189,45 @@ describe('what is published in a transaction', () => {
 
   test('is not told twice where the transaction has to run again', async () => {
     const ptk = await connectedAnew();
-    const { firestore: db } = ptk;
+    const db = userData(ptk);
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
-    await db.doc('stock/1').set({ left: 2 });
+    await db.set('stock/1', { left: 2 });
     const buy = (key: string) =>
-      db.runTransaction(async (transaction) => {
-        const stock = await transaction.get(db.doc('stock/1'));
+      db.transaction(async (transaction) => {
+        const stock = await db.get('stock/1', transaction);
         await ptk.publish('orders', { key, text: key, stream: 'orders' }, { transaction });
-        transaction.update(stock.ref, { left: stock.get('left') - 1 });
+        await db.set('stock/1', { left: Number(stock?.left) - 1 }, transaction);
       });
     await Promise.all([buy('a'), buy('b')]);
     await until(2);
     expect(got.sort()).toEqual(['a', 'b']);
-    expect((await db.doc('stock/1').get()).get('left')).toBe(0);
+    expect(await db.get('stock/1')).toEqual({ left: 0 });
   });
 });
 
 describe('a handler with a transaction', () => {
   test('has its effect once, with the record that its message is done, and what it publishes', async () => {
     const ptk = await connectedAnew();
-    const { firestore: db } = ptk;
+    const db = userData(ptk);
     const { got, handle, until } = recorder();
     await ptk.subscribe('receipts', handle);
     const runs = vi.fn();
     await ptk.subscribe(
       'ledger',
       async (message, { transaction, send }) => {
-        const account = await transaction.get(db.doc('accounts/7'));
+        const account = await db.get('accounts/7', transaction);
         runs();
         if (runs.mock.calls.length === 1) throw new Error('once');
         await send({ topic: 'receipts', text: undefined, json: message.text() } as never);
         await ptk.publish('receipts', { key: `by publish ${message.text()}`, text: `published ${message.text()}` }, { transaction });
-        transaction.set(account.ref, { total: (account.get('total') ?? 0) + Number(message.text()) });
+        await db.set('accounts/7', { total: Number(account?.total ?? 0) + Number(message.text()) }, transaction);
       },
       { topic: 'bookings', transaction: true },
     );
     for (const amount of [5, 5, 7]) await ptk.publish('bookings', { key: `booking ${amount}`, stream: 'account-7', text: String(amount) });
     await until(4);
-    expect((await db.doc('accounts/7').get()).get('total')).toBe(12);
+    expect(await db.get('accounts/7')).toEqual({ total: 12 });
     expect(got.sort()).toEqual(['"5"', '"7"', 'published 5', 'published 7']);
   });
 });

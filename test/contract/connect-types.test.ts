@@ -5,6 +5,8 @@ import { z } from 'zod';
 import { billOrders } from '../../examples/typed-topic.ts';
 import type { Delivered, StandardSchema, Toolkit } from '../../src/entry/index.ts';
 import { connections, createSubscription } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
+import { userData } from '../support/user-data.ts';
 
 const { connectedAnew, waitingKeys } = connections();
 
@@ -82,9 +84,7 @@ describe('a typed topic', () => {
       transaction: true,
     });
     expect(await orders.publish([order('a'), order('b'), order('a')])).toMatchObject([{ sequence: 1 }, { sequence: 2 }, { sequence: 1 }]);
-    await ptk.firestore.runTransaction((transaction) =>
-      orders.publish(order('c'), { transaction, key: 'own', attributes: { via: 'web' } }),
-    );
+    await userData(ptk).transaction((transaction) => orders.publish(order('c'), { transaction, key: 'own', attributes: { via: 'web' } }));
     await orders.publish(order('d'), { id: 'later', delayMs: 3_600_000, stream: 'other' });
     expect(await ptk.delays.get('later')).toMatchObject({ state: 'pending' });
     await expect
@@ -149,9 +149,10 @@ describe('a typed topic', () => {
     await createSubscription(ptk, 'orders');
     await ptk.publish('orders', { key: 'first', stream: 's', json: {} });
     const within = slowTopic(ptk);
-    await ptk.firestore.runTransaction(async (transaction) => {
+    // The toolkit cannot hold back a COMMIT that the application sends to Postgres itself.
+    await (onPostgres ? ptk : userData(ptk)).transaction(async (transaction) => {
       void within.topic.publish({ id: 'slow' }, { transaction });
-      void ptk.firestore.doc('a/b').get().then(within.release);
+      void userData(ptk).get('a/b').then(within.release);
     });
     await ptk.flush();
     const last = slowTopic(ptk);

@@ -3,12 +3,14 @@ import { connect } from '../../src/connect/connect.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { newProjectId } from '../support/unique-names.ts';
+import { databaseOptions } from '../support/database-under-test.ts';
 
 const { emulator, backlog, connected, connectedAnew } = connections();
 
 describe('connect', () => {
   test('starts an emulator of its own where it is asked to, and needs nothing else', async () => {
-    const ptk = await connect({ projectId: 'shop', emulator: true, log: silentLog });
+    const ptk = await connect({ projectId: 'shop', emulator: true, log: silentLog, ...databaseOptions(newProjectId()) });
     const { got, handle, until } = recorder();
     const orders = await ptk.subscribe('billing', handle, { topic: 'orders' });
     expect(await ptk.publish('orders', { key: 'order-17', text: 'charge' })).toEqual({ key: 'order-17', messageId: expect.any(String) });

@@ -17,6 +17,9 @@ declare module 'vitest' {
 export const onPostgres = inject('database') === 'postgres';
 export const onFirestore = !onPostgres;
 
+/** The values of the option `numbering` that the database supports. */
+export const numberings: readonly ('outbox' | 'compact')[] = onPostgres ? ['outbox'] : ['outbox', 'compact'];
+
 /** The options that make `connect` use a project's database. On Postgres each call has a new pool, as another process would. */
 export const databaseOptions = (projectId: string): ConnectOptions =>
   onPostgres ? ({ database: postgres(newPool(), { schema: schemaOf(projectId) }) } as ConnectOptions) : {};
