@@ -11,6 +11,7 @@ import { connections, createSubscription, recorder } from '../support/connected.
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { connectedRedis } from '../support/redis-client.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
+import { userData } from '../support/user-data.ts';
 
 const { emulator, backlog, connected, connectedAnew, waitingKeys } = connections();
 
@@ -121,7 +122,7 @@ describe('without the variables of emulators', () => {
     const ptk = await openToolkit({ ...clientsOf(bare), log }, {});
     onTestFinished(ptk.close);
     expect(matching(/gcloud firestore indexes composite create .*--collection-group=ptk-parked/)).toHaveLength(1);
-    const work = ptk.firestore.runTransaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
+    const work = userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
     await expect(work).rejects.toMatchObject({ code: 'NOT_FOUND', message: expect.stringContaining('--collection-group=ptk-outbox') });
   });
 
