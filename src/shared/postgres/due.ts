@@ -39,9 +39,12 @@ export const watchingDue =
   ({ run, clock, changes }: Server, table: DueTable) =>
   (fromMs: number, onNext: OnNext, onError: OnError) => {
     const read = async (isFirst: boolean) => {
-      const next = earliest(table, isFirst ? sql`due_at >= ${instant(fromMs)}` : sql`due_at IS NOT NULL`);
-      const dueAtMs = dueAtIn((await run(sql`SELECT ${next} AS next, ${millis(clock.now())} AS now`))[0]?.next);
-      return dueAtMs === undefined ? undefined : Math.max(dueAtMs, fromMs);
+      const from = instant(fromMs);
+      const [row] = await run(sql`SELECT ${earliest(table, sql`due_at >= ${from}`)} AS next,
+        ${isFirst ? sql`${null}` : earliest(table, sql`due_at < ${from}`)} AS earlier, ${millis(clock.now())} AS now`);
+      const dueAtMs = dueAtIn(row?.next);
+      const isDue = dueAtMs !== undefined && dueAtMs <= Number(row?.now);
+      return row?.earlier && !isDue ? fromMs : dueAtMs;
     };
     return changes.watch(table.tableName, read, onNext, onError);
   };
