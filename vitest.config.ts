@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { runsOnPostgres } from './test/support/both-databases.ts';
+import { runsOnFirestore, runsOnPostgres } from './test/support/both-databases.ts';
 import { isSeeded, type Tier, testFiles, tierOf, tiers } from './test/support/tiers.ts';
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
@@ -40,7 +40,7 @@ const project = (name: string, include: readonly string[], extra: Record<string,
 
 /** A project, and a second one that runs some of its files again with Postgres as the database. */
 const onBothDatabases = (name: string, include: readonly string[], globalSetup: readonly string[]) => [
-  project(name, include, { globalSetup }),
+  project(name, include.filter(runsOnFirestore), { globalSetup }),
   project(`${name}-postgres`, include.filter(runsOnPostgres), {
     globalSetup: globalSetup.filter((setup) => setup !== google),
     setupFiles: [ownEnvironment, 'test/support/postgres-cleanup.ts'],

@@ -8,3 +8,6 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
 
 /** Whether a test file runs a second time, with Postgres as its database. */
 export const runsOnPostgres = (path: string): boolean => !(path in firestoreOnly) && imports(path, 'test/support/database-under-test.ts');
+
+/** A file named `postgres-*` is about Postgres alone, so it runs only there. */
+export const runsOnFirestore = (path: string): boolean => !(path.includes('/postgres-') && runsOnPostgres(path));

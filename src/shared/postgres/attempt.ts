@@ -3,7 +3,7 @@ import { createCalls } from '../outbox/calls.ts';
 import { controlsTransaction, isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
 import type { Queryable, Session } from './driver.ts';
 import type { Server } from './server.ts';
-import { raw, statementOf } from './sql.ts';
+import { always, statementOf } from './sql.ts';
 import { oneAtATime, type Within, withinKey } from './within.ts';
 
 /** A client that is lent to the user's code, for one attempt or one step. */
@@ -68,7 +68,7 @@ export async function attempt<Client extends Queryable, T>(
       const inside: Within = {
         calls,
         run: (statement) => (isEnded ? Promise.reject(endedError()) : run(statement)),
-        write: (statement) => inside.run(statement(raw('true'))),
+        write: (statement) => inside.run(statement(always)),
         wrote: (table) => void tables.add(table),
         afterCommit: (hook) => void hooks.push(hook),
       };

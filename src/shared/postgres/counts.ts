@@ -3,7 +3,7 @@ import { isReadable } from '../core/records.ts';
 import { type DuplicatesHour, duplicatesKeepMs, hourNameOf, type KeepDuplicates } from '../dedup/duplicates.ts';
 import { type LatenessStore, latenessKeepMs, readHistogram } from '../delay/status.ts';
 import type { Server } from './server.ts';
-import { instant, raw, sql } from './sql.ts';
+import { always, instant, sql } from './sql.ts';
 import { newVersion, type Table } from './table.ts';
 import type { HourlyCounts, Tables } from './tables.ts';
 
@@ -12,7 +12,7 @@ const keeping =
   ({ run }: Server, table: Table<HourlyCounts>, keepMs: number) =>
   async ({ counter, hourAtMs, counts }: DuplicatesHour): Promise<void> => {
     const id = documentId(encodeName(counter, 'the counter'), hourNameOf(hourAtMs));
-    await run(table.insert([{ id, record: { v: 1, hourAtMs, counts }, keepMs }], newVersion(), 'replace', raw('true')));
+    await run(table.insert([{ id, record: { v: 1, hourAtMs, counts }, keepMs }], newVersion(), 'replace', always));
   };
 
 /** Duplicate counts in the table `duplicates`, one row per process and hour. */

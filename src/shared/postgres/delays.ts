@@ -7,12 +7,10 @@ import type { Queryable } from './driver.ts';
 import { watchingDue } from './due.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
 import type { Server } from './server.ts';
-import { instant, raw, sql } from './sql.ts';
+import { always, instant, sql } from './sql.ts';
 import { hasId, newVersion, storedOf } from './table.ts';
 import type { Tables } from './tables.ts';
 import { within } from './within.ts';
-
-const always = raw('true');
 
 /** The ledger in the table `delays`. */
 export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLedger {

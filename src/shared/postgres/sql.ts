@@ -6,6 +6,8 @@ export type Sql = { readonly parts: readonly (string | { readonly value: string 
 /** SQL text that the toolkit has written. Never pass it a user's string. */
 export const raw = (text: string): Sql => ({ parts: [text] });
 
+export const always = raw('true');
+
 /** Strings, numbers and `null` become parameters. All are sent as text, which every client passes on unchanged. */
 export function sql(texts: TemplateStringsArray, ...values: readonly (Sql | string | number | null)[]): Sql {
   const parts: Sql['parts'][number][] = [texts[0] ?? ''];

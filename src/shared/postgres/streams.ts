@@ -16,7 +16,7 @@ import type { Queryable, Row } from './driver.ts';
 import { watchingDue } from './due.ts';
 import { conditionalWrite } from './records.ts';
 import { impatient, type Server } from './server.ts';
-import { instant, joined, list, millis, raw, type Sql, sql } from './sql.ts';
+import { always, instant, joined, list, millis, raw, type Sql, sql } from './sql.ts';
 import { type Found, hasId, newVersion, type Write } from './table.ts';
 import type { StoredEntry, Tables } from './tables.ts';
 import { gathering, within } from './within.ts';
@@ -182,7 +182,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     async dueUnordered(nowMs, limit, accepts = () => true) {
       const readable: PendingEntry[] = [];
       let later: PendingEntry | undefined;
-      for (let behind = raw('true'); readable.length < limit; ) {
+      for (let behind = always; readable.length < limit; ) {
         const due = sql`t.stream = '' AND t.due_at <= ${instant(nowMs)} AND ${behind}`;
         const page = (await outbox.select(sql`${due} ORDER BY t.due_at, t.id LIMIT ${limit}`)).map(pendingOf);
         readable.push(...page.filter((pending) => isReadable(pending.entry) && accepts(pending)));

@@ -1,58 +1,37 @@
 import type { BatchTransactions, BatchWrites } from '../batch/store.ts';
-import type { Stored } from '../core/ports.ts';
 import { jittered, pause } from '../core/time.ts';
-import type { DedupRecord } from '../dedup/decide.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
-import type { CursorWrite, FifoTransactions, Step } from '../fifo/store.ts';
+import type { FifoTransactions, Step } from '../fifo/store.ts';
 import type { Store } from '../store/store.ts';
-import { type Attempt, attempt, type Outcome } from './attempt.ts';
+import { type Attempt, attempt } from './attempt.ts';
+import { type CursorMove, lost, type Marker, moveAfterCommit, writeCursors, writeRecords } from './commit-writes.ts';
 import { isContention, isOutage, sqlState, storeError } from './decide.ts';
 import type { Queryable } from './driver.ts';
-import { withParking } from './fifo.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
-import { lockTimeoutMs, type Run, type Server } from './server.ts';
-import { raw, sql } from './sql.ts';
-import { hasId, newVersion, storedOf } from './table.ts';
+import { lockTimeoutMs, type Server } from './server.ts';
+import { sql } from './sql.ts';
+import { hasId, storedOf } from './table.ts';
 import type { Tables } from './tables.ts';
-
-type Marker = Stored<DedupRecord> | undefined;
 
 /** Thrown to roll a transaction back. */
 const nothing = new Error('rolled back: nothing to commit');
-const lost = new Error('rolled back: another transaction won');
 
-const always = raw('true');
 const transactionTries = 30;
 const longestPauseMs = 500;
 /** How long a handler waits for a lock while its transaction holds the locks of earlier messages. */
 const laterStepLockTimeoutMs = 20;
 
-function endOf(outcome: Outcome<unknown>): 'committed' | 'nothing' | 'contended' {
-  if ('result' in outcome) return 'committed';
+/** Runs one attempt of a handler's transaction, whose work returns the cursors that are left to move. */
+async function transact<Client extends Queryable>(
+  server: Server<Client>,
+  tables: Tables,
+  work: (attempt: Attempt<Client>) => Promise<readonly CursorMove[]>,
+): Promise<'committed' | 'nothing' | 'contended'> {
+  const outcome = await attempt(server, 'user', work);
+  if ('result' in outcome) return moveAfterCommit(server, tables, outcome.result).then(() => 'committed');
   if (outcome.error === lost || isContention(outcome.state)) return 'contended';
   if (outcome.error === nothing) return 'nothing';
   throw outcome.error;
-}
-
-/** Writes dedup records if they are as they were read. The primary key makes a second insert wait for the first transaction, and lose to it. */
-async function writeRecords({ dedup }: Tables, run: Run, records: BatchWrites['records'], read: ReadonlyMap<string, Marker>) {
-  const version = newVersion();
-  const writes = [...new Map(records.map(({ documentId: id, ...write }) => [id, { id, ...write }])).values()];
-  const fresh = writes.filter(({ id }) => !read.get(id));
-  const changed = writes.flatMap((write) => {
-    const marker = read.get(write.id);
-    return marker ? { ...write, expected: marker.version } : [];
-  });
-  if (fresh.length > 0 && (await run(dedup.insert(fresh, version, 'skip', always))).length < fresh.length) throw lost;
-  if (changed.length > 0 && (await run(dedup.update(changed, version, always))).length < changed.length) throw lost;
-}
-
-async function writeCursors(tables: Tables, run: Run, cursors: readonly (CursorWrite & { readonly key: string })[]) {
-  if (cursors.length === 0) return;
-  const writes = cursors.map(({ key: id, cursor: record, expected }) => ({ id, record, expected, keepMs: 'forever' as const }));
-  const park = cursors[0]?.park;
-  const change = { unpark: cursors.flatMap(({ unpark }) => unpark), ...(park && { park }) };
-  if ((await run(withParking(tables, tables.cursors.update(writes, newVersion(), always), change))).length < writes.length) throw lost;
 }
 
 /** `Store.transaction`: it runs `work` again after a serialization failure or a deadlock. */
@@ -90,8 +69,9 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
         const record = await withLoan((transaction) => work(marker, transaction));
         if (!record) throw nothing;
         await writeRecords(tables, run, [{ documentId: key, record, keepMs }], new Map([[key, marker]]));
+        return [];
       };
-      return endOf(await attempt(server, 'user', once));
+      return transact(server, tables, once);
     },
   };
 }
@@ -105,9 +85,9 @@ export function postgresBatchTransactions<Client extends Queryable>(server: Serv
         const writes = await withLoan((transaction) => work(markers, transaction));
         if (!writes) throw nothing;
         await writeRecords(tables, run, writes.records, new Map(ids.map((id, index) => [id, markers[index]])));
-        await writeCursors(tables, run, writes.cursors);
+        return writeCursors(server, tables, run, writes.cursors);
       };
-      return endOf(await attempt(server, 'user', once));
+      return transact(server, tables, once);
     },
   };
 }
@@ -164,9 +144,9 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
         forgetFailure();
         if (keptCount > 0) await script('SET LOCAL lock_timeout TO DEFAULT');
         await writeRecords(tables, run, [...marks.values()], read);
-        await writeCursors(tables, run, [{ ...write, key }]);
+        return writeCursors(server, tables, run, [{ ...write, key }]);
       };
-      return endOf(await attempt(server, 'user', once)) === 'committed' ? 'committed' : 'contended';
+      return (await transact(server, tables, once)) === 'committed' ? 'committed' : 'contended';
     },
   };
 }
