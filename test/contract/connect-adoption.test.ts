@@ -7,10 +7,10 @@ import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { payloadKey } from '../../src/shared/keys/keys.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { failWrites } from '../support/store-faults.ts';
+import { storedIn } from '../support/stored-rows.ts';
 import { hangMs } from '../support/until.ts';
 import { userData } from '../support/user-data.ts';
-import { storedIn } from '../support/stored-rows.ts';
-import { failStore } from '../support/store-faults.ts';
 
 const { connectedAnew, backlog, emulator } = connections();
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: hangMs, interval: 10 });
@@ -161,7 +161,7 @@ test("onOutage: 'open' runs messages while the store is down", async () => {
   const ptk = await connectedAnew();
   const { handle, until } = recorder();
   await ptk.subscribe('orders', handle, { onOutage: 'open', dedup: { storeTimeoutMs: 100 } });
-  const mend = failStore(emulator());
+  const mend = failWrites(emulator());
   await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from('a') });
   await until(1);
   mend();

@@ -8,6 +8,7 @@ import type { DeadLetterFilter } from '../../src/shared/dead-letters/filter.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
 import { invocationOf } from '../support/invocation.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
@@ -164,7 +165,8 @@ describe('a dead letter', () => {
     await expect.poll(() => backlog('payments')).toBe(0);
     for (const left of [1, 0]) {
       await time.advance(day);
-      await emulator().firestore.sweep();
+      // On Postgres the toolkit deletes expired rows itself.
+      await (onPostgres ? ptk.tick() : emulator().firestore.sweep());
       expect(await ptk.deadLetters.count()).toBe(left);
     }
     await expect(connected({ deadLetterRetentionDays: 0 })).rejects.toThrow(

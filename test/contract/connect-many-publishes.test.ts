@@ -3,8 +3,8 @@ import type { PoolClient } from 'pg';
 import { describe, expect, test } from 'vitest';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
-import { userData } from '../support/user-data.ts';
 import { storedIn } from '../support/stored-rows.ts';
+import { userData } from '../support/user-data.ts';
 
 const { connectedAnew, waitingKeys } = connections();
 

@@ -3,10 +3,10 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { useEmulator } from '../../src/testing/use-emulator.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { databaseOptions, onPostgres } from '../support/database-under-test.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { testPool } from '../support/postgres-schemas.ts';
 import { newProjectId } from '../support/unique-names.ts';
-import { databaseOptions, onPostgres } from '../support/database-under-test.ts';
 import { userData } from '../support/user-data.ts';
 
 const { emulator, connectedAnew, waitingKeys, tasks, withQueue } = connections();
@@ -81,7 +81,7 @@ describe('the toolkit refuses', () => {
       (ptk) => untyped(ptk.delays.schedule, 'orders', { ...message, id: 'a' }, { everyMs: 1e6, id: 'b' }),
     ],
     onPostgres
-      ? ['pool', (ptk) => publish({ transaction: testPool() })(ptk)]
+      ? ['not its pool', publish({ transaction: testPool() })]
       : ['publish: transaction is an instance of Firestore', (ptk) => publish({ transaction: ptk.firestore })(ptk)],
     [
       'no option fifo.onPoison.divert.subscription',

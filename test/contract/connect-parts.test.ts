@@ -6,12 +6,13 @@ import { openToolkit } from '../../src/connect/open.ts';
 import { firestoreClient } from '../../src/shared/firestore/client.ts';
 import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { databaseOptions, onFirestore, onPostgres } from '../support/database-under-test.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
-import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
-import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
-import { userData } from '../support/user-data.ts';
+import { migrateSchemaOf } from '../support/postgres-schemas.ts';
+import { failQueries } from '../support/store-faults.ts';
 import { storedIn } from '../support/stored-rows.ts';
-import { refuseReads } from '../support/store-faults.ts';
+import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
+import { userData } from '../support/user-data.ts';
 
 const { emulator, connected, connectedAnew } = connections();
 
@@ -81,7 +82,7 @@ describe('parts that are given', () => {
     await ptk.pubsub.createSubscription('orders', 'orders', { enableMessageOrdering: true });
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
-    refuseReads();
+    failQueries();
     await ptk.publish('orders', { text: 'a', orderingKey: 'k' });
     await until(1);
     expect(got).toEqual(['a']);
@@ -114,6 +115,7 @@ describe('parts that are given', () => {
 describe('options', () => {
   test('that are null mean the default, and inherited options count', async () => {
     const projectId = newProjectId();
+    if (onPostgres) await migrateSchemaOf(projectId);
     const given = { projectId, emulator: emulator(), log: null, ...databaseOptions(projectId) };
     const ptk = await connect(Object.assign(Object.create({ create: false }), given));
     onTestFinished(ptk.close);

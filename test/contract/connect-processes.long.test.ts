@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { Toolkit, TransactionHandler } from '../../src/connect/api.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
-import { searchSize, seed } from '../support/seed.ts';
 import { numberings } from '../support/database-under-test.ts';
+import { searchSize, seed } from '../support/seed.ts';
 import { userData } from '../support/user-data.ts';
 
 const { connected, connectedAnew, emulator, backlog } = connections({ faults: { seed, rules: [] } });

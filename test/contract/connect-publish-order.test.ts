@@ -3,12 +3,14 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import type { Outgoing, Published } from '../../src/runtime/message.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
-import { userData } from '../support/user-data.ts';
+import { failStatements } from '../support/store-faults.ts';
 import { storedIn } from '../support/stored-rows.ts';
+import { userData } from '../support/user-data.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
-const { connectedAnew, waitingKeys, tasks } = connections({ time });
+const { connectedAnew, waitingKeys, tasks, withQueue } = connections({ time });
 
 const hourMs = 3_600_000;
 const step = (key: string, more: Outgoing = {}): Outgoing => ({ key, stream: 's', text: key, ...more });
@@ -20,7 +22,12 @@ const codeOf = (call: Promise<unknown>) =>
     ({ code }) => code,
   );
 const quotaExceeded = () => Object.assign(new Error('8 RESOURCE_EXHAUSTED: Quota exceeded.'), { code: 8 });
-const failNextTransaction = ({ firestore }: Toolkit) => vi.spyOn(firestore, 'runTransaction').mockRejectedValueOnce(quotaExceeded());
+const failNextTransaction = (ptk: Toolkit) =>
+  onPostgres ? failStatements(/\.delays/, { times: 1 }) : vi.spyOn(ptk.firestore, 'runTransaction').mockRejectedValueOnce(quotaExceeded());
+const failNextCounterRead = (ptk: Toolkit) =>
+  onPostgres
+    ? failStatements(/^SELECT.*\.streams/s, { times: 1 })
+    : vi.spyOn(ptk.firestore, 'getAll').mockRejectedValueOnce(quotaExceeded());
 
 describe('sequence numbers follow', () => {
   test('the order of a list with delayed messages', async () => {
@@ -36,7 +43,7 @@ describe('sequence numbers follow', () => {
 
   test('the order of a list of 500 that is retried after its first part failed', async () => {
     const ptk = await connectedAnew();
-    vi.spyOn(ptk.firestore, 'getAll').mockRejectedValueOnce(quotaExceeded());
+    failNextCounterRead(ptk);
     const list = upTo(500).map((n) => step(`k${n}`));
     expect(await codeOf(ptk.publish('orders', list))).toBe('STORE_UNAVAILABLE');
     expect(sequencesOf(await ptk.publish('orders', list))).toEqual(upTo(500));
@@ -96,7 +103,7 @@ test('other data under a used key of a stream fail their publish, and are not ha
 
 describe('a list of delayed messages', () => {
   test('that exceeds one transaction is split, in order', async () => {
-    const ptk = await connectedAnew();
+    const ptk = await withQueue.connectedAnew();
     const list = upTo(190).map((n) => ({ key: `k${n}`, stream: 's', data: Buffer.alloc(60_000), delayMs: hourMs }));
     expect(sequencesOf(await ptk.publish('mails', list))).toEqual(upTo(190));
     expect(tasks()).toHaveLength(190);

@@ -4,8 +4,8 @@ import { PubSub } from '@google-cloud/pubsub';
 import { PubSub as OldestPubSub } from 'pubsub-oldest';
 import { expect, onTestFinished, test } from 'vitest';
 import { connections, recorder } from '../support/connected.ts';
-import { newProjectId } from '../support/unique-names.ts';
 import { storedIn } from '../support/stored-rows.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 const { connected, connectedAnew, emulator, waitingKeys } = connections();
 

@@ -5,10 +5,10 @@ import { connect } from '../../src/connect/connect.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { deadLetter, retry } from '../../src/entry/index.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
 import { envelope, lines, numbered, post, push, served } from '../support/pushes.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { hangMs } from '../support/until.ts';
-import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
 import { alreadyExists, userData } from '../support/user-data.ts';
 
 const { connected, connectedAnew, emulator, tasks, withQueue } = connections();

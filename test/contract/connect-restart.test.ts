@@ -7,9 +7,9 @@ import { openToolkit } from '../../src/connect/open.ts';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { databaseOptions } from '../support/database-under-test.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { newProjectId } from '../support/unique-names.ts';
-import { databaseOptions } from '../support/database-under-test.ts';
 
 const { connectedAnew } = connections();
 

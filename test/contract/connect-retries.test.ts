@@ -1,10 +1,14 @@
 import { readFileSync } from 'node:fs';
+import { WriteBatch } from '@google-cloud/firestore';
 import { describe, expect, test, vi } from 'vitest';
 import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { checkIndexes } from '../../src/emulator/firestore/index-definitions.ts';
 import { deadLetter, nack, retry, ToolkitError } from '../../src/entry/index.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
+import { failStatements } from '../support/store-faults.ts';
+import { storedIn } from '../support/stored-rows.ts';
 
 const time = manualTime();
 const indexes = checkIndexes(JSON.parse(readFileSync(new URL('../../terraform/firestore.indexes.json', import.meta.url), 'utf8')));
@@ -12,14 +16,14 @@ const { connectedAnew, connected, backlog, emulator } = connections({ time, fire
 const minute = 60_000;
 const month = 31 * 1_440 * minute;
 
-const stored = async (ptk: Toolkit) => (await ptk.firestore.collection('ptk-retries').get()).docs.map((document) => document.data());
+const stored = (ptk: Toolkit) => storedIn(ptk, 'retries').records();
 
 /** Resolves once all deliveries are acked, and nothing that is stored is due or running. */
 const quiet = (ptk: Toolkit, waiting: number) =>
   expect
     .poll(async () => {
       const records = await stored(ptk);
-      return [backlog('crm'), records.length, records.some(({ runId, dueAt }) => runId !== '' || dueAt.toMillis() <= time.nowMs())];
+      return [backlog('crm'), records.length, records.some(({ runId, dueAtMs }) => runId !== '' || Number(dueAtMs) <= time.nowMs())];
     })
     .toEqual([0, waiting, false]);
 
@@ -108,7 +112,7 @@ describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, tra
     ] as const) {
       await ran(...runs);
       await quiet(ptk, 1);
-      const dueInMs = (await stored(ptk))[0]?.dueAt.toMillis() - time.nowMs();
+      const dueInMs = Number((await stored(ptk))[0]?.dueAtMs) - time.nowMs();
       expect(dueInMs).toBeGreaterThanOrEqual(waitMs);
       expect(dueInMs).toBeLessThanOrEqual(1.25 * waitMs + 1);
       await time.advance(dueInMs + 1);
@@ -256,21 +260,28 @@ test('the subscription that replaces a deleted one runs its retries', async () =
   await ran('a1', 'a1');
 });
 
+/** The first retry record cannot be created. */
+function refuseFirstRetry() {
+  if (onPostgres) return failStatements(/INSERT INTO \S+\.retries/, { times: 1 });
+  const create = WriteBatch.prototype.create as (...call: unknown[]) => WriteBatch;
+  let count = 0;
+  const spy = vi.spyOn(WriteBatch.prototype, 'create').mockImplementation(function (this: unknown, ...call: unknown[]) {
+    if (Object(call[0]).parent.id !== 'ptk-retries' || count > 0) return create.apply(this, call);
+    count += 1;
+    throw Object.assign(new Error('refused'), { code: 3 });
+  });
+  return { mend: () => spy.mockRestore(), count: () => count };
+}
+
 test('a message whose wait cannot be stored is nacked, and still does not run early', async () => {
   const ptk = await connectedAnew();
   await createSubscription(ptk, 'crm', 'orders');
-  const batch = ptk.firestore.batch();
-  const { create } = Object.getPrototypeOf(batch);
-  let refusals = 0;
-  const spy = vi.spyOn(Object.getPrototypeOf(batch), 'create').mockImplementation(function (this: unknown, ...call: unknown[]) {
-    if (Object(call[0]).parent.id === 'ptk-retries' && refusals++ === 0) throw Object.assign(new Error('refused'), { code: 3 });
-    return create.apply(this, call);
-  });
+  const refusal = refuseFirstRetry();
   const { handle, ran } = scripted({ a: [retry({ delayMs: minute })] });
   await ptk.subscribe('crm', handle);
   await ptk.publish('orders', { text: 'a' });
-  await quiet(ptk, 1).finally(() => spy.mockRestore());
-  expect(refusals).toBe(2);
+  await quiet(ptk, 1).finally(refusal.mend);
+  expect(refusal.count()).toBe(1);
   await ran('a1');
 });
 

@@ -2,8 +2,8 @@ import { expect, test, vi } from 'vitest';
 import type { ConnectOptions } from '../../src/connect/api.ts';
 import type { Outgoing } from '../../src/runtime/message.ts';
 import { connections, recorder } from '../support/connected.ts';
-import { hangMs } from '../support/until.ts';
 import { numberings } from '../support/database-under-test.ts';
+import { hangMs } from '../support/until.ts';
 import { userData } from '../support/user-data.ts';
 
 const { connectedAnew, waitingKeys } = connections();

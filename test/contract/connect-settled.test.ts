@@ -7,8 +7,8 @@ import { manualTime } from '../../src/entry/emulator.ts';
 import { deadLetter, retry } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
-import { newProjectId } from '../support/unique-names.ts';
 import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
+import { newProjectId } from '../support/unique-names.ts';
 import { userData } from '../support/user-data.ts';
 
 const dayMs = 86_400_000;

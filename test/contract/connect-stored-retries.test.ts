@@ -2,9 +2,18 @@ import { expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { retry } from '../../src/entry/index.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
+import { failStatements } from '../support/store-faults.ts';
 
 const time = manualTime();
 const { connectedAnew, connected, emulator } = connections({ time });
+
+/** @returns how many responses were lost */
+function loseNextDeletion(): () => number | undefined {
+  if (onPostgres) return failStatements(/^DELETE FROM \S+\.retries/, { times: 1, isApplied: true }).count;
+  emulator().faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', times: 1 });
+  return () => emulator().faults.counts()['answer-lost'];
+}
 
 test("a stream's retry runs on time though the response to the deletion of its timer is lost", async () => {
   const ptk = await connectedAnew();
@@ -12,9 +21,9 @@ test("a stream's retry runs on time though the response to the deletion of its t
   await ptk.subscribe('crm', () => ++runs === 1 && retry({ delayMs: 2_000 }));
   await ptk.publish('crm', { text: 'a', stream: 's' });
   await ptk.settled();
-  emulator().faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', times: 1 });
+  const lost = loseNextDeletion();
   await time.advance(2_100);
-  expect([runs, emulator().faults.counts()['answer-lost']]).toEqual([2, 1]);
+  expect([runs, lost()]).toEqual([2, 1]);
 });
 
 test('the next process goes on at once with an ordering key whose stored message finished during close', async () => {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, createSubscription } from '../support/connected.ts';
+import { onFirestore } from '../support/database-under-test.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
 const { connected, connectedAnew, emulator, tasks, waitingKeys, withQueue } = connections({ time: manualTime() });
@@ -50,11 +51,13 @@ describe('delayed messages without a queue', () => {
     expect([keys().length, tasks().length]).toEqual([2, 1]);
   });
 
-  test('are refused where no tick is expected', async () => {
-    const ptk = await connectedAnew({ emulator: withoutTasks() });
-    const publishing = () => ptk.publish('calls', { key: 'a', text: 'a', delayMs: minute });
-    await expect(publishing()).rejects.toMatchObject({ code: 'INVALID_SETTINGS' });
-    await ptk.receive('shipping', () => {});
-    await expect(publishing()).resolves.toMatchObject({ key: 'a' });
-  });
+  // On Postgres timers release them.
+  if (onFirestore)
+    test('are refused where no tick is expected', async () => {
+      const ptk = await connectedAnew({ emulator: withoutTasks() });
+      const publishing = () => ptk.publish('calls', { key: 'a', text: 'a', delayMs: minute });
+      await expect(publishing()).rejects.toMatchObject({ code: 'INVALID_SETTINGS' });
+      await ptk.receive('shipping', () => {});
+      await expect(publishing()).resolves.toMatchObject({ key: 'a' });
+    });
 });

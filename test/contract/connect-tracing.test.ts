@@ -12,8 +12,8 @@ import { pubsubSettings } from '../../src/shared/google/broker.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { numberings } from '../support/database-under-test.ts';
-import { userData } from '../support/user-data.ts';
 import { storedIn } from '../support/stored-rows.ts';
+import { userData } from '../support/user-data.ts';
 
 const { connectedAnew, connected, emulator, waitingKeys } = connections();
 const exporter = new InMemorySpanExporter();

@@ -3,8 +3,8 @@ import { connect } from '../../src/connect/connect.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
-import { newProjectId } from '../support/unique-names.ts';
 import { databaseOptions } from '../support/database-under-test.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 const { emulator, backlog, connected, connectedAnew } = connections();
 

@@ -8,6 +8,7 @@ import { type Emulator, type EmulatorOptions, startEmulator } from '../../src/en
 import type { Log } from '../../src/shared/core/ports.ts';
 import { databaseEnvironment, databaseOptions, onPostgres } from './database-under-test.ts';
 import { stretchSystemTimeouts } from './patient-system.ts';
+import { migrateSchemaOf } from './postgres-schemas.ts';
 import { newProjectId } from './unique-names.ts';
 import { hangMs } from './until.ts';
 
@@ -31,6 +32,8 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
   });
   afterAll(() => emulator.close());
   const connected = async (given: ConnectOptions = {}): Promise<Toolkit> => {
+    // An emulator's Firestore needs no set-up. A connection that may create nothing needs the schema to be there.
+    if (onPostgres && given.create === false) await migrateSchemaOf(given.projectId ?? projectId);
     stretchSystemTimeouts(shortestTimeoutMs);
     const ptk = await connect({ projectId, emulator, log: shownOnFailure(), ...databaseOptions(given.projectId ?? projectId), ...given });
     open.push(ptk);

@@ -22,7 +22,7 @@ export const numberings: readonly ('outbox' | 'compact')[] = onPostgres ? ['outb
 
 /** The options that make `connect` use a project's database. On Postgres each call has a new pool, as another process would. */
 export const databaseOptions = (projectId: string): ConnectOptions =>
-  onPostgres ? ({ database: postgres(newPool(), { schema: schemaOf(projectId) }) } as ConnectOptions) : {};
+  onPostgres ? { database: postgres(newPool(), { schema: schemaOf(projectId) }) as never } : {};
 
 /** The variables that make a command or a console use a project's database, beside those of the emulator. */
 export const databaseEnvironment = (projectId: string): Record<string, string> =>

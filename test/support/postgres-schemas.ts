@@ -1,5 +1,6 @@
 import pg from 'pg';
 import { inject } from 'vitest';
+import { migrationScript } from '../../src/shared/postgres/migrations.ts';
 
 const pools: pg.Pool[] = [];
 const schemas = new Set<string>();
@@ -24,6 +25,8 @@ export function schemaOf(projectId: string): string {
   schemas.add(schema);
   return schema;
 }
+
+export const migrateSchemaOf = (projectId: string): Promise<unknown> => testPool().query(migrationScript(schemaOf(projectId)));
 
 export async function dropSchemas(): Promise<void> {
   // One at a time: a single statement would need more locks than the server has.

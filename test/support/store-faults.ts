@@ -1,0 +1,43 @@
+import { Query } from '@google-cloud/firestore';
+import pg from 'pg';
+import { onTestFinished, vi } from 'vitest';
+import type { Emulator } from '../../src/entry/emulator.ts';
+import { onPostgres } from './database-under-test.ts';
+
+type StatementFault = {
+  readonly times?: number;
+  /** The statement runs, and its response is lost. */
+  readonly isApplied?: boolean;
+  /** Must occur in a parameter. */
+  readonly value?: string;
+};
+
+/** Until the test ends or calls `mend`, matching statements of any `pg` client fail as on a broken connection. Those of `pool.query` do not. */
+export function failStatements(pattern: RegExp, { times = Number.POSITIVE_INFINITY, isApplied = false, value = '' }: StatementFault = {}) {
+  const query = pg.Client.prototype.query as (...call: unknown[]) => unknown;
+  let count = 0;
+  const spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (this: pg.Client, ...call: unknown[]) {
+    const [text, values = [], callback] = call;
+    if (callback || count === times || !pattern.test(String(text)) || !String(values).includes(value)) return query.apply(this, call);
+    count += 1;
+    return Promise.resolve(isApplied && query.apply(this, call)).then(() => {
+      throw Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' });
+    });
+  } as never);
+  const mend = () => spy.mockRestore();
+  onTestFinished(mend);
+  return { mend, count: () => count };
+}
+
+/** Every write to the database fails. @returns ends the fault */
+export const failWrites = ({ faults }: Emulator): (() => void) =>
+  onPostgres ? failStatements(/\b(INSERT|UPDATE|DELETE)\b/).mend : faults.add({ kind: 'fail-before', rpc: 'Firestore.Commit' });
+
+/** Every query of the database fails, until the test ends. */
+export function failQueries(): void {
+  if (onPostgres) failStatements(/^SELECT/);
+  else {
+    const queries = vi.spyOn(Query.prototype, 'get').mockRejectedValue(Object.assign(new Error('unreachable'), { code: 14 }));
+    onTestFinished(() => queries.mockRestore());
+  }
+}

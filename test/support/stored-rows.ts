@@ -1,0 +1,65 @@
+import { Timestamp } from '@google-cloud/firestore';
+import type { Toolkit } from '../../src/connect/api.ts';
+import { onPostgres } from './database-under-test.ts';
+import { schemaOf, testPool } from './postgres-schemas.ts';
+
+type Fields = Record<string, unknown>;
+
+/** One collection or table of the toolkit, read and changed behind its back. An instant is a field such as `dueAtMs` on both databases. */
+export type StoredRows = {
+  records(): Promise<(Fields & { readonly id: string })[]>;
+  count(): Promise<number>;
+  /** Sets fields of every record. */
+  update(fields: Fields): Promise<void>;
+  /** Stores the only record again under each of these ids. */
+  copyTo(ids: readonly string[]): Promise<void>;
+  clear(): Promise<void>;
+};
+
+type Name = 'dead-letters' | 'dedup' | 'delays' | 'outbox' | 'parked' | 'retries' | 'streams' | 'untasked';
+
+/** @param name of the Firestore collection, without `ptk-` */
+export function storedIn(ptk: Toolkit, name: Name): StoredRows {
+  const rows = onPostgres ? inPostgres(ptk, name) : inFirestore(ptk, name);
+  return { ...rows, count: async () => (await rows.records()).length };
+}
+
+function inFirestore({ firestore: db }: Toolkit, name: Name): Omit<StoredRows, 'count'> {
+  const collection = db.collection(`ptk-${name}`);
+  const documents = async () => (await collection.get()).docs;
+  const read = ([field, value]: [string, unknown]) => (value instanceof Timestamp ? [`${field}Ms`, value.toMillis()] : [field, value]);
+  const written = ([field, value]: [string, unknown]) =>
+    field.endsWith('AtMs') ? [field.slice(0, -2), Timestamp.fromMillis(Number(value))] : [field, value];
+  return {
+    records: async () => (await documents()).map((one) => ({ ...Object.fromEntries(Object.entries(one.data()).map(read)), id: one.id })),
+    async update(fields) {
+      for (const { ref } of await documents()) await ref.update(Object.fromEntries(Object.entries(fields).map(written)));
+    },
+    async copyTo(ids) {
+      const [original] = await documents();
+      const batch = db.batch();
+      for (const id of ids) batch.set(collection.doc(id), original?.data() ?? {});
+      await batch.commit();
+    },
+    clear: () => db.recursiveDelete(collection),
+  };
+}
+
+function inPostgres({ projectId }: Toolkit, name: Name): Omit<StoredRows, 'count'> {
+  const table = `${schemaOf(projectId)}.${name === 'untasked' ? 'task_marks' : name.replace('-', '_')}`;
+  const query = async (text: string, ...values: unknown[]) => (await testPool().query(text, values)).rows;
+  return {
+    // A row without a record is only a lock.
+    records: async () =>
+      (await query(`select id, record from ${table} where record is not null`)).map(({ id, record }) => ({ ...JSON.parse(record), id })),
+    async update(fields) {
+      await query(`update ${table} set record = (record::jsonb || $1)::text, version = gen_random_uuid()`, fields);
+      if ('nextAttemptAtMs' in fields) await query(`update ${table} set due_at = $1`, new Date(Number(fields.nextAttemptAtMs)));
+    },
+    async copyTo(ids) {
+      const copy = `jsonb_populate_record(original, jsonb_build_object('id', copy_id))`;
+      await query(`insert into ${table} select copy.* from ${table} original, unnest($1::text[]) copy_id, ${copy} copy`, ids);
+    },
+    clear: async () => void (await query(`delete from ${table}`)),
+  };
+}
