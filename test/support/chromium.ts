@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
-import { installed } from './debian-packages.ts';
+import { installed } from '../../demo/debian-packages.ts';
 
 declare module 'vitest' {
   export interface ProvidedContext {

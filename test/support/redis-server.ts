@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { TestProject } from 'vitest/node';
+import { installed } from '../../demo/debian-packages.ts';
 import { freePort, runProgram } from '../../demo/processes.ts';
-import { installed } from './debian-packages.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {
