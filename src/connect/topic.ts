@@ -47,7 +47,7 @@ export function topicCallOf<Transaction>(
       async publish(values: unknown, options?: TopicPublishOptions<Transaction>) {
         const isList = Array.isArray(values);
         const { transaction: within, ...head } = checkedOptions('topic.publish', options, publishShape, ofConnect);
-        const transaction = transactionIn({ transaction: within });
+        const transaction = transactionIn({ transaction: within as Transaction | undefined });
         const shared = isList && values.length > 1 ? (['key', 'id'] as const).find((option) => option in head) : undefined;
         if (shared)
           throw invalid(`topic.publish: ${shared} identifies one message, and ${Object(values).length} were given; publish each alone`);

@@ -1,10 +1,10 @@
-import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import { addUpPayments } from '../../examples/batch-transaction.ts';
 import { loadRows } from '../../examples/batches.ts';
 import { retry } from '../../src/entry/index.ts';
-import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { onFirestore } from '../support/database-under-test.ts';
+import { connectedRedis } from '../support/redis-client.ts';
 
 const { connectedAnew, backlog } = connections();
 
@@ -27,7 +27,7 @@ describe('batches', () => {
   });
 
   test('with the keys in Redis hold no duplicates, and streams in order', async () => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connectedAnew({ redis });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
     const got: string[] = [];
@@ -61,18 +61,20 @@ describe('the examples of batches', () => {
     expect(inserted).toEqual(rows(3, 's').map(({ key, json }) => ({ insertId: key, json })));
   });
 
-  test('add up payments, with a receipt for each', async () => {
-    const ptk = await connectedAnew();
-    const receipts = recorder();
-    await ptk.subscribe('receipts', receipts.handle);
-    await addUpPayments(ptk);
-    await ptk.publish(
-      'payments',
-      [100, 20, 3, 20].map((cents) => ({ key: `payment-${cents}`, json: { cents } })),
-    );
-    await receipts.until(3);
-    expect((await ptk.firestore.doc('totals/payments').get()).data()).toEqual({ cents: 123 });
-  });
+  // The example writes with Firestore's client.
+  if (onFirestore)
+    test('add up payments, with a receipt for each', async () => {
+      const ptk = await connectedAnew();
+      const receipts = recorder();
+      await ptk.subscribe('receipts', receipts.handle);
+      await addUpPayments(ptk);
+      await ptk.publish(
+        'payments',
+        [100, 20, 3, 20].map((cents) => ({ key: `payment-${cents}`, json: { cents } })),
+      );
+      await receipts.until(3);
+      expect((await ptk.firestore.doc('totals/payments').get()).data()).toEqual({ cents: 123 });
+    });
 });
 
 describe.each([false, true])('batches with other options, transaction: %s', (transaction) => {

@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs';
 import { PubSub } from '@google-cloud/pubsub';
-import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test, vi } from 'vitest';
 import type { ConnectOptions } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
@@ -8,10 +7,11 @@ import { startEmulator } from '../../src/entry/emulator.ts';
 import { firestoreClient } from '../../src/shared/firestore/client.ts';
 import { neededIndexes } from '../../src/shared/firestore/setup.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
-import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
+import { connectedRedis } from '../support/redis-client.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
+import { userData } from '../support/user-data.ts';
 
 const { emulator, backlog, connected, connectedAnew, waitingKeys } = connections();
 
@@ -67,7 +67,7 @@ test('a recurrence is stored in a spelling that older versions read', async () =
 });
 
 test('each move of keys to or from Redis is warned of once', async () => {
-  const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+  const redis = await connectedRedis(inject('redisUrl'));
   onTestFinished(() => redis.destroy());
   const consumer = newKeyPrefix();
   const deploy = async (options: ConnectOptions, transaction = false) => {
@@ -122,7 +122,7 @@ describe('without the variables of emulators', () => {
     const ptk = await openToolkit({ ...clientsOf(bare), log }, {});
     onTestFinished(ptk.close);
     expect(matching(/gcloud firestore indexes composite create .*--collection-group=ptk-parked/)).toHaveLength(1);
-    const work = ptk.firestore.runTransaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
+    const work = userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
     await expect(work).rejects.toMatchObject({ code: 'NOT_FOUND', message: expect.stringContaining('--collection-group=ptk-outbox') });
   });
 
