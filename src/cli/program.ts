@@ -13,6 +13,7 @@ type Runners = { readonly [Name in CommandName]: (invocation: Invocation<Name>, 
 // Commands load lazily, so that the emulator does not wait for the imports of the others.
 const runners: Runners = {
   doctor: async (call, { environment, print, say }) => (await import('./doctor/command.ts')).runDoctor(call, environment, print, say),
+  migrate: async (call, { environment, print }) => (await import('./migrate.ts')).runMigrate(call, environment, print),
   emulator: async (call, { environment, print }) => (await import('./emulator.ts')).runEmulator(call, environment, print),
   console: async (call, { environment, print }) => (await import('./console.ts')).runConsole(call, environment, print),
   demo: async (_, { args }) => (await import('./demo.ts')).startDemo(args),

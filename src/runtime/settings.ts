@@ -19,6 +19,8 @@ type Setting = {
   /** Surrounding white space and quotes are part of the value. */
   readonly isVerbatim?: true;
   readonly pattern?: RegExp;
+  /** A program may have this variable for its own data, so it is validated only where it is used. */
+  readonly isShared?: true;
 };
 
 /** A short or full topic name. */
@@ -36,6 +38,11 @@ export const settings = {
   },
   FIRESTORE_DATABASE: { about: 'Firestore database.', default: '(default)' },
   COLLECTION_PREFIX: { about: "Put in front of every collection's name.", default: '', pattern: /^[\w-]{0,64}$/ },
+  DATABASE_URL: {
+    about: 'URL of the Postgres database. A deployable uses it only with `STORE=postgres`; may hold user and password.',
+    isShared: true,
+  },
+  DATABASE_SCHEMA: { about: "Postgres schema of the toolkit's tables; `pubsub_toolkit` when absent.", isShared: true },
   CONSUMER: {
     about: 'Name under which keys and positions are kept; never shared between consumers.',
     requiredBy: ['dedup', 'fifo', 'fifoCommand'],
@@ -57,9 +64,9 @@ export const settings = {
     about: 'The subscription that pushes here. `dedup` and `fifo` check its times against the lease and the lifetime of keys.',
   },
   STORE: {
-    about: 'Where dedup keys live; `two-tier`: Redis in front, Firestore decides.',
+    about: 'Where dedup keys live; `two-tier`: Redis in front, Firestore decides. `postgres`: the database at `DATABASE_URL` holds everything, in place of Firestore.',
     default: 'firestore',
-    oneOf: ['firestore', 'redis', 'two-tier'],
+    oneOf: ['firestore', 'redis', 'two-tier', 'postgres'],
   },
   DEDUP_MODE: {
     about:
@@ -217,7 +224,7 @@ export function readSettings(program: Program, environment: Environment): Settin
     const given = environment[name] ?? '';
     const value = normalise(setting, given) || setting.default || '';
     if (value === '' && setting.requiredBy?.includes(program)) throw invalid(`${name} is not set; ${program} needs it. ${setting.about}`);
-    if (!setting.isVerbatim && trailingComment.test(value))
+    if (!setting.isVerbatim && !setting.isShared && trailingComment.test(value))
       throw invalid(
         `${name} is "${withoutSecret(value).replace(/#.*/s, '#…')}": what begins with # is a part of it here, and no remark; take it out`,
       );
@@ -237,9 +244,10 @@ export function readSettings(program: Program, environment: Environment): Settin
       throw invalid(`RELEASE_ACCOUNT is not set; ${name}=${value} needs it`);
   if (values.DELAY_MODE === 'handler-less' && environment.DELAY_LEDGER && values.DELAY_LEDGER === 'all')
     throw invalid('DELAY_LEDGER=all needs DELAY_MODE=handler: a task that publishes by itself asks no ledger');
-  if (values.STORE !== 'firestore' && values.REDIS_URL === '') throw invalid(`REDIS_URL is not set; STORE=${values.STORE} needs it`);
-  if (values.STORE !== 'firestore' && values.DEDUP_MODE === 'inbox')
-    throw invalid('DEDUP_MODE=inbox needs STORE=firestore: effect and record commit in one transaction');
+  const usesRedis = values.STORE === 'redis' || values.STORE === 'two-tier';
+  if (usesRedis && values.REDIS_URL === '') throw invalid(`REDIS_URL is not set; STORE=${values.STORE} needs it`);
+  if (usesRedis && values.DEDUP_MODE === 'inbox')
+    throw invalid('DEDUP_MODE=inbox needs STORE=firestore or postgres: effect and record commit in one transaction');
   if (values.DEDUP_MODE === 'inbox')
     for (const [name, value] of Object.entries(leaseModeOnly))
       if (values[name] === value)

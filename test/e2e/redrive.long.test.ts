@@ -128,7 +128,7 @@ test.each<[string[], RegExp]>([
   [['--subscription', 'x', '--as', 'new'], /^--as is "new"; it must be accept-new or keep-old$/],
   [['--subscription', 'x', '--as', 'keep-old', '--limit', '0'], /^--limit is "0"; it must be a whole number from 1 to 999999999$/],
   [['--subscription', 'x', '--as', 'keep-old', '--topic', 'a b'], /^--topic is "a b", which is no name of a topic$/],
-  [['--subscription', 'x', '--as', 'keep-old', '--store', 'sql'], /^STORE is "sql"; it must be one of firestore, redis, two-tier$/],
+  [['--subscription', 'x', '--as', 'keep-old', '--store', 'sql'], /^STORE is "sql"; it must be one of firestore, redis, two-tier, postgres$/],
   [['--subscription', 'x', '--as', 'keep-old', '--store', 'redis'], /^REDIS_URL is not set; STORE=redis needs it$/],
   [['--subscription', 'x', '--as', 'keep-old', '--all'], /^unknown option '--all'/],
 ])('redrive %j is refused with one sentence', async (args, sentence) => {

@@ -34,6 +34,12 @@ export type CommandDefinition = {
 const json = { type: 'boolean', about: 'one line of JSON, and a failure as {"error":{"code","message"}}' } as const;
 const repeatable = { type: 'string', multiple: true } as const;
 
+const databaseFlags = {
+  'database-url': { type: 'string', value: 'URL', about: 'or DATABASE_URL: the Postgres database, in place of Firestore' },
+  'database-schema': { type: 'string', value: 'NAME', about: 'or DATABASE_SCHEMA: its schema for the toolkit (pubsub_toolkit)' },
+} as const satisfies Flags;
+const databaseFlagNames = Object.keys(databaseFlags);
+
 const portFlags = {
   'pubsub-port': { type: 'string', default: '8085', value: 'N', about: 'port of Pub/Sub; 0 takes any free one' },
   'firestore-port': { type: 'string', default: '8080', value: 'N', about: 'port of Firestore' },
@@ -112,7 +118,8 @@ const redriveFlags = {
     about: 'where the message is published; else on the topic that it came from, whose other subscribers get it too',
   },
   consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose attempts begin anew, where the letter does not say' },
-  store: { type: 'string', value: 'STORE', about: 'or STORE: where the keys are', choices: ['firestore', 'redis', 'two-tier'] },
+  store: { type: 'string', value: 'STORE', about: 'or STORE: where the keys are', choices: ['firestore', 'redis', 'two-tier', 'postgres'] },
+  ...databaseFlags,
   'dry-run': { type: 'boolean', about: 'prints what would become of each, and changes nothing' },
   json: { ...json, about: 'a line of JSON for each letter' },
 } as const satisfies Flags;
@@ -128,6 +135,7 @@ const fifoFlags = {
     type: 'boolean',
     about: 'takes the stream from the process that holds it, whose effect may have happened',
   },
+  ...databaseFlags,
   json,
 } as const satisfies Flags;
 
@@ -137,6 +145,7 @@ const delayFlags = {
   hours: { type: 'string', value: 'N', about: 'how far lateness is looked back, in hours (24)' },
   state: { type: 'string', value: 'STATE', about: 'of the entries (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
   at: { type: 'string', value: 'INSTANT', about: 'by RFC 3339, such as 2026-01-31T09:30:00Z; needed' },
+  ...databaseFlags,
   json,
 } as const satisfies Flags;
 
@@ -184,6 +193,7 @@ export const planFlags = {
 
 const relayFlags = {
   once: { type: 'boolean', about: 'one pass; exit code 1 where something could not be published' },
+  ...databaseFlags,
   json: { ...json, about: 'one line of JSON for each pass that did something' },
 } as const satisfies Flags;
 
@@ -200,6 +210,7 @@ const doctorFlags = {
   'probe-topic': { type: 'string', value: 'NAME', about: 'with --live, or PROBE_TOPIC: where probes go; by default a temporary topic' },
   timeout: { type: 'string', value: 'SECONDS', about: 'with --live: how long each step may take, 1 to 3600; 60 by default' },
   'impersonate-service-account': { type: 'string', value: 'EMAIL', about: 'with --live: runs as this service account' },
+  ...databaseFlags,
   json,
 } as const satisfies Flags;
 
@@ -220,14 +231,21 @@ const consoleFlags = {
     value: 'AUDIENCE',
     about: 'only whom Identity-Aware Proxy lets through: /projects/NUMBER/global/backendServices/ID',
   },
+  ...databaseFlags,
   json: { ...json, about: 'the address as one line of JSON' },
+} as const satisfies Flags;
+
+const migrateFlags = {
+  ...databaseFlags,
+  print: { type: 'boolean', about: 'prints the SQL and connects to nothing' },
+  json,
 } as const satisfies Flags;
 
 const pick = (flags: Flags, ...names: readonly string[]): Flags =>
   Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
 
 const reached = (...names: readonly string[]): string => `Reached by ${names.join(', ')}.`;
-const database = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX'] as const;
+const database = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX', 'DATABASE_URL'] as const;
 
 const fifoVerb = (
   about: string,
@@ -235,7 +253,7 @@ const fifoVerb = (
   examples: CommandDefinition['examples'],
   operands = '<stream>',
 ): CommandDefinition => {
-  const shown = ['consumer', ...own, 'json'];
+  const shown = ['consumer', ...own, ...databaseFlagNames, 'json'];
   return {
     about,
     operands,
@@ -243,7 +261,7 @@ const fifoVerb = (
     hidden: Object.keys(fifoFlags).filter((name) => !shown.includes(name)),
     notes: `${reached(...database)} Exit code 1: refused, and nothing was changed unless the reason says so.${own.length > 0 ? ' What waits runs with the next sweep, due at once.' : ''}`,
     examples,
-    activity: 'asking Firestore',
+    activity: 'asking the database',
   };
 };
 
@@ -256,13 +274,13 @@ const delayVerb = (
 ): CommandDefinition => ({
   about,
   operands,
-  flags: pick(delayFlags, ...own, 'json'),
+  flags: pick(delayFlags, ...own, ...(own.includes('rate') ? [] : databaseFlagNames), 'json'),
   notes,
   examples,
-  activity: 'asking Firestore and Cloud Tasks',
+  activity: 'asking the database and the queues',
 });
-const delayReached = `${reached(...database, 'TASK_QUEUES')}`;
-const delayMakes = `${delayReached} It makes tasks, and so needs RELEASE_SERVICE (default: the default service) or RELEASE_URL.`;
+const delayReached = `${reached(...database, 'TASK_QUEUES')} Postgres needs no queue.`;
+const delayMakes = `${delayReached} With queues it makes tasks, and so needs RELEASE_SERVICE (default: the default service) or RELEASE_URL.`;
 
 /** Every command, for parsing, help and completion. */
 export const commands = {
@@ -279,6 +297,17 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run, could check
       ['pubsub-toolkit doctor --live --topic orders --subscription billing', 'proves a deployment with probe messages'],
     ],
     activity: 'looking',
+  },
+  migrate: {
+    about: "creates or upgrades the toolkit's schema in Postgres",
+    flags: migrateFlags,
+    notes: `It needs no project. It is safe to run again, and from several processes at once; so is the SQL that --print gives.
+Exit code 0: the schema is current; 2: it could not run, or the schema is newer than this version.`,
+    examples: [
+      ['pubsub-toolkit migrate', 'in the database at DATABASE_URL'],
+      ['pubsub-toolkit migrate --print | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"', 'by psql, or by your own migration tool'],
+    ],
+    activity: 'migrating',
   },
   emulator: {
     about: 'runs Pub/Sub, Firestore and Cloud Tasks on loopback until SIGTERM',
@@ -325,7 +354,7 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run, could check
   redrive: {
     about: 'shows dead letters, or decides them',
     flags: redriveFlags,
-    notes: `What is left is told with the reason. Keys are reached by the variables of the dedup function: GOOGLE_CLOUD_PROJECT, STORE, FIRESTORE_DATABASE, COLLECTION_PREFIX, REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, DEDUP_KEY.`,
+    notes: `What is left is told with the reason. Keys are reached by the variables of the dedup function: GOOGLE_CLOUD_PROJECT, STORE, FIRESTORE_DATABASE, COLLECTION_PREFIX, DATABASE_URL, REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, DEDUP_KEY.`,
     examples: [
       ['pubsub-toolkit redrive --subscription letters --list', 'what lies there, and why'],
       ['pubsub-toolkit redrive --subscription letters --as accept-new --dry-run', 'what would become of each'],
@@ -449,7 +478,7 @@ Exit code 0: nothing is wrong; 1: something is; 2: it could not run, could check
   relay: {
     about: 'publishes what the outbox holds, in order within each stream, until SIGTERM',
     flags: relayFlags,
-    notes: `Also creates the missing tasks of delayed messages. Woken by Firestore, and in any case every 15 minutes, or every OUTBOX_RELAY_POLL_MS if that is set. Any number of them may run. ${reached(...database)} Also read: OUTBOX_RELAY_LEASE_MS, OUTBOX_STUB_TTL_SECONDS and OUTBOX_STORE_TIMEOUT_MS.`,
+    notes: `Also creates the missing tasks of delayed messages. Woken by the database, and in any case every 15 minutes, or every OUTBOX_RELAY_POLL_MS if that is set. Any number of them may run. ${reached(...database)} Also read: OUTBOX_RELAY_LEASE_MS, OUTBOX_STUB_TTL_SECONDS and OUTBOX_STORE_TIMEOUT_MS.`,
     examples: [
       ['pubsub-toolkit relay', 'runs until it is stopped'],
       ['pubsub-toolkit relay --once --json', 'one pass, for a schedule'],

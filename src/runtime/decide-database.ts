@@ -1,0 +1,68 @@
+import { invalid } from '../shared/core/errors.ts';
+import { bare, type Environment } from '../shared/core/options.ts';
+
+/** `--database-url` and `--database-schema`. */
+export type DatabaseFlags = { readonly url?: string | undefined; readonly schema?: string | undefined };
+
+/** `schema` is undefined for the default schema. */
+export type PostgresAddress = { readonly url: string; readonly schema: string | undefined };
+
+/** What a look at the database of DATABASE_URL has found. */
+export type Look = 'schema' | 'no schema' | 'no driver';
+
+export type DatabaseChoice =
+  | { readonly database: 'firestore'; readonly warning?: string }
+  /** `isImplied`: only DATABASE_URL says so, and a program may have that for its own data. */
+  | { readonly database: 'postgres'; readonly address: PostgresAddress; readonly isImplied: boolean };
+
+const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:\/\//i.test(url);
+const storeOf = (environment: Environment): string => bare(environment.STORE ?? '').toLowerCase();
+
+/**
+ * Which database a command or the console uses. Errors and warnings never quote the URL, which may hold a password.
+ * @param look absent if nobody has looked
+ * @throws INVALID_SETTINGS if Postgres is asked for without a usable URL
+ */
+export function decideDatabase(environment: Environment, flags: DatabaseFlags = {}, look?: Look): DatabaseChoice {
+  const url = bare(flags.url ?? environment.DATABASE_URL ?? '');
+  const schema = flags.schema ?? (bare(environment.DATABASE_SCHEMA ?? '') || undefined);
+  const store = storeOf(environment);
+  const askedBy =
+    (flags.url !== undefined && '--database-url') ||
+    (store === 'postgres' && 'STORE=postgres') ||
+    (flags.schema !== undefined && '--database-schema');
+  if (askedBy) {
+    const name = flags.url === undefined ? 'DATABASE_URL' : '--database-url';
+    if (url === '' && flags.url === undefined) throw invalid(`DATABASE_URL is not set; ${askedBy} needs it`);
+    if (!isPostgresUrl(url)) throw invalid(`${name} is not a Postgres URL; it must begin with postgres:// or postgresql://`);
+    return { database: 'postgres', address: { url, schema }, isImplied: false };
+  }
+  if (url === '' || store === 'firestore') return { database: 'firestore' };
+
+  // With keys in Redis, STORE is taken.
+  const silence = store === '' ? 'set STORE=firestore' : 'unset DATABASE_URL';
+  const ignored = (why: string, fix: string): DatabaseChoice => ({
+    database: 'firestore',
+    warning: `DATABASE_URL is ignored and Firestore is used, because ${why}. For Postgres, ${fix}; for Firestore without this warning, ${silence}`,
+  });
+  if (!isPostgresUrl(url)) return ignored('it is not a Postgres URL', 'give a URL that begins with postgres://');
+  if (bare(environment.FIRESTORE_DATABASE ?? '') !== '') return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
+  if (look === 'no driver') return ignored('the package pg is not installed', 'run `npm install pg`');
+  if (look === 'no schema') return ignored('that database has no schema of the toolkit', 'run `npx pubsub-toolkit migrate`');
+  return { database: 'postgres', address: { url, schema }, isImplied: true };
+}
+
+/** The database of a deployable, which only `STORE=postgres` switches. @throws INVALID_SETTINGS */
+export function explicitPostgresOf(environment: Environment): PostgresAddress | undefined {
+  const choice = storeOf(environment) === 'postgres' ? decideDatabase(environment) : undefined;
+  return choice?.database === 'postgres' ? choice.address : undefined;
+}
+
+/** The URL without its password and its parameters, which may hold secrets too; `undefined` if it cannot be parsed. */
+export function publicUrlOf(url: string): string | undefined {
+  const parsed = URL.parse(url);
+  // An unescaped `/`, `?` or `#` in a password moves the rest of it out of the authority.
+  if (!parsed || `${parsed.pathname}${parsed.search}${parsed.hash}`.includes('@')) return undefined;
+  const kept = [...parsed.searchParams].filter(([name]) => ['host', 'port', 'user', 'sslmode'].includes(name));
+  return Object.assign(parsed, { password: '', hash: '', search: new URLSearchParams(kept).toString() }).href;
+}
