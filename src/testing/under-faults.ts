@@ -1,5 +1,6 @@
 import { clearInterval, setInterval } from 'node:timers';
-import type { Toolkit } from '../connect/api.ts';
+import type { Transaction as FirestoreTransaction } from '@google-cloud/firestore';
+import type { ConnectOptions, Toolkit } from '../connect/api.ts';
 import type { Handling } from '../connect/open.ts';
 import { startEmulator } from '../console/emulator.ts';
 import type { FaultRule } from '../emulator/core/faults.ts';
@@ -8,21 +9,28 @@ import type { Emulator } from '../emulator/server.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { checkedOptions, checkValue, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Log } from '../shared/core/ports.ts';
+import type { Database } from '../shared/store/database.ts';
 import { silentLog } from './doubles.ts';
 import { createRestarts } from './restarts.ts';
+import { testDatabaseOf } from './test-database.ts';
 
 export type ScenarioContext<T extends Time = Time> = { readonly seed: number; readonly emulator: Emulator<T>; readonly time: T };
 
 /** Subscribes, publishes, awaits `ptk.settled()` and asserts. It runs once for each seed, each time on an empty emulator. */
-export type Scenario<T extends Time = Time> = (ptk: Toolkit, context: ScenarioContext<T>) => unknown;
+export type Scenario<T extends Time = Time, Transaction = FirestoreTransaction> = (
+  ptk: Toolkit<Transaction>,
+  context: ScenarioContext<T>,
+) => unknown;
 
-export type UnderFaultsOptions = {
+export type UnderFaultsOptions<Transaction = FirestoreTransaction> = {
   /** How many seeds to run, from 1 on; 20 by default. Or the seeds themselves: `[7]` runs seed 7 again. */
   readonly seeds?: number | readonly number[] | undefined;
   /** Gives each run manual time, which the scenario moves with `time.advance`. */
   readonly manualTime?: boolean | undefined;
   /** Gets the toolkit's log, which is dropped by default. */
   readonly log?: Log | undefined;
+  /** `postgres(…)`, in place of Firestore. Each seed has a temporary schema of its own; the scenario empties your tables. */
+  readonly database?: Database<Transaction> | undefined;
 };
 
 const anySeed = is.integer(0, 2 ** 32 - 1);
@@ -36,6 +44,7 @@ const shape: Shape<UnderFaultsOptions> = {
   ),
   manualTime: is.boolean,
   log: is.having('a logger with debug, info, warn and error', 'debug', 'info', 'warn', 'error'),
+  database: is.having('postgres(pool) or postgres(pglite) of pubsub-toolkit/postgres', 'openStore'),
 };
 
 /**
@@ -51,8 +60,14 @@ const shape: Shape<UnderFaultsOptions> = {
  *   assert.equal(charged.size, 1);
  * }, { seeds: 20 });
  */
-export function underFaults(scenario: Scenario<ManualTime>, options: UnderFaultsOptions & { readonly manualTime: true }): Promise<void>;
-export function underFaults(scenario: Scenario, options?: UnderFaultsOptions): Promise<void>;
+export function underFaults<Transaction = FirestoreTransaction>(
+  scenario: Scenario<ManualTime, Transaction>,
+  options: UnderFaultsOptions<Transaction> & { readonly manualTime: true },
+): Promise<void>;
+export function underFaults<Transaction = FirestoreTransaction>(
+  scenario: Scenario<Time, Transaction>,
+  options?: UnderFaultsOptions<Transaction>,
+): Promise<void>;
 export async function underFaults(scenario: Scenario<ManualTime>, given?: UnderFaultsOptions): Promise<void> {
   checkValue('underFaults', 'the scenario', scenario, is.function);
   const { seeds = 20, ...options } = checkedOptions('underFaults', given, shape, { seed: 'To run one seed, write seeds: [7]' });
@@ -100,15 +115,20 @@ async function runSeed(scenario: Scenario, seed: number, options: UnderFaultsOpt
         removeRule();
       }
     };
+  const database = testDatabaseOf(options.database);
   let ptk: Toolkit | undefined;
   try {
-    const connectNow = await loadConnect((own) => ({
-      subscribe: restarts.restarting(own.subscribe),
-      receive: restarts.interrupting(own.receive),
-      settled: outlastingFaults(own.settled),
-    }));
+    const connectNow = await loadConnect(
+      (own) => ({
+        subscribe: restarts.restarting(own.subscribe),
+        receive: restarts.interrupting(own.receive),
+        settled: outlastingFaults(own.settled),
+      }),
+      options.database === undefined,
+    );
     // Without the process's variables: REDIS_URL, for one, would carry keys from one seed to the next.
-    const connection = connectNow({ log: options.log ?? silentLog }, { GOOGLE_CLOUD_PROJECT: 'local', ...emulator.env }, emulator);
+    const connecting: ConnectOptions = { log: options.log ?? silentLog, ...database.options };
+    const connection = connectNow(connecting, { GOOGLE_CLOUD_PROJECT: 'local', ...emulator.env }, emulator);
     ptk = connection.toolkit;
     await connection.started;
     try {
@@ -125,6 +145,7 @@ async function runSeed(scenario: Scenario, seed: number, options: UnderFaultsOpt
     emulator.faults.replace([]);
     await ptk?.close();
     await emulator.close();
+    await database.drop();
   }
 }
 

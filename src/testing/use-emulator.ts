@@ -1,3 +1,4 @@
+import type { Transaction as FirestoreTransaction } from '@google-cloud/firestore';
 import type { ConnectOptions, Toolkit } from '../connect/api.ts';
 import { checkedConnect, ofConnect } from '../connect/options.ts';
 import { startEmulator } from '../console/emulator.ts';
@@ -5,6 +6,7 @@ import type { Time } from '../emulator/core/time.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
+import { type TestDatabase, testDatabaseOf } from './test-database.ts';
 
 /** The hooks of a test runner: Vitest's `beforeAll`, `afterEach` and `afterAll`, or `before`, `afterEach` and `after` of `node:test`. */
 export type TestHooks = {
@@ -37,14 +39,15 @@ const emulatorShape: Shape<EmulatorOptions & { connect: unknown }> = {
 /** Which project a test has whose environment names none. */
 const anyProject = 'local';
 
-export type EmulatorInUse<T extends Time = Time> = Emulator<T> & {
+export type EmulatorInUse<T extends Time = Time, Transaction = FirestoreTransaction> = Emulator<T> & {
   /** What `connect` gives, in the emulator's time: made where a test first asks for it, closed after the test. */
-  readonly ptk: Toolkit;
+  readonly ptk: Toolkit<Transaction>;
 };
 
 /**
  * One emulator for the tests of a file: started on free ports with its variables and a project in `process.env`, emptied after each test, closed and
  * the variables restored after all. A test that leaves a subscriber, a listener or a task of its own behind fails.
+ * With `connect: { database }`, the `ptk` of each test has a temporary schema of its own; your tables stay as they are.
  *
  * @returns the running emulator, from the first test or hook of the file on
  * @example
@@ -53,15 +56,16 @@ export type EmulatorInUse<T extends Time = Time> = Emulator<T> & {
  *   const { ptk } = emulator();
  * });
  */
-export function useEmulator<T extends Time = Time>(
+export function useEmulator<T extends Time = Time, Transaction = FirestoreTransaction>(
   hooks: TestHooks,
-  { connect: given, ...options }: EmulatorOptions & { time?: T; readonly connect?: Omit<ConnectOptions, 'emulator'> } = {},
-): () => EmulatorInUse<T> {
-  const connecting = checkedConnect(given, "useEmulator's connect");
+  { connect: given, ...options }: EmulatorOptions & { time?: T; readonly connect?: Omit<ConnectOptions<Transaction>, 'emulator'> } = {},
+): () => EmulatorInUse<T, Transaction> {
+  const connecting = checkedConnect(given as ConnectOptions | undefined, "useEmulator's connect");
   if ('emulator' in connecting) throw invalid("useEmulator's connect has no option emulator; it connects to the emulator of useEmulator");
   checkedOptions('useEmulator', options, emulatorShape, ofConnect);
-  let running: EmulatorInUse<T> | undefined;
+  let running: EmulatorInUse<T, Transaction> | undefined;
   let connection: { readonly toolkit: Toolkit; readonly started: Promise<void> } | undefined;
+  let database: TestDatabase | undefined;
   let restore = () => {};
   const emulator = () => {
     if (!running) throw new Error('the emulator runs from the first test of the file on; build clients in a test or a hook');
@@ -71,25 +75,27 @@ export function useEmulator<T extends Time = Time>(
     // Loaded here, so that `ptk` is there at once.
     const [started, connectNow] = await Promise.all([
       startEmulator(options),
-      import('../connect/open.ts').then(({ loadConnect }) => loadConnect()),
+      import('../connect/open.ts').then(({ loadConnect }) => loadConnect(undefined, connecting.database === undefined)),
     ]);
     restore = setEnvironment({ GOOGLE_CLOUD_PROJECT: process.env.GOOGLE_CLOUD_PROJECT || anyProject, ...started.env });
     running = Object.defineProperty(started, 'ptk', {
       get() {
-        connection ??= connectNow(connecting, { GOOGLE_CLOUD_PROJECT: anyProject, ...process.env, ...started.env }, started);
+        database ??= testDatabaseOf(connecting.database);
+        const environment = { GOOGLE_CLOUD_PROJECT: anyProject, ...process.env, ...started.env };
+        connection ??= connectNow({ ...connecting, ...database.options }, environment, started);
         // Reported after the test.
         connection.started.catch(() => {});
         return connection.toolkit;
       },
-    }) as EmulatorInUse<T>;
+    }) as EmulatorInUse<T, Transaction>;
   });
   hooks.afterEach(async () => {
-    const used = connection;
-    connection = undefined;
+    const [used, usedDatabase] = [connection, database];
+    [connection, database] = [undefined, undefined];
     await used?.toolkit.close();
     const left = await leftBehind(emulator());
     await emulator().reset();
-    await used?.started;
+    await Promise.resolve(used?.started).finally(usedDatabase?.drop);
     if (left.length > 0) throw new Error(`the test left behind: ${left.join(', ')}`);
   });
   hooks.afterAll(async () => {

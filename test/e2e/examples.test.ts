@@ -82,6 +82,10 @@ describe('examples', () => {
     expect(lines.at(-1)).toBe("reminder { call: 'customer 17' }");
   });
 
+  test('postgres: inbox, outbox, stream and delay on PGlite, and the program ends', async () => {
+    expect(await printed('examples/postgres.mjs')).toEqual(['order-17 placed', 'order-17 paid', 'order-17 reminded']);
+  });
+
   test('testing: a reminder in manual time', async () => {
     const lines = await printed('--test', '--test-reporter=tap', 'examples/reminder.test.mjs');
     expect(lines).toContain('ok 1 - a reminder comes after an hour, and not before');

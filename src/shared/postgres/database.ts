@@ -1,12 +1,28 @@
+import { randomUUID } from 'node:crypto';
 import type { Pool, PoolClient } from 'pg';
 import { checkValue, is } from '../core/option-checks.ts';
-import type { Database } from '../store/database.ts';
-import { type PostgresOptions, settingsOf } from './options.ts';
+import type { Database, DatabaseParts, OpenedStore } from '../store/database.ts';
+import type { Driver, Queryable } from './driver.ts';
+import { type PostgresOptions, type PostgresSettings, settingsOf } from './options.ts';
+import { type PGliteInstance, type PGliteTransaction, pgliteDriver, pgliteStore } from './pglite.ts';
 import { poolDriver } from './pool.ts';
 import { postgresStore } from './store.ts';
 
 const poolRule = is.having('a Pool of the package pg, such as new pg.Pool({ connectionString })', 'connect', 'options', 'totalCount');
+const pgliteRule = is.having('a PGlite', 'transaction', 'runExclusive', 'execProtocol', 'isInTransaction');
+const serverOptions = ['connections', 'idleTransactionTimeoutMs'] as const;
 
+/**
+ * PGlite as the database of `connect`, for tests and first steps (`docs/postgres.md`). You close it, after the toolkit.
+ *
+ * @throws INVALID_SETTINGS
+ * @example
+ * const ptk = await connect({ emulator: true, database: postgres(new PGlite()) });
+ */
+export function postgres<Transaction extends PGliteTransaction>(
+  db: PGliteInstance<Transaction>,
+  options?: PostgresOptions,
+): Database<Transaction>;
 /**
  * Postgres as the database of `connect` (`docs/postgres.md`). You close the pool, after the toolkit.
  *
@@ -15,8 +31,38 @@ const poolRule = is.having('a Pool of the package pg, such as new pg.Pool({ conn
  * const ptk = await connect({ database: postgres(new pg.Pool({ connectionString })) });
  * await ptk.subscribe('billing', (message, { transaction }) => transaction.query(text, values), { transaction: true });
  */
-export function postgres(pool: Pool, options?: PostgresOptions): Database<PoolClient> {
-  checkValue('postgres', 'the pool', pool, poolRule);
+export function postgres(pool: Pool, options?: PostgresOptions): Database<PoolClient>;
+export function postgres(given: Pool | PGliteInstance<PGliteTransaction>, options?: PostgresOptions): Database<Queryable> {
+  checkValue('postgres', 'the pool', given, is.either(poolRule, pgliteRule));
   const settings = settingsOf(options);
-  return { openStore: (parts) => postgresStore(poolDriver(pool, settings, parts), settings, parts) };
+  if ('totalCount' in given) {
+    const openDriver: Open<Driver> = (...args) => poolDriver(given, ...args);
+    return databaseOf(settings, openDriver, (...args) => postgresStore(openDriver(...args), ...args));
+  }
+  const unused = serverOptions.filter((name) => typeof options?.[name] === 'number');
+  const openStore: Open<OpenedStore<Queryable>> = (own, parts) => {
+    if (unused.length > 0) parts.log.warn({ options: unused }, 'these options have no effect on PGlite; remove them');
+    return pgliteStore(given, own, parts);
+  };
+  return databaseOf(settings, (...args) => pgliteDriver(given, ...args), openStore);
+}
+
+type Open<T> = (settings: PostgresSettings, parts: DatabaseParts) => T;
+
+function databaseOf(settings: PostgresSettings, openDriver: Open<Driver>, openStore: Open<OpenedStore<Queryable>>): Database<Queryable> {
+  return {
+    openStore: (parts) => openStore(settings, parts),
+    temporary() {
+      const own = { ...settings, schema: `${settings.schema.slice(0, 40)}_test_${randomUUID().replaceAll('-', '').slice(0, 12)}` };
+      return {
+        openStore: (parts) => openStore(own, parts),
+        async drop(parts) {
+          const driver = openDriver(own, parts);
+          await driver
+            .transaction('toolkit', ({ script }) => script(`DROP SCHEMA IF EXISTS "${own.schema}" CASCADE`))
+            .finally(driver.close);
+        },
+      };
+    },
+  };
 }

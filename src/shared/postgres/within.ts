@@ -29,6 +29,9 @@ export function within(transaction: Queryable): Within {
     throw invalid(
       'the transaction is no client of pg and no transaction of PGlite; wrap that of an ORM: fromDrizzle(tx, sql), fromKysely(trx) or fromPrisma(tx)',
     );
+  // Inside its own transaction, a statement on the instance would wait for ever.
+  if ('execProtocol' in transaction)
+    throw invalid('the transaction is a PGlite itself: pass the tx of db.transaction(async (tx) => …), or use ptk.transaction');
   const created = withinUsers(transaction);
   ofUsers.set(transaction, created);
   return created;
@@ -58,7 +61,9 @@ function withinUsers(client: Queryable): Within {
     async write(statement) {
       const rows = await run(statement(sql`pg_current_xact_id()::text = ${id}`));
       if (rows.length > 0) return rows;
-      throw invalid('the transaction is not open: pass the client on which you ran BEGIN, not its pool, and await publish before COMMIT');
+      throw invalid(
+        'the transaction is not open: pass the client on which you ran BEGIN or the transaction of your ORM, not a pool, and await publish before COMMIT',
+      );
     },
     wrote() {},
   };

@@ -18,4 +18,6 @@ export type OpenedStore<Transaction> = Store<Transaction> & { close(): Promise<v
 export type Database<Transaction> = {
   /** Sends no request. */
   openStore(parts: DatabaseParts): OpenedStore<Transaction>;
+  /** An empty store beside this one, for one test. Sends no request. */
+  temporary?(): Database<Transaction> & { drop(parts: DatabaseParts): Promise<void> };
 };

@@ -1,0 +1,32 @@
+import { PGlite } from '@electric-sql/pglite';
+import { connect } from 'pubsub-toolkit';
+import { postgres } from 'pubsub-toolkit/postgres';
+
+// Everything in this process. In production: postgres(new pg.Pool(…)), and no `emulator`.
+const db = new PGlite();
+await db.exec('CREATE TABLE orders (id text PRIMARY KEY); CREATE TABLE ledger (line serial, order_id text, step text)');
+const ptk = await connect({ projectId: 'shop', emulator: true, database: postgres(db) });
+
+// Inbox: the row and the record of the message commit together.
+const { promise: reminded, resolve } = Promise.withResolvers();
+const book = async (message, { transaction }) => {
+  const { id, step } = message.json();
+  await transaction.query('INSERT INTO ledger (order_id, step) VALUES ($1, $2)', [id, step]);
+  if (step === 'reminded') resolve();
+};
+await ptk.subscribe('ledger', book, { topic: 'orders', transaction: true });
+
+// Outbox: the order and its messages commit together. Those of a stream are handled in order; one comes a second later.
+const id = 'order-17';
+const event = (step) => ({ key: `${id}/${step}`, stream: id, json: { id, step } });
+await db.transaction(async (transaction) => {
+  await transaction.query('INSERT INTO orders VALUES ($1)', [id]);
+  await ptk.publish('orders', [event('placed'), event('paid'), { ...event('reminded'), delayMs: 1_000 }], { transaction });
+});
+// A second publish has no second effect.
+await ptk.publish('orders', event('paid'));
+
+await reminded;
+await ptk.close();
+for (const row of (await db.query('SELECT order_id, step FROM ledger ORDER BY line')).rows) console.log(row.order_id, row.step);
+await db.close();

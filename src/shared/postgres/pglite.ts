@@ -1,0 +1,99 @@
+import { textOf } from '../core/errors.ts';
+import { callsIn } from '../outbox/calls.ts';
+import type { DatabaseParts, OpenedStore } from '../store/database.ts';
+import { storeError } from './decide.ts';
+import type { Driver, Queryable, Row, Session } from './driver.ts';
+import type { PostgresSettings } from './options.ts';
+import { watchScript } from './pglite-journal.ts';
+import type { PGliteConnection } from './pglite-protocol.ts';
+import { sessionsOf } from './pglite-sessions.ts';
+import { postgresStore } from './store.ts';
+
+/** The transaction of PGlite, as far as the toolkit uses it. */
+export type PGliteTransaction = Queryable & { exec(text: string): Promise<unknown> };
+
+/** An instance of `@electric-sql/pglite`, as far as the toolkit uses it. */
+export type PGliteInstance<Transaction> = PGliteConnection & {
+  exec(text: string): Promise<unknown>;
+  transaction<T>(work: (transaction: Transaction) => Promise<T>): Promise<T>;
+  onNotification(listener: (channel: string, payload: string) => void): () => void;
+};
+
+/** The driver for PGlite. The user's transactions run one at a time; the toolkit's own statements do not wait for them. */
+export function pgliteDriver<Client extends PGliteTransaction>(
+  db: PGliteInstance<Client>,
+  { isolation }: PostgresSettings,
+  { log }: DatabaseParts,
+): Driver<Client> {
+  const sessions = sessionsOf(db);
+  let listening: { readonly started: Promise<void>; stop(): void } | undefined;
+
+  const usersTransaction = async <T>(work: (session: Session<Client>) => Promise<T>): Promise<T> => {
+    let hasBegun = false;
+    const inside = async (client: Client) => {
+      hasBegun = true;
+      if (isolation) await client.exec(`SET TRANSACTION ISOLATION LEVEL ${isolation}`);
+      const result = await work({
+        client,
+        script: async (text) => void (await client.exec(text)),
+        query: ({ text, values }) => sessions.restore().then(async () => (await client.query(text, values)).rows as readonly Row[]),
+      });
+      // Fails with 25P02 if a statement has aborted the transaction.
+      await client.exec('SELECT 1');
+      return result;
+    };
+    return db.transaction(inside).catch((error: unknown) => Promise.reject(hasBegun ? error : storeError(error)));
+  };
+
+  return {
+    query: sessions.query,
+    transaction: (owner, work) =>
+      owner === 'user' ? usersTransaction(work) : sessions.transaction((own) => work({ ...own, client: clientOf(own) as Client })),
+    listen(channel, onPayload) {
+      const stop = db.onNotification((from, payload) => from === channel && onPayload(payload));
+      const started = sessions
+        .transaction(({ script }) => script(`LISTEN "${channel}"`))
+        .then(() => onPayload(undefined))
+        .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'LISTEN has failed, so new work is found by polling'));
+      listening = { started, stop };
+    },
+    async close() {
+      listening?.stop();
+      await listening?.started;
+      if (!db.closed) await sessions.restore();
+    },
+  };
+}
+
+/** Only the toolkit's code gets the client of its own transactions. */
+const clientOf = ({ query, script }: Omit<Session<unknown>, 'client'>): PGliteTransaction => ({
+  query: async (text, values = []) => ({ rows: await query({ text, values }) }),
+  exec: script,
+});
+
+/** The store on PGlite. */
+export function pgliteStore<Client extends PGliteTransaction>(
+  db: PGliteInstance<Client>,
+  settings: PostgresSettings,
+  parts: DatabaseParts,
+): OpenedStore<Client> {
+  const store = postgresStore(pgliteDriver(db, settings, parts), settings, parts);
+  const { restore, transaction } = sessionsOf(db);
+  const thenWatch = (setUp?: () => Promise<void>) => async () => {
+    await setUp?.();
+    await transaction(({ script }) => script(watchScript(settings.schema))).catch((error: unknown) => Promise.reject(storeError(error)));
+  };
+  return {
+    ...store,
+    migrate: thenWatch(store.migrate),
+    checkSchema: thenWatch(store.checkSchema),
+    streams: {
+      ...store.streams,
+      // Every call in a transaction passes through here, also if the driver has not begun it.
+      callsIn(client) {
+        const { run, finish } = callsIn(store.streams, client);
+        return { finish, run: (call) => run(() => restore().then(call)) };
+      },
+    },
+  };
+}
