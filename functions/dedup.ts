@@ -6,6 +6,6 @@ import { loadSink } from './sink.ts';
 
 /** Runs the sink once per message. */
 export async function startDedup(environment: Environment, folder: string): Promise<HttpFunction> {
-  const runtime = openDeployable('dedup', environment);
+  const runtime = await openDeployable('dedup', environment);
   return httpFunction(await dedupService(runtime, await loadSink(runtime, folder)));
 }

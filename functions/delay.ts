@@ -5,4 +5,4 @@ import { type HttpFunction, httpFunction } from './http.ts';
 
 /** Turns messages with a due time into tasks. */
 export const startDelay = async (environment: Environment): Promise<HttpFunction> =>
-  httpFunction(await delayService(openDeployable('delay', environment)));
+  httpFunction(await delayService(await openDeployable('delay', environment)));

@@ -6,6 +6,6 @@ import { loadSink } from './sink.ts';
 
 /** Runs the sink in order and once. */
 export async function startFifo(environment: Environment, folder: string): Promise<HttpFunction> {
-  const runtime = openDeployable('fifo', environment);
+  const runtime = await openDeployable('fifo', environment);
   return httpFunction(await fifoService(runtime, await loadSink(runtime, folder)));
 }

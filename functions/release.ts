@@ -9,7 +9,7 @@ import { type HttpFunction, httpFunction } from './http.ts';
 
 /** Publishes delayed messages when their tasks call `POST /tasks/release`. Outside App Engine anybody can send its headers, so every call needs a token. */
 export async function startRelease(environment: Environment): Promise<HttpFunction> {
-  const runtime = openDeployable('release', environment);
+  const runtime = await openDeployable('release', environment);
   const { settings, delays } = runtime.config;
   const audience = settings.DRAINING_RELEASE_URL || settings.RELEASE_URL;
   if (audience === '') throw invalid('RELEASE_URL is not set; the release function needs its own URL to check the tokens of tasks');

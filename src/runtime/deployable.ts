@@ -1,14 +1,18 @@
 import type { Environment } from '../shared/core/options.ts';
 import { otelMeter } from '../shared/otel.ts';
+import { postgresAt } from '../shared/postgres/open.ts';
 import { configOf } from './config.ts';
+import { explicitPostgresOf } from './decide-database.ts';
 import { type LogLevel, lineLog } from './log.ts';
 import { type OpenRuntime, openRuntime } from './open.ts';
 import type { Deployable } from './settings.ts';
 
 /** The runtime of a function or of the App Engine app: it logs to standard output, and reports to OpenTelemetry. @throws INVALID_SETTINGS */
-export function openDeployable(deployable: Deployable, environment: Environment): OpenRuntime {
-  const config = configOf(deployable, environment);
+export async function openDeployable(deployable: Deployable, environment: Environment): Promise<OpenRuntime> {
+  const address = explicitPostgresOf(environment);
+  const database = address && (await postgresAt(address.url, { schema: address.schema }));
+  const config = configOf(deployable, environment, { database });
   const log = lineLog((line) => process.stdout.write(line), config.settings.LOG_LEVEL as LogLevel, config.projectId);
   // Only dedup can do without Google's clients.
-  return openRuntime(config, { log, meter: otelMeter(), restIn: deployable === 'dedup' ? environment : undefined });
+  return openRuntime(config, { log, database, meter: otelMeter(), restIn: deployable === 'dedup' ? environment : undefined });
 }

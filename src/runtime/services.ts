@@ -14,6 +14,7 @@ import { checkedFifoSubscription, checkedSubscription } from '../shared/transpor
 import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consumer.ts';
 import { type DeadLetterContext, deadLettersOf } from './dead-letters.ts';
 import { recordReleaseDatabase } from './release-database.ts';
+import { createRequestExpiry } from './request-expiry.ts';
 import type { Runtime } from './runtime.ts';
 import { doubtAbout } from './settings.ts';
 
@@ -118,11 +119,13 @@ function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared)
   return name === '' ? undefined : broker.subscription(fullSubscriptionName(name, projectId));
 }
 
-function pushService(runtime: Shared, handle: Consumer): PushService {
+function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consumer): PushService {
   const { system, log, isReady } = runtime;
   const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
-  return { push: createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name }), isReady };
+  const push = createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name });
+  const expire = createRequestExpiry(runtime);
+  return { push: async (request) => (await Promise.all([push(request), expire()]))[0], isReady };
 }
 
 /** A warning and no error: with a filter such a topic works. */

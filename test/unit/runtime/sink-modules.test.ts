@@ -16,7 +16,7 @@ beforeAll(async () => {
 async function verdictOf(name: string, text: string) {
   await writeFile(join(folder, `${name}.mjs`), text);
   const settings = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: `module:./${name}.mjs`, DEDUP_MODE: 'off' };
-  const runtime = openDeployable('dedup', settings);
+  const runtime = await openDeployable('dedup', settings);
   const handle = await runtime.consumer({ name: 'c', mode: 'off', dedup: {} }, (await loadSink(runtime, folder)).handle);
   return handle(testMessage(), { signal: new AbortController().signal });
 }
