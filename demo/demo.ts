@@ -1,10 +1,10 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { Invocation } from '../src/cli/command-line/invocation.ts';
 import { type FaultRule, seededRandom } from '../src/emulator/core/faults.ts';
-import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { pubsubPublisher } from '../src/shared/google/pubsub.ts';
-import { checkEffects, type Effect } from './check.ts';
+import { checkEffects } from './check.ts';
 import { readDeliveries } from './input.ts';
+import { demoDatabase } from './open-database.ts';
 import { publishAll } from './publish.ts';
 import { type DemoResult, progressBar, table } from './report.ts';
 import { prepare } from './resources.ts';
@@ -62,7 +62,7 @@ type DemoOptions = Pick<StackOptions, 'seed' | 'without' | 'official'> & { reado
 async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: number, suppressed: { count: number }): Promise<DemoResult> {
   Object.assign(process.env, stack.env, { METADATA_SERVER_DETECTION: 'none' });
   const pubsub = new PubSub({ projectId });
-  const db = firestoreClient({ projectId });
+  const db = await demoDatabase(stack.env);
   const forwarded = await prepare(stack, pubsub, options);
   const random = seededRandom(options.seed);
   const deliveries = readDeliveries(options.rounds, options.chaos, random);
@@ -71,25 +71,25 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
   if (!unruly) await stack.emulators.setFaults(faultsOf(options.chaos));
   const bar = progressBar(deliveries.length);
 
-  const publishing = publishAll(deliveries, unruly ?? pubsubPublisher(pubsub), db, topics);
+  const publishing = publishAll(deliveries, unruly ?? pubsubPublisher(pubsub), db.streams(), topics);
   publishing.catch(() => {});
   const stopSchedule = runSchedule(stack);
   const killAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.3) : Number.POSITIVE_INFINITY;
+  const cutAt = options.chaos > 0 ? Math.floor(deliveries.length * 0.6) : Number.POSITIVE_INFINITY;
   let killed = 0;
+  let cut: number | undefined;
   let progress = { done: 0, atMs: performance.now() };
   /** Doubled effects may make up the count while messages still wait for the relay or the sweep. */
-  const hasEveryKey = async () => {
-    const { docs } = await db.collection('ptk-demo-effects').select('key').get();
-    return new Set(docs.map((effect) => effect.get('key'))).size >= deliveries.length;
-  };
+  const hasEveryKey = async () => new Set((await db.effects()).map(({ key }) => key)).size >= deliveries.length;
   for (;;) {
-    const done = (await db.collection('ptk-demo-effects').count().get()).data().count;
+    const done = await db.count();
     bar.show(done, killed > 0 ? 'fifo was killed and is back' : '');
     if (done >= killAt && killed === 0) {
       killed += 1;
       await stack.fifo.kill();
       await stack.fifo.restart();
     }
+    if (done >= cutAt) cut ??= await db.cutConnections?.();
     if (done >= deliveries.length && (await stack.idle()) && (await hasEveryKey())) break;
     // Bounded, so that effects that keep doubling do not count as progress for ever.
     if (done > progress.done && progress.done < deliveries.length) progress = { done, atMs: performance.now() };
@@ -100,16 +100,13 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
   bar.end();
   const { again, knownToOutbox } = await publishing;
   const counts = unruly?.counts ?? (await stack.emulators.faultCounts());
-  const found = await db.collection('ptk-demo-effects').get();
-  const effects = found.docs.map(
-    (document): Effect => ({ ...(document.data() as Omit<Effect, 'committedAt'>), committedAt: document.createTime }),
-  );
+  const effects = await db.effects();
   const findings = checkEffects(
     deliveries.map(({ key }) => key),
     effects,
   );
   await Promise.all(forwarded.map((subscription) => subscription.close()));
-  await Promise.all([pubsub.close(), db.terminate()]);
+  await Promise.all([pubsub.close(), db.close()]);
   const result = {
     published: deliveries.length,
     effects: findings.effects,
@@ -121,19 +118,22 @@ async function pushThrough(stack: Stack, options: DemoOptions, startedAtMs: numb
     early: findings.early,
     seconds: Math.round((performance.now() - startedAtMs) / 100) / 10,
   };
-  console.log(resultTable(result, counts, killed, new Set(deliveries.map(({ stream }) => stream)).size - 1));
+  const streams = new Set(deliveries.map(({ stream }) => stream)).size - 1;
+  console.log(resultTable(result, counts, { killed, cut, streams, place: db.place }));
   return result;
 }
 
-const resultTable = (result: DemoResult, faults: Readonly<Record<string, number>>, killed: number, streams: number): string =>
+type Run = { readonly killed: number; readonly cut: number | undefined; readonly streams: number; readonly place: string };
+
+const resultTable = (result: DemoResult, faults: Readonly<Record<string, number>>, { killed, cut, streams, place }: Run): string =>
   table([
     ['published', result.published, `real GitHub webhooks, ${streams} streams`],
-    ['effects', result.effects, 'documents in ptk-demo-effects'],
+    ['effects', result.effects, place],
     ['duplicates injected', result.duplicatesInjected, `second publishes, and ${faults.duplicate ?? 0} by broker or network`],
     ['duplicates suppressed', result.duplicatesSuppressed, 'acked without a run, or known to the outbox'],
     ['held back', faults.reorder ?? 0, 'deliveries that others overtook, or requests in disorder'],
     ['answers lost', faults['answer-lost'] ?? 0, 'calls applied, then UNAVAILABLE'],
-    ['transactions aborted', faults['abort-transaction'] ?? 0, ''],
+    cut === undefined ? ['transactions aborted', faults['abort-transaction'] ?? 0, ''] : ['connections cut', cut, 'by the Postgres server'],
     ['killed', killed, 'kill -9 of functions/fifo at work'],
     ['lost', result.lost, ''],
     ['doubled', result.doubled, ''],
@@ -177,11 +177,14 @@ function readFlags(flags: Invocation<'demo'>['flags']) {
   };
   if (values.without !== undefined && !['dedup', 'fifo'].includes(values.without))
     throw new Error(`--without is ${values.without}; it must be dedup or fifo`);
+  if (values.store !== undefined && !['firestore', 'postgres'].includes(values.store))
+    throw new Error(`--store is ${values.store}; it must be firestore or postgres`);
   return {
     seed: number('seed', 0, 2 ** 32 - 1, true),
     chaos: number('chaos', 0, 1, false),
     rounds: number('rounds', 1, 1_000, true),
     keep: values.keep,
     without: values.without,
+    store: values.store,
   };
 }

@@ -1,10 +1,9 @@
-import type { Firestore } from '@google-cloud/firestore';
 import { lineLog } from '../src/runtime/log.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
 import { createPublisher } from '../src/shared/core/publishing.ts';
 import { system } from '../src/shared/core/time.ts';
-import { firestoreStreamStore } from '../src/shared/firestore/streams.ts';
 import { createSequencer } from '../src/shared/outbox/sequencer.ts';
+import type { StreamStore } from '../src/shared/outbox/store.ts';
 import { type Delivery, dueAttribute } from './input.ts';
 
 export type Published = {
@@ -35,8 +34,12 @@ export type Topics = {
 };
 
 /** Publishes every delivery as a user of the library would. */
-export async function publishAll(deliveries: readonly Delivery[], publisher: Publisher, db: Firestore, topics: Topics): Promise<Published> {
-  const streams = firestoreStreamStore(db, system.clock);
+export async function publishAll(
+  deliveries: readonly Delivery[],
+  publisher: Publisher,
+  streams: StreamStore<unknown>,
+  topics: Topics,
+): Promise<Published> {
   const log = lineLog((line) => process.stderr.write(line), 'error');
   const sequencer = createSequencer({ streams, publisher, system, log, options: { handoffMs, storeTimeoutMs } });
   const plain = {

@@ -1,14 +1,12 @@
-import type { Transaction } from '@google-cloud/firestore';
 import type { Context } from '../src/shared/core/delivery.ts';
 import { attribute, type Message } from '../src/shared/core/message.ts';
-import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { dueAttribute } from './input.ts';
+import { demoDatabase } from './open-database.ts';
 
-/** References of a client that has made no call yet need the project to be given. */
-const db = firestoreClient({ projectId: process.env.GOOGLE_CLOUD_PROJECT ?? '' });
+const database = await demoDatabase(process.env);
 
-/** The demo's final handler: each run adds one document, in the transaction that records the message where there is one. */
-export default async function recordEffect({ attributes }: Message, context: Context & { transaction?: Transaction }): Promise<void> {
+/** The demo's final handler: each run adds one effect, in the transaction that records the message where there is one. */
+export default async function recordEffect({ attributes }: Message, context: Context & { transaction?: unknown }): Promise<void> {
   const dueAt = attributes[dueAttribute];
   const effect = {
     key: attributes[attribute.key] ?? '',
@@ -16,7 +14,5 @@ export default async function recordEffect({ attributes }: Message, context: Con
     seq: Number(attributes[attribute.sequence] ?? 0),
     dueMs: dueAt === undefined ? 0 : Date.parse(dueAt),
   };
-  const ref = db.collection('ptk-demo-effects').doc();
-  if (context.transaction) context.transaction.create(ref, effect);
-  else await ref.create(effect);
+  await database.record(effect, context.transaction);
 }

@@ -2,6 +2,8 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Emulators, startEmulators } from './emulators.ts';
+import { demoDatabase } from './open-database.ts';
+import { startPostgresServer } from './postgres-server.ts';
 import { freePort, type ProcessPlan, type Running, run, untilAnswers } from './processes.ts';
 
 export const projectId = 'ptk-demo';
@@ -11,6 +13,7 @@ export const queue = `projects/${projectId}/locations/local/queues/ptk-demo`;
 export type StackOptions = {
   readonly seed: number;
   readonly without: string | undefined;
+  readonly store: string | undefined;
   /** On Google's emulators of Pub/Sub and Firestore. */
   readonly official: boolean;
   readonly onLog: (entry: Record<string, unknown>) => void;
@@ -49,12 +52,23 @@ async function runUntilUp(plan: ProcessPlan): Promise<Running> {
   return { ...running, restart: () => untilUp(running.restart) };
 }
 
+/** A server with the schema and the table of effects: a deployable does not start without the schema. */
+async function startPostgres() {
+  const { url, stop } = await startPostgresServer();
+  const env = { STORE: 'postgres', DATABASE_URL: url };
+  const database = await demoDatabase(env);
+  await database.prepare?.();
+  await database.close();
+  return { env, stop };
+}
+
 /** The emulators, three functions and the App Engine app, each a process of its own, from what `npm run build` made. */
-export async function startStack({ seed, without, official, onLog }: StackOptions): Promise<Stack> {
+export async function startStack({ seed, without, store, official, onLog }: StackOptions): Promise<Stack> {
   const [appEnginePort, dedupPort, delayPort, fifoPort] = await Promise.all([freePort(), freePort(), freePort(), freePort()]);
-  const settings = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'demo', FINAL_TOPIC: topics.final, TASK_QUEUES: queue };
+  const server = store === 'postgres' ? await startPostgres() : undefined;
+  const settings = { ...server?.env, GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'demo', FINAL_TOPIC: topics.final, TASK_QUEUES: queue };
   const emulators = await startEmulators({ seed, official, settings, appEngineUrl: `http://127.0.0.1:${appEnginePort}` });
-  const env = { GOOGLE_CLOUD_PROJECT: projectId, ...emulators.env };
+  const env = { GOOGLE_CLOUD_PROJECT: projectId, ...emulators.env, ...server?.env };
   let lastLineAtMs = 0;
   const shared = {
     ...env,
@@ -107,6 +121,7 @@ export async function startStack({ seed, without, official, onLog }: StackOption
     },
     async stop() {
       await Promise.all([...[dedup, delay, fifo, appEngine].map((running) => running.kill()), emulators.stop()]);
+      await server?.stop();
     },
   };
 }

@@ -5,6 +5,8 @@ import { dueAttribute, readDeliveries } from '../../demo/input.ts';
 import { publishAll } from '../../demo/publish.ts';
 import { type FaultRule, seededRandom } from '../../src/emulator/core/faults.ts';
 import { attribute } from '../../src/shared/core/message.ts';
+import { system } from '../../src/shared/core/time.ts';
+import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { until } from '../support/until.ts';
 import type { Stage } from './hooks/stage.ts';
@@ -75,7 +77,11 @@ export async function traffic({ projectId, outputs, stage }: TrafficEnv): Promis
   };
   plan.replace(faultsOf(pushing));
   try {
-    await publishAll(deliveries, pubsubPublisher(pubsub), db, { final, delayed: delayed ?? final, plain: final });
+    await publishAll(deliveries, pubsubPublisher(pubsub), firestoreStreamStore(db, system.clock), {
+      final,
+      delayed: delayed ?? final,
+      plain: final,
+    });
     // What is lost explains a hang better than the timeout does, so it is reported first.
     const hang = await until('all messages have arrived and every copy is acked', isOver, timeoutMs).catch((error: unknown) => error);
     for (const { name, inStreams, sent: expected } of behind) {

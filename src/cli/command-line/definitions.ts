@@ -347,6 +347,12 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       rounds: { type: 'string', value: 'N', about: 'how often all webhooks are sent' },
       keep: { type: 'boolean', about: 'keeps everything running in the end, with a web console of what was done' },
       without: { type: 'string', value: 'LAYER', about: 'takes one layer away, and must fail', choices: ['dedup', 'fifo'] },
+      store: {
+        type: 'string',
+        value: 'STORE',
+        about: 'the database; a Postgres server is started for the run',
+        choices: ['firestore', 'postgres'],
+      },
     },
     notes: `Exit code 0 if each had its effect once, in order, on time. EMULATORS=official runs it on Google's Pub/Sub and Firestore emulators, where they are installed.`,
     examples: [['pubsub-toolkit demo --without dedup', 'shows what the layer is for']],
