@@ -1,17 +1,16 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { firestoreClient } from '../../src/shared/firestore/client.ts';
-import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
-import { keptMeter } from '../support/memory-dedup-workers.ts';
-import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
-import { userData } from '../support/user-data.ts';
-import { storedIn } from '../support/stored-rows.ts';
+import { keptMeter } from '../support/memory-dedup-workers.ts';
+import { connectedRedis } from '../support/redis-client.ts';
 import { refuseReads } from '../support/store-faults.ts';
+import { storedIn } from '../support/stored-rows.ts';
+import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
+import { userData } from '../support/user-data.ts';
 
 const { emulator, connected, connectedAnew } = connections();
 
@@ -35,7 +34,7 @@ describe('parts that are given', () => {
   });
 
   test.each(['redis', 'two-tier'] as const)('with Redis dedup keys are kept there: %s', async (store) => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connectedAnew({ redis, store });
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
@@ -93,7 +92,7 @@ describe('parts that are given', () => {
     await userData(publisher).transaction((transaction) =>
       publisher.publish('orders', { key: 'left', text: 'left', stream: 's' }, { transaction }),
     );
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connected({ redis });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
     const { got, handle, until } = recorder();
