@@ -1,10 +1,12 @@
 import { createServer } from 'node:http';
-import { consoleHandler } from '../console/console.ts';
+import { listenerOf } from '../console/console.ts';
 import type { Access } from '../console/guard.ts';
 import { identityProxy } from '../console/identity-proxy.ts';
+import { decideDatabase } from '../runtime/decide-database.ts';
 import { lineLog } from '../runtime/log.ts';
 import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
+import { databaseFlagsOf } from './command-line/database-flags.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 
@@ -15,14 +17,16 @@ export async function runConsole({ flags }: Invocation<'console'>, environment: 
   const port = /^\d{1,5}$/.test(flags.port) ? Number(flags.port) : Number.NaN;
   if (!(port <= 65_535)) throw new UsageError(`--port is "${flags.port}"; it must be a number from 0 to 65535`);
   checkReach(flags);
-  const access = accessOf(flags, environment);
+  const databaseFlags = databaseFlagsOf(flags);
+  const access = accessOf(flags, environment, decideDatabase(environment, databaseFlags).database);
   const log = lineLog((line) => process.stderr.write(line));
   // Google's clients can reject outside any caller. The page reports its own failure, and the next request may succeed.
   process.on('unhandledRejection', (error) => log.warn({ reason: textOf(error) }, 'console: a client failed'));
   const audience = flags['iap-audience'];
   const server = createServer(
-    consoleHandler({
+    listenerOf({
       environment,
+      databaseFlags,
       log,
       hosts: flags['allow-host'],
       payloads: !flags['no-payloads'],
@@ -56,8 +60,12 @@ function checkReach({ host, 'allow-host': names, 'read-only': isReadOnly, 'iap-a
 }
 
 /** A project is read-only unless actions are allowed; an emulator holds nothing that could be lost. */
-function accessOf({ 'read-only': isReadOnly, 'allow-actions': isAllowed }: Values, environment: Environment): Access & string {
+function accessOf(
+  { 'read-only': isReadOnly, 'allow-actions': isAllowed }: Values,
+  environment: Environment,
+  database: string,
+): Access & string {
   if (isReadOnly && isAllowed) throw new UsageError('--read-only and --allow-actions say the opposite; give one of them');
-  const isEmulated = Boolean(environment.PUBSUB_EMULATOR_HOST && environment.FIRESTORE_EMULATOR_HOST);
+  const isEmulated = Boolean(environment.PUBSUB_EMULATOR_HOST && (database === 'postgres' || environment.FIRESTORE_EMULATOR_HOST));
   return !isReadOnly && (isAllowed || isEmulated) ? 'act' : 'read';
 }

@@ -1,10 +1,9 @@
-import { configOf } from '../runtime/config.ts';
 import { topicName } from '../runtime/settings.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
 import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
-import { withRuntime } from './command-line/with-runtime.ts';
+import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
 
 /** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
 export async function runFifo(invocation: Invocation<'fifo'>, environment: Environment, print: (line: string) => void): Promise<number> {
@@ -12,7 +11,7 @@ export async function runFifo(invocation: Invocation<'fifo'>, environment: Envir
   const act = checkedVerb(invocation);
   const topic = flags['dead-letter-topic'] ?? bare(environment.DEAD_LETTER_TOPIC ?? '');
   if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is no name of a topic`);
-  const config = configOf('fifoCommand', {
+  const config = await commandConfig('fifoCommand', flags, {
     ...environment,
     ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }),
     DEAD_LETTER_TOPIC: topic,

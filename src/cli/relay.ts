@@ -1,25 +1,23 @@
 import type { BackgroundPass } from '../runtime/background.ts';
-import { configOf } from '../runtime/config.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Invocation } from './command-line/invocation.ts';
-import { withRuntime } from './command-line/with-runtime.ts';
+import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
 
 /**
  * Publishes what dead publishers and transactions left and creates missing tasks, until SIGTERM or SIGINT; then finishes what is in flight and releases its streams.
- * Prints each pass that did something.
+ * On Postgres it also releases the delayed messages that wait in the database. Prints each pass that did something.
  *
  * @returns the exit code: 1 if `--once` left something that it could not publish
  */
-export async function runRelay(
-  { flags: { once, json } }: Invocation<'relay'>,
-  environment: Environment,
-  print: (line: string) => void,
-): Promise<number> {
+export async function runRelay({ flags }: Invocation<'relay'>, environment: Environment, print: (line: string) => void): Promise<number> {
+  const { once, json } = flags;
+  const config = await commandConfig('relay', flags, environment);
   const report = (pass: BackgroundPass) => print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
-  return withRuntime(configOf('relay', environment), async ({ relayOnce, runBackground }) => {
+  return withRuntime(config, async ({ relayOnce, runBackground, delays }) => {
     if (once) {
       const pass = await (await relayOnce())({ signal: new AbortController().signal });
-      report(pass);
+      const released = config.delays.releasesByTimer ? await delays.releaseStored() : 0;
+      report({ ...pass, published: pass.published + released });
       return pass.failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
     }
     const background = await runBackground(report);

@@ -1,9 +1,12 @@
 import type { Emulator } from '../emulator/server.ts';
+import { choosePostgres } from '../runtime/choose-database.ts';
 import { configOf } from '../runtime/config.ts';
-import { findProject, openRuntime } from '../runtime/open.ts';
+import type { DatabaseFlags } from '../runtime/decide-database.ts';
+import { findProject, type OpenRuntime, openRuntime } from '../runtime/open.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { checkCredentials } from '../shared/google/credentials.ts';
+import type { Database } from '../shared/store/database.ts';
 import type { Connection } from './view/view.ts';
 
 export type ConnectionParts = {
@@ -11,30 +14,49 @@ export type ConnectionParts = {
   readonly log: Log;
   /** An emulator in this process. */
   readonly emulator?: Emulator | undefined;
+  /** In place of the database that variables and flags name. */
+  readonly database?: Database<unknown> | undefined;
+  readonly databaseFlags?: DatabaseFlags | undefined;
 };
 
 /** Opens a runtime on the project, or on its emulators, by the variables of the deployables. @throws INVALID_SETTINGS */
-export async function openConnection({ environment: given, log, emulator }: ConnectionParts): Promise<Connection> {
+export async function openConnection({ environment: given, log, emulator, database, databaseFlags }: ConnectionParts): Promise<Connection> {
   const environment = { ...given, ...emulator?.env };
-  const config = configOf('console', { ...environment, GOOGLE_CLOUD_PROJECT: await findProject(environment) }, { relay: false });
+  const postgres = database ? undefined : await choosePostgres(environment, databaseFlags, log);
+  const inProject = { ...environment, GOOGLE_CLOUD_PROJECT: await findProject(environment) };
+  const config = configOf('console', inProject, { relay: false, database, postgres });
+  const runtime = openRuntime(config, { log, emulator, database });
+  // The next request opens another one.
+  return connectionOf(runtime, { environment, database, log, emulator }).catch(async (error: unknown) => {
+    await runtime.close().catch(() => {});
+    throw error;
+  });
+}
+
+async function connectionOf(runtime: OpenRuntime, { environment, database, log, emulator }: ConnectionParts): Promise<Connection> {
+  const { config } = runtime;
   const { settings, projectId: project, isLocal, emulators } = config;
-  const { FIRESTORE_DATABASE: database, COLLECTION_PREFIX: prefix, CONSUMER, STORE, TASK_QUEUES } = settings;
-  const runtime = openRuntime(config, { log, emulator });
+  const { FIRESTORE_DATABASE, COLLECTION_PREFIX, CONSUMER, STORE, TASK_QUEUES } = settings;
+  const isPostgres = config.database === 'postgres';
   const pubsub = await runtime.pubsub();
   if (!isLocal) await checkCredentials(pubsub);
   const { system, publisher } = runtime;
   const { scheduler, queues } = await runtime.delays.services();
+  const store = await runtime.store();
+  const where = isPostgres
+    ? { database: `Postgres ${store.location.replace(/^postgres:|\/$/g, '')}`, prefix: '', unit: 'row' as const }
+    : { database: FIRESTORE_DATABASE, prefix: COLLECTION_PREFIX, unit: 'document' as const };
   return {
-    place: { kind: isLocal ? 'emulator' : 'project', project, database, prefix },
+    place: { kind: isLocal ? 'emulator' : 'project', project, ...where },
     sources: {
-      store: await runtime.store(),
+      store,
       clock: system.clock,
       ...(STORE === 'redis' && { redis: await runtime.redis() }),
       ...(CONSUMER !== '' && { consumers: [CONSUMER] }),
       // An emulator's default queue does not exist before the first delayed message.
       ...(TASK_QUEUES !== '' && { queues: { names: queues, stateOf: scheduler.stateOf } }),
     },
-    delays: TASK_QUEUES !== '' || (isLocal && emulators.tasks) ? await runtime.delays.commands() : undefined,
-    ...{ runtime, pubsub, publisher, system, log, settings, environment, emulator },
+    delays: isPostgres || TASK_QUEUES !== '' || (isLocal && emulators.tasks) ? await runtime.delays.commands() : undefined,
+    ...{ runtime, pubsub, publisher, system, log, settings, environment, database, emulator },
   };
 }

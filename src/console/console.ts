@@ -1,10 +1,12 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Emulator } from '../emulator/server.ts';
+import type { DatabaseFlags } from '../runtime/decide-database.ts';
 import { lineLog } from '../runtime/log.ts';
 import { failureOf, textOf } from '../shared/core/errors.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
+import type { Database } from '../shared/store/database.ts';
 import type { Caller } from './guard.ts';
 import type { Body } from './reads/body.ts';
 
@@ -23,6 +25,8 @@ export type ConsoleOptions = {
   readonly redact?: ((body: Body) => Body) | undefined;
   /** Gets a line for each action; standard error by default. */
   readonly log?: Log | undefined;
+  /** `postgres(pool)` of `pubsub-toolkit/postgres`. Without it, `DATABASE_URL` decides as it does for the commands. */
+  readonly database?: Database<unknown> | undefined;
 };
 
 const shape: Shape<ConsoleOptions> = {
@@ -33,6 +37,7 @@ const shape: Shape<ConsoleOptions> = {
   payloads: is.boolean,
   redact: is.function,
   log: is.having('a logger with debug, info, warn and error', 'debug', 'info', 'warn', 'error'),
+  database: is.having('postgres(pool) of pubsub-toolkit/postgres', 'openStore'),
 };
 
 /**
@@ -43,9 +48,20 @@ const shape: Shape<ConsoleOptions> = {
  * app.use('/admin/ptk', login, consoleHandler({ hosts: ['admin.example.com'] }));
  */
 export function consoleHandler(given: ConsoleOptions = {}): RequestListener {
-  const options = checkedOptions('consoleHandler', given, shape);
-  const { environment = process.env, emulator, log = lineLog((line) => process.stderr.write(line)), ...rules } = options;
-  const open = async () => (await import('./connection.ts')).openConnection({ environment, emulator, log });
+  return listenerOf(checkedOptions('consoleHandler', given, shape));
+}
+
+/** For `pubsub-toolkit console`, which also has flags. */
+export function listenerOf(options: ConsoleOptions & { readonly databaseFlags?: DatabaseFlags }): RequestListener {
+  const {
+    environment = process.env,
+    emulator,
+    database,
+    databaseFlags,
+    log = lineLog((line) => process.stderr.write(line)),
+    ...rules
+  } = options;
+  const open = async () => (await import('./connection.ts')).openConnection({ environment, emulator, database, databaseFlags, log });
   // An app does not wait at its start for what only the console needs.
   let handler: Promise<RequestListener> | undefined;
   return (request, response) => {

@@ -42,7 +42,7 @@ ${bar(view.place)}
 ${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.text}</div>`}
 <main>${main}</main>
 <footer>
-<span id="foot" data-live>${plural(cost.documents, 'document')} read${lacking}</span>
+<span id="foot" data-live>${plural(cost.documents, view.place.unit)} read${lacking}</span>
 <button class="quiet" data-keep="refresh off on" hidden>Live</button>
 <button class="quiet" data-keep="zone local utc" hidden>UTC</button>
 </footer>

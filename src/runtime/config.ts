@@ -4,6 +4,7 @@ import type { Environment } from '../shared/core/options.ts';
 import type { RecordStore } from '../shared/core/ports.ts';
 import type { DedupRecord } from '../shared/dedup/decide.ts';
 import type { ReleaseTarget } from '../shared/delay/tasks.ts';
+import { explicitPostgresOf, type PostgresAddress } from './decide-database.ts';
 import { type Program, readSettings, type SettingName, type Settings, settings as table } from './settings.ts';
 
 /** Everything in which a deployed function and `connect` differ. */
@@ -72,7 +73,8 @@ export const terraformDatabase = 'pubsub-toolkit';
 
 const all = Object.keys(table) as SettingName[];
 const location = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX'] as const;
-const command = [...location, 'PROBE_TIMEOUT_MS'] as const;
+const postgresLocation = ['DATABASE_URL', 'DATABASE_SCHEMA'] as const;
+const command = [...location, ...postgresLocation, 'PROBE_TIMEOUT_MS'] as const;
 const deployable = [...command, 'DEAD_LETTER_TOPIC', 'LOG_LEVEL'] as const;
 const keys = ['STORE', 'REDIS_URL', 'REDIS_CLUSTER', 'REDIS_CA_FILE'] as const;
 const tasks = ['TASK_QUEUES', 'FINAL_TOPIC', 'RELEASE_SERVICE', 'RELEASE_URL', 'RELEASE_ACCOUNT'] as const;
@@ -90,7 +92,8 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
   delay: { preset: presets.function, variables: [...deployable, ...tasks, 'SUBSCRIPTION', 'TARGET_TOPICS', 'DELAY_LEDGER', 'DELAY_MODE'] },
   appengine: release,
   release: { ...release, variables: [...release.variables, 'DRAINING_RELEASE_URL'] },
-  relay: { preset: presets.function, variables: command },
+  // On Postgres it releases delayed messages too.
+  relay: { preset: release.preset, variables: command },
   redrive: { preset: { ...presets.function, recordsDeadLetters: true }, variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY'] },
   delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
   // An operator's skip must not lose the message.
@@ -104,7 +107,10 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
     preset: presets.connect,
     variables: [...location, ...tasks, 'DRAINING_QUEUES', 'DEAD_LETTER_TOPIC', 'LOG_LEVEL', 'PUSH_AUDIENCE', 'PUSH_ACCOUNT'],
   },
-  console: { preset: presets.connect, variables: [...location, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC', 'DEDUP_KEY'] },
+  console: {
+    preset: presets.connect,
+    variables: [...location, ...postgresLocation, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC', 'DEDUP_KEY'],
+  },
 };
 
 /** The `host:port` of each emulator; a service without one is Google Cloud's. */
@@ -123,6 +129,8 @@ export type Overrides = {
   readonly firestore?: unknown;
   /** Postgres, in place of Firestore. */
   readonly database?: unknown;
+  /** Postgres at a URL, as `decideDatabase` has chosen it. */
+  readonly postgres?: PostgresAddress | undefined;
   readonly deadLetterTopic?: string | undefined;
   readonly deadLetterRetentionDays?: number | undefined;
   readonly queues?: readonly string[] | undefined;
@@ -156,10 +164,14 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const full = (topic: string) => fullTopicName(topic, projectId);
   const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
   const release: ReleaseTarget = RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };
-  const database: 'firestore' | 'postgres' = overrides.database ? 'postgres' : 'firestore';
+  // `connect` takes its database from its options alone.
+  const postgres = overrides.postgres ?? (overrides.database || program === 'connect' ? undefined : explicitPostgresOf(environment));
+  const database: 'firestore' | 'postgres' = overrides.database || postgres ? 'postgres' : 'firestore';
   const isPostgres = database === 'postgres';
   if (isPostgres && numbering === 'compact') throw invalid('numbering is "compact", which only Firestore has; remove the option');
   const hasQueue = isLocal ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0) : queues.length > 0;
+  if (program === 'delayCommand' && !isPostgres && !hasQueue)
+    throw invalid(`TASK_QUEUES is not set; ${program} needs it on Firestore. ${table.TASK_QUEUES.about}`);
   const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
   const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
   return {
@@ -172,6 +184,8 @@ export function configOf(program: Program, environment: Environment, overrides: 
     /** The variables of numeric options, for `readOptions`. */
     tuning: { ...preset.defaults, ...(preset.ownsEnvironment && environment) } as Environment,
     database,
+    /** Set if the runtime connects to Postgres itself. */
+    postgres,
     /** Where dedup records are kept. */
     keyStore,
     hasRedis: Boolean(overrides.redis),
@@ -202,7 +216,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
       /** Whether it can create Cloud Tasks for its own messages. */
       hasQueue,
       /** Whether a delayed message waits in the database, for a timer or a tick. */
-      storesTasks: preset.hasTimers && !hasQueue,
+      storesTasks: (preset.hasTimers || isPostgres) && !hasQueue,
       /** Whether timers release such messages. On Firestore only a tick does. */
       releasesByTimer: isPostgres,
       /** These get no new tasks, but their old tasks are still released. */

@@ -10,6 +10,7 @@ import { pubsubBroker, pubsubSettings } from '../shared/google/broker.ts';
 import { restOf } from '../shared/google/rest.ts';
 import { cloudTaskQueues } from '../shared/google/task-queues.ts';
 import { loadClient } from '../shared/packages.ts';
+import { postgresAt } from '../shared/postgres/open.ts';
 import type { RedisClient } from '../shared/redis/client.ts';
 import { openRedis } from '../shared/redis/open.ts';
 import { checkRedis } from '../shared/redis/records.ts';
@@ -17,6 +18,7 @@ import { redisStore } from '../shared/redis/store.ts';
 import type { Database } from '../shared/store/database.ts';
 import type { Store } from '../shared/store/store.ts';
 import { type Config, terraformDatabase } from './config.ts';
+import type { PostgresAddress } from './decide-database.ts';
 import type { EmbeddedEmulator, Ports } from './ports.ts';
 import { createRuntime } from './runtime.ts';
 
@@ -61,13 +63,17 @@ export function openRuntime(config: Config, given: Given) {
 
   /** Opened once, also if its schema has to be checked again. */
   const otherStore = lazy(async () => {
-    const opened = given.database?.openStore({ system, log, simulatedNowMs: emulator && (() => simulatedNowMs(emulator)) });
+    const database = given.database ?? (config.postgres && (await postgresOf(config.postgres)));
+    if (config.postgres && prefix !== '' && !settings.REDIS_URL)
+      log.warn({}, 'COLLECTION_PREFIX has no effect on Postgres; set DATABASE_SCHEMA');
+    const opened = database?.openStore({ system, log, simulatedNowMs: emulator && (() => simulatedNowMs(emulator)) });
     if (opened) closers.push(() => opened.close());
     return opened;
   });
 
   const store = async (): Promise<Store<unknown>> => {
     const other = await otherStore();
+    if (other && preset.checksStores) await reach(other.name, other.ready());
     if (other) return other;
     if (given.firestore) return firestoreStore(given.firestore(), system.clock, prefix);
     const db = (await loadFirestore(settings.DEDUP_MODE === 'inbox'))({ ...databaseOf(config), ...auth });
@@ -115,9 +121,16 @@ export function openRuntime(config: Config, given: Given) {
   const close = async () => void (await Promise.all([tasks.close(), broker.close(), ...closers.map((closeClient) => closeClient())]));
   return Object.assign(
     createRuntime(config, { store, lightStore, readTerraformStore, redis, broker, tasks, system, log, meter, tracing, emulator, close }),
-    { pubsub },
+    {
+      pubsub,
+      /** The store without a check or a migration of its schema. */
+      uncheckedStore: store,
+    },
   );
 }
+
+/** @throws INVALID_SETTINGS without the package `pg` */
+export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<unknown>> => postgresAt(url, { schema });
 
 /** An emulator on real time differs by more only after its clock was advanced. */
 const realTimeMs = 100;

@@ -64,7 +64,8 @@ export const settings = {
     about: 'The subscription that pushes here. `dedup` and `fifo` check its times against the lease and the lifetime of keys.',
   },
   STORE: {
-    about: 'Where dedup keys live; `two-tier`: Redis in front, Firestore decides. `postgres`: the database at `DATABASE_URL` holds everything, in place of Firestore.',
+    about:
+      'Where dedup keys live; `two-tier`: Redis in front, Firestore decides. `postgres`: the database at `DATABASE_URL` holds everything, in place of Firestore.',
     default: 'firestore',
     oneOf: ['firestore', 'redis', 'two-tier', 'postgres'],
   },
@@ -142,7 +143,7 @@ export const settings = {
   REDIS_CA_FILE: { about: 'PEM file of the CA that signed the certificate of Redis.' },
   TASK_QUEUES: {
     about: 'Full names of the queues that hold delayed messages, comma-separated.',
-    requiredBy: ['delay', 'appengine', 'release', 'delayCommand'],
+    requiredBy: ['delay', 'appengine', 'release'],
     isList: true,
     pattern: new RegExp(`^${queue}(,${queue})*$`),
   },

@@ -1,10 +1,22 @@
-import type { Config } from '../../runtime/config.ts';
+import { choosePostgres } from '../../runtime/choose-database.ts';
+import { type Config, configOf } from '../../runtime/config.ts';
 import { lineLog } from '../../runtime/log.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
+import type { Program } from '../../runtime/settings.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import { type DatabaseFlagValues, databaseFlagsOf } from './database-flags.ts';
 
-/** Runs a command on a runtime, and closes the runtime. Warnings go to standard error, beside the command's own output. */
+/** Warnings go to standard error, beside the command's own output. */
+export const commandLog = (projectId?: string) => lineLog((line) => process.stderr.write(line), 'warn', projectId);
+
+/** The configuration of a command, on the database that its flags and variables choose. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
+export async function commandConfig(program: Program, flags: DatabaseFlagValues, environment: Environment): Promise<Config> {
+  return configOf(program, environment, { postgres: await choosePostgres(environment, databaseFlagsOf(flags), commandLog()) });
+}
+
+/** Runs a command on a runtime, and closes the runtime. */
 export async function withRuntime<T>(config: Config, run: (runtime: OpenRuntime) => Promise<T>): Promise<T> {
-  const runtime = openRuntime(config, { log: lineLog((line) => process.stderr.write(line), 'warn', config.projectId) });
+  const runtime = openRuntime(config, { log: commandLog(config.projectId) });
   try {
     return await run(runtime);
   } finally {

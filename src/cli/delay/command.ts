@@ -1,11 +1,11 @@
-import { configOf } from '../../runtime/config.ts';
 import type { DelayCommands } from '../../runtime/delays.ts';
 import type { Settings } from '../../runtime/settings.ts';
+import { queueMismatch } from '../../runtime/stored-delays.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { isOnTime } from '../../shared/delay/status.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { withRuntime } from '../command-line/with-runtime.ts';
+import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
 import { type ConnectedCommand, delayCommandOf } from './input.ts';
 import {
   lineOfCancelled,
@@ -38,9 +38,14 @@ export async function runDelay(invocation: Invocation<'delay'>, environment: Env
     report(plan, linesOfPlan(plan));
     return plan.isEnough ? 0 : 1;
   }
-  const config = configOf('delayCommand', environment);
-  if (command.verb === 'repair' || command.verb === 'reschedule') requireRelease(command.verb, config.settings);
-  return withRuntime(config, async ({ delays }) => execute(command, await delays.commands(), report));
+  const config = await commandConfig('delayCommand', invocation.flags, environment);
+  const createsTasks = command.verb === 'repair' || command.verb === 'reschedule';
+  if (createsTasks && config.delays.hasQueue) requireRelease(command.verb, config.settings);
+  return withRuntime(config, async (runtime) => {
+    const mismatch = createsTasks && (await queueMismatch(runtime, 'id' in command ? command.id : undefined));
+    if (mismatch) throw invalid(mismatch);
+    return execute(command, await runtime.delays.commands(), report);
+  });
 }
 
 /**

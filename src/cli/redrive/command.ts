@@ -1,4 +1,3 @@
-import { configOf } from '../../runtime/config.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
 import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
@@ -6,7 +5,7 @@ import { keyOfSetting } from '../../shared/keys/keys.ts';
 import type { RedriveCounts } from '../../shared/redrive/redrive.ts';
 import { forEachDeadLetter, type Selection } from '../../shared/redrive/scan.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { withRuntime } from '../command-line/with-runtime.ts';
+import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
 
@@ -16,7 +15,7 @@ type Print = (line: string) => void;
 export async function runRedrive(invocation: Invocation<'redrive'>, environment: Environment, print: Print): Promise<void> {
   const command = redriveCommandOf(invocation);
   const { messageIds, limit, choice, as, topic, dryRun, json } = command;
-  const config = configOf('redrive', { ...environment, ...command.settings });
+  const config = await commandConfig('redrive', invocation.flags, { ...environment, ...command.settings });
   const { CONSUMER: consumer, DEDUP_KEY } = config.settings;
   await withRuntime(config, async (runtime) => {
     const selection: Selection = {

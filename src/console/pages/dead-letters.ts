@@ -142,9 +142,10 @@ function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly 
 }
 
 /** Redis must pass its checks before records are changed in it. The console's own runtime only reads there, and skips them. */
-async function checkedRedrive({ runtime, environment, settings, log }: View, request: RedriveRequest) {
-  if (settings.STORE === 'firestore') return runtime.redrive(request);
-  const checked = openRuntime(configOf('redrive', { ...environment, ...settings }), { log });
+async function checkedRedrive({ runtime, environment, settings, database, log }: View, request: RedriveRequest) {
+  const { keyStore, postgres } = runtime.config;
+  if (keyStore === 'database') return runtime.redrive(request);
+  const checked = openRuntime(configOf('redrive', { ...environment, ...settings }, { database, postgres }), { log, database });
   return checked.redrive(request).finally(checked.close);
 }
 

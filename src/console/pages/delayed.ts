@@ -1,3 +1,4 @@
+import { queueMismatch } from '../../runtime/stored-delays.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Recurrence } from '../../shared/core/ports.ts';
 import type { Delayed, Delays } from '../../shared/delay/client.ts';
@@ -189,7 +190,9 @@ const cancel: Action = (view, form) =>
 const reschedule = oncePerForm((view, form) =>
   changed(view, form, async (delays, current) => {
     const { RELEASE_SERVICE, RELEASE_URL } = view.settings;
-    if (view.place.kind === 'project' && !RELEASE_SERVICE && !RELEASE_URL)
+    const mismatch = await queueMismatch(view.runtime, current.id);
+    if (mismatch) return { kind: 'refused', text: `Nothing was done: ${mismatch}.` };
+    if (view.place.kind === 'project' && view.runtime.config.delays.hasQueue && !RELEASE_SERVICE && !RELEASE_URL)
       return {
         kind: 'refused',
         text: 'This makes a task, and neither RELEASE_SERVICE nor RELEASE_URL says whom that calls. Start the console with what the delay function has.',

@@ -5,6 +5,7 @@ import type { Settings } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { Delays } from '../../shared/delay/client.ts';
+import type { Database } from '../../shared/store/database.ts';
 import type { Body } from '../reads/body.ts';
 import type { Answer, Sources } from '../reads/sources.ts';
 import type { Html } from './html.ts';
@@ -15,6 +16,8 @@ export type Place = {
   readonly project: string;
   readonly database: string;
   readonly prefix: string;
+  /** What the database calls the things that a page reads. */
+  readonly unit: 'document' | 'row';
 };
 
 /** The services that pages and actions work with. */
@@ -30,6 +33,8 @@ export type Connection = {
   readonly log: Log;
   readonly settings: Settings;
   readonly environment: Environment;
+  /** The option of that name. */
+  readonly database: Database<unknown> | undefined;
   /** Where the console is a part of the emulator's process. */
   readonly emulator: Emulator | undefined;
 };

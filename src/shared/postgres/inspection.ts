@@ -1,10 +1,43 @@
-import type { Inspection } from '../store/inspection.ts';
+import { malformed } from '../core/errors.ts';
+import type { OutgoingMessage } from '../core/message.ts';
+import type { PayloadRef } from '../core/ports.ts';
+import type { Inspection, Queries } from '../store/inspection.ts';
+import { delayQueries } from './inspect-delays.ts';
+import { readHealth } from './inspect-health.ts';
+import { outboxQueries } from './inspect-outbox.ts';
+import { createReader } from './inspect-reader.ts';
+import { recordQueries } from './inspect-records.ts';
+import { streamQueries } from './inspect-streams.ts';
 import type { Server } from './server.ts';
+import { hasId } from './table.ts';
 import type { Tables } from './tables.ts';
 
-export const postgresInspection = (_server: Server, _tables: Tables): Inspection => ({
+/** The queries of the console and `doctor`. Each reads a range of one index, up to its limit. */
+export const postgresInspection = (server: Server, tables: Tables): Inspection => ({
   begin() {
-    throw new Error('not built yet');
+    const reader = createReader(server);
+    const { nowMs, fetchNowMs, summary } = reader;
+    const lists = {
+      ...streamQueries(reader, tables),
+      ...outboxQueries(reader, tables),
+      ...delayQueries(reader, tables),
+      ...recordQueries(reader, tables),
+    };
+    return { ...lists, nowMs, fetchNowMs, summary, message: (body) => readMessage(tables, body) };
   },
   indexChecks: () => [],
+  health: () => readHealth(server, tables),
 });
+
+type HasMessage = { readonly message?: OutgoingMessage | null; readonly payload?: PayloadRef | null };
+
+/** A row's `body` is `ptk-`, its table, a slash and its id. */
+async function readMessage(tables: Tables, body: string): ReturnType<Queries['message']> {
+  const [, table, id] = /^ptk-(parked|outbox|delays)\/([^/]+)$/s.exec(body) ?? [];
+  if (table === undefined || id === undefined) throw malformed('no message or result is kept there');
+  const [found] = await tables[table as 'parked' | 'outbox' | 'delays'].select(hasId([id]));
+  const { message, payload } = (found?.record ?? {}) as HasMessage;
+  if (!message) return payload ? { payload } : undefined;
+  const { data, attributes, orderingKey } = message;
+  return { message: { data, attributes, ...(orderingKey && { orderingKey }) } };
+}

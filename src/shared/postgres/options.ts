@@ -24,9 +24,10 @@ export type PostgresSettings = ReturnType<typeof settingsOf>;
 
 /** The name is part of SQL text, so it may hold nothing that needs escaping. */
 export const schemaName = /^(?!pg_|public$|information_schema$)[a-z_][a-z\d_]{0,62}$/;
+export const schemaRule = 'up to 63 lower-case letters, digits or _, the first no digit, and neither public nor pg_…';
 
 const shape: Shape<PostgresOptions> = {
-  schema: is.matching(schemaName, 'up to 63 lower-case letters, digits or _, the first no digit, and neither public nor pg_…'),
+  schema: is.matching(schemaName, schemaRule),
   connections: is.integer(2, 100),
   listen: is.boolean,
   pollMs: is.integer(10, 3_600_000),

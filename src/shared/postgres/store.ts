@@ -7,6 +7,7 @@ import { postgresFifoStore } from './fifo.ts';
 import { postgresInspection } from './inspection.ts';
 import type { PostgresSettings } from './options.ts';
 import { postgresPayloadStore } from './payloads.ts';
+import { postgresProbeStore } from './probes.ts';
 import { postgresRecordStore } from './records.ts';
 import { checkSchema, migrate } from './schema.ts';
 import { createServer } from './server.ts';
@@ -45,6 +46,7 @@ export function postgresStore<Client extends Queryable>(
     payloads: postgresPayloadStore(server, tables),
     lateness: postgresLatenessStore(server, tables),
     inspect: postgresInspection(server, tables),
+    probes: postgresProbeStore(server, tables),
     transaction: postgresTransaction(server),
     afterCommit(transaction, work) {
       const { afterCommit } = within(transaction);

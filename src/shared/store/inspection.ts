@@ -14,7 +14,26 @@ export interface Inspection {
   begin(): Queries;
   /** One check for each index that this store needs. Empty where `migrate` creates the indexes. */
   indexChecks(definitions: readonly IndexDefinition[]): readonly IndexCheck[];
+  /** Needs neither the schema nor a privilege. Absent where the database has no schema. @throws STORE_UNAVAILABLE */
+  health?(): Promise<DatabaseHealth>;
 }
+
+/** What the catalogs of an SQL database say about the toolkit's schema, for the role that is connected. */
+export type DatabaseHealth = {
+  /** The server's version, such as `17.2`. */
+  readonly server: string;
+  /** Why no migration can make this server usable. */
+  readonly serverFault: string | undefined;
+  readonly role: string;
+  readonly isReadOnly: boolean;
+  readonly hasAutovacuum: boolean;
+  /** 0 without the schema; `undefined` if this role may not read it. */
+  readonly version: number | undefined;
+  readonly neededVersion: number;
+  readonly mayUseSchema: boolean;
+  readonly missingTables: readonly string[];
+  readonly tables: readonly { readonly name: string; readonly lacks: readonly string[]; readonly hasAutovacuum: boolean }[];
+};
 
 export type IndexDefinition = { readonly table: string; readonly fields: readonly string[] };
 /** `table` is the name in this database. `exists` throws the error of the database client. */
@@ -35,7 +54,7 @@ export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, Rec
 }
 
 export type Summary = {
-  /** Rows read so far, as the database bills them. */
+  /** Rows read so far, as Firestore bills them. Other databases count the rows that they return. */
   readonly reads: number;
   /** The store's clock. Ages are counted from here, because the local clock may be wrong. */
   readonly nowMs: number;

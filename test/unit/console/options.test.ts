@@ -3,7 +3,7 @@ import { type ConsoleOptions, consoleHandler } from '../../../src/console/consol
 
 test('an option that is misspelt is refused, and not left out', () => {
   expect(() => consoleHandler({ payload: false } as ConsoleOptions)).toThrow(
-    'consoleHandler has no option payload; there are environment, emulator, access, hosts, payloads, redact, log',
+    'consoleHandler has no option payload; there are environment, emulator, access, hosts, payloads, redact, log, database',
   );
 });
 

@@ -5,6 +5,7 @@ import type { Environment } from '../../../src/shared/core/options.ts';
 
 const url = 'postgres://shop:s3cret@127.0.0.1/shop';
 const DATABASE_URL = url;
+const schema = 'pubsub_toolkit';
 
 test.each<[Environment, DatabaseFlags, Look | undefined, boolean]>([
   [{ DATABASE_URL }, {}, undefined, true],
@@ -12,7 +13,7 @@ test.each<[Environment, DatabaseFlags, Look | undefined, boolean]>([
   [{ DATABASE_URL, STORE: ' Postgres', FIRESTORE_DATABASE: 'x' }, {}, 'no schema', false],
   [{ DATABASE_URL: 'mysql://x', STORE: 'firestore', FIRESTORE_DATABASE: 'x' }, { url }, 'no driver', false],
 ])('%j with %j means Postgres', (environment, flags, look, isImplied) => {
-  expect(decideDatabase(environment, flags, look)).toEqual({ database: 'postgres', address: { url }, isImplied });
+  expect(decideDatabase(environment, flags, look)).toEqual({ database: 'postgres', address: { url, schema }, isImplied });
 });
 
 test('the flag for the schema goes before the variable, and asks for Postgres', () => {
@@ -29,6 +30,7 @@ test.each<[Environment, Look | undefined, string]>([
   [{ DATABASE_URL: 'mysql://shop:s3cret@127.0.0.1/shop' }, undefined, 'begins with postgres://'],
   [{ DATABASE_URL, FIRESTORE_DATABASE: 'x' }, undefined, 'set STORE=postgres'],
   [{ DATABASE_URL }, 'no schema', 'pubsub-toolkit migrate'],
+  [{ DATABASE_URL, DATABASE_SCHEMA: 'public' }, undefined, 'give --database-schema'],
   [{ DATABASE_URL }, 'no driver', 'npm install pg'],
   [{ DATABASE_URL, STORE: 'redis' }, 'no schema', 'unset DATABASE_URL'],
 ])('%j with %s means Firestore, with a warning', (environment, look, fix) => {
@@ -41,6 +43,8 @@ test.each<[Environment, DatabaseFlags, RegExp]>([
   [{ STORE: 'postgres' }, {}, /^DATABASE_URL is not set; STORE=postgres needs it$/],
   [{}, { schema: 'a' }, /^DATABASE_URL is not set; --database-schema needs it$/],
   [{ STORE: 'postgres', DATABASE_URL: 'mysql://a:s3cret@b' }, {}, /^DATABASE_URL is not a Postgres URL; [^@]*$/],
+  [{ DATABASE_SCHEMA: 'public' }, { url }, /^DATABASE_SCHEMA is "public"; it must be up to 63/],
+  [{ DATABASE_URL }, { schema: 'a"b' }, /^--database-schema is /],
   [{ DATABASE_URL }, { url: '' }, /^--database-url is not a Postgres URL/],
 ])('%j with %j is refused', (environment, flags, message) => {
   expect(() => decideDatabase(environment, flags)).toThrow(message);
@@ -48,7 +52,7 @@ test.each<[Environment, DatabaseFlags, RegExp]>([
 
 test('only STORE=postgres switches a deployable, and no value of the variables stops one', () => {
   expect(explicitPostgresOf({ DATABASE_URL })).toBeUndefined();
-  expect(explicitPostgresOf({ DATABASE_URL, STORE: 'postgres' })).toEqual({ url });
+  expect(explicitPostgresOf({ DATABASE_URL, STORE: 'postgres' })).toEqual({ url, schema });
   expect(() => readSettings('doctor', { DATABASE_URL: 'file:dev.db # local', DATABASE_SCHEMA: 'a # b' })).not.toThrow();
 });
 

@@ -1,0 +1,37 @@
+import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import type { Environment } from '../shared/core/options.ts';
+import type { Log } from '../shared/core/ports.ts';
+import { system, within } from '../shared/core/time.ts';
+import { type DatabaseFlags, decideDatabase, type Look, type PostgresAddress } from './decide-database.ts';
+import { postgresOf } from './open.ts';
+import { readSettings } from './settings.ts';
+
+/**
+ * Applies `decideDatabase`, looks into the database if only DATABASE_URL speaks for it, and logs the warning.
+ * @returns `undefined` for Firestore
+ * @throws INVALID_SETTINGS; STORE_UNAVAILABLE if that database does not answer, because a guess could act on the wrong data
+ */
+export async function choosePostgres(environment: Environment, flags: DatabaseFlags | undefined, log: Log) {
+  const first = decideDatabase(environment, flags);
+  const look = first.database === 'postgres' && first.isImplied ? await lookInto(first.address, environment, log) : undefined;
+  const choice = decideDatabase(environment, flags, look);
+  if (choice.database === 'postgres') return choice.address;
+  if (choice.warning) log.warn({}, choice.warning);
+  return undefined;
+}
+
+async function lookInto(address: PostgresAddress, { PROBE_TIMEOUT_MS }: Environment, log: Log): Promise<Look> {
+  const timeoutMs = Number(readSettings('console', { PROBE_TIMEOUT_MS }).PROBE_TIMEOUT_MS);
+  const database = await postgresOf(address).catch(() => undefined);
+  if (!database) return 'no driver';
+  const store = database.openStore({ system, log });
+  try {
+    const health = await within(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', Promise.resolve(store.inspect.health?.()));
+    return health?.version === 0 ? 'no schema' : 'schema';
+  } catch (error) {
+    const fix = 'If the toolkit keeps its data in Firestore, set STORE=firestore or unset DATABASE_URL';
+    throw new ToolkitError('STORE_UNAVAILABLE', `the database at DATABASE_URL cannot be reached (${textOf(error)}). ${fix}`, error);
+  } finally {
+    await store.close();
+  }
+}

@@ -1,0 +1,40 @@
+import { keyHashOf } from '../core/message.ts';
+import { isReadable } from '../core/records.ts';
+import { type DelayRecord, ledgerKeyOf } from '../delay/ledger.ts';
+import { readHistogram } from '../delay/status.ts';
+import type { DelayQueries, DelayRow } from '../store/inspection.ts';
+import { type Reader, writtenOf } from './inspect-reader.ts';
+import { instant, sql } from './sql.ts';
+import { type Found, hasId } from './table.ts';
+import type { Tables } from './tables.ts';
+
+export function delayQueries({ first, page, count }: Reader, { delays, lateness }: Tables): DelayQueries {
+  return {
+    pendingDelays(limit, { after, dueByMs = Number.POSITIVE_INFINITY } = {}) {
+      const where = sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)}`;
+      return page(delays, { where, order: [['due_at', 'time']], limit, after }, (found) =>
+        isReadable(found.record) ? delayRowOf(found) : undefined,
+      );
+    },
+    countDelays: (fromMs, untilMs, limit) =>
+      count(
+        delays,
+        sql`t.state = 'pending' AND t.due_at >= ${instant(fromMs)} AND t.due_at < ${instant(untilMs)} ORDER BY t.due_at`,
+        limit,
+      ),
+    delayById: async (id) => (await first(delays, hasId([ledgerKeyOf(id)]), 1, delayRowOf))[0],
+    delaysOfKey: async (key, limit) =>
+      (await first(delays, sql`t.key_hash = ${keyHashOf(key)}`, limit, delayRowOf)).filter((delay) => delay.key === key),
+    lateness: (fromMs, limit) =>
+      first(lateness, sql`t.hour_at >= ${instant(fromMs)} ORDER BY t.hour_at`, limit, ({ record }) =>
+        isReadable(record) ? readHistogram(record.counts) : undefined,
+      ),
+  };
+}
+
+/** Names its fields, because the record also holds the message's attributes. */
+function delayRowOf(found: Found<DelayRecord>): DelayRow {
+  const { id, key, state, dueAtMs, target, seqRef, messageId, generation, recurrence, queue } = found.record;
+  const fields = { id, key, state, dueAtMs, target, seqRef, messageId, generation, recurrence, queue };
+  return { ...fields, ...writtenOf(found), version: found.version, body: `ptk-delays/${found.id}` };
+}

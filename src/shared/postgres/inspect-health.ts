@@ -1,0 +1,47 @@
+import type { DatabaseHealth } from '../store/inspection.ts';
+import { serverFault } from './decide.ts';
+import { latestVersion } from './migrations.ts';
+import { readSchemaState } from './schema.ts';
+import type { Server } from './server.ts';
+import { list, sql } from './sql.ts';
+import type { Tables } from './tables.ts';
+
+const versions = 'schema_versions';
+const privileges = ['SELECT', 'INSERT', 'UPDATE', 'DELETE'];
+
+/** Reads the catalogs, and the schema's version if this role may. @throws STORE_UNAVAILABLE */
+export async function readHealth(server: Server, own: Tables): Promise<DatabaseHealth> {
+  const { run, settings } = server;
+  const names = Object.values(own).map(({ tableName }) => tableName);
+  const [about] = await run(sql`SELECT current_setting('server_version') AS server, current_setting('server_version_num') AS number,
+    current_setting('server_encoding') AS encoding, current_user::text AS role, current_setting('transaction_read_only') AS read_only,
+    (current_setting('autovacuum')::boolean AND current_setting('track_counts')::boolean)::text AS autovacuum,
+    (SELECT has_schema_privilege(oid, 'USAGE')::text FROM pg_catalog.pg_namespace WHERE nspname = ${settings.schema}) AS may_use`);
+  const rows = await run(sql`SELECT c.relname::text AS name,
+      array_to_string(ARRAY(SELECT p FROM unnest(${list(privileges)}) p WHERE NOT has_table_privilege(c.oid, p)), ',') AS lacks,
+      (SELECT option_value::boolean::text FROM pg_options_to_table(c.reloptions) WHERE option_name = 'autovacuum_enabled') AS autovacuum
+    FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+    WHERE n.nspname = ${settings.schema} AND c.relkind = 'r' AND c.relname::text = ANY (${list([...names, versions])}) ORDER BY c.relname`);
+  const tables = rows.map(({ name, lacks, autovacuum }) => ({
+    name: name ?? '',
+    // Only a migration writes the versions.
+    lacks: privileges.filter((privilege) => lacks?.includes(privilege) && (name !== versions || privilege === 'SELECT')),
+    hasAutovacuum: autovacuum !== 'false',
+  }));
+  const mayUseSchema = about?.may_use === 'true';
+  const ofVersions = tables.find(({ name }) => name === versions);
+  const isHidden = ofVersions !== undefined && (!mayUseSchema || ofVersions.lacks.length > 0);
+  const state = { serverVersion: Number(about?.number), encoding: about?.encoding ?? '', version: 0 };
+  return {
+    server: about?.server?.split(' ')[0] ?? '',
+    serverFault: serverFault(state, settings.schema, latestVersion),
+    role: about?.role ?? '',
+    isReadOnly: about?.read_only === 'on',
+    hasAutovacuum: about?.autovacuum === 'true',
+    version: isHidden ? undefined : ofVersions ? (await readSchemaState(server)).version : 0,
+    neededVersion: latestVersion,
+    mayUseSchema,
+    missingTables: names.filter((name) => !tables.some((table) => table.name === name)),
+    tables,
+  };
+}
