@@ -35,6 +35,8 @@ describe('readSettings', () => {
     expect(readSettings('dedup', dedup)).toEqual({
       ...dedup,
       FIRESTORE_DATABASE: '(default)',
+      DATABASE_URL: '',
+      DATABASE_SCHEMA: '',
       COLLECTION_PREFIX: '',
       DEAD_LETTER_TOPIC: '',
       SINK_IDEMPOTENCY_KEY: 'plain',
@@ -74,8 +76,8 @@ describe('readSettings', () => {
   });
 
   test.each([
-    ['STORE', 'mongo', 'firestore, redis, two-tier'],
-    ['STORE', 'redis firestore', 'firestore, redis, two-tier'],
+    ['STORE', 'mongo', 'firestore, redis, two-tier, postgres'],
+    ['STORE', 'redis firestore', 'firestore, redis, two-tier, postgres'],
     ['DEDUP_MODE', 'false', 'lease, inbox, shadow, off'],
     ['DEDUP_MODE', 'none', 'lease, inbox, shadow, off'],
     ['DEDUP_MISSING_KEY', 'ignore', 'dead-letter, run'],
