@@ -3,16 +3,16 @@ import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system, within } from '../../shared/core/time.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
-import type { Place, Reach, ServiceName, Told } from './facts.ts';
+import type { Place, PostgresPlace, Reach, ServiceName, Told } from './facts.ts';
 
 /** Where to ask, and how long each answer may take. */
 export type Asking = Place & { readonly timeoutMs: number };
 
-export function placeOf(settings: Settings, environment: Environment, folder: string): Place {
+export function placeOf(settings: Settings, environment: Environment, folder: string, postgres?: PostgresPlace): Place {
   const { GOOGLE_CLOUD_PROJECT: projectId, FIRESTORE_DATABASE: database, COLLECTION_PREFIX: prefix, CONSUMER: consumer } = settings;
   const { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore, CLOUD_TASKS_EMULATOR_HOST: tasks } = environment;
-  const emulators = { ...(pubsub && { pubsub }), ...(firestore && { firestore }), ...(tasks && { tasks }) };
-  return { projectId, database, prefix, consumer, emulators, folder };
+  const emulators = { ...(pubsub && { pubsub }), ...(firestore && !postgres && { firestore }), ...(tasks && { tasks }) };
+  return { projectId, database, prefix, consumer, emulators, folder, ...(postgres && { postgres }) };
 }
 
 export const timed = <T>({ timeoutMs }: Asking, work: () => Promise<T>): Promise<T> =>

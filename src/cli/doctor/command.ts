@@ -1,9 +1,14 @@
+import { decideDatabase } from '../../runtime/decide-database.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { bare } from '../../shared/core/options.ts';
+import { databaseFlagsOf } from '../command-line/database-flags.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
+import { commandLog } from '../command-line/with-runtime.ts';
+import { withDatabaseFlags } from './decide-postgres.ts';
+import { postgresTargetOf } from './read-postgres.ts';
 import { diagnose } from './decide.ts';
 import { checkedIn } from './decide-checked.ts';
 import { scopeOf } from './decide-scope.ts';
@@ -33,6 +38,10 @@ export async function runDoctor(
     ...output?.variables,
     ...(consumer !== undefined && { CONSUMER: consumer }),
   };
+  // It does not look for the schema first, as other commands do: a missing schema is a finding.
+  const choice = decideDatabase(given, databaseFlagsOf(flags));
+  if (choice.database === 'firestore' && choice.warning) commandLog().warn({}, choice.warning);
+  const postgres = postgresTargetOf(choice, databaseFlagsOf(flags));
   const scope = scopeOf(given, output?.root?.features);
   // Doctor never opens Redis, so it can do without the secret.
   const environment = scope.isFunctions && scope.usesRedis && !given.REDIS_URL ? { ...given, STORE: undefined } : given;
@@ -40,23 +49,24 @@ export async function runDoctor(
   const applied = (live ? output : (output?.root ?? output))?.subscriptions ?? [];
   const named = subscription.length > 0 ? subscription : applied;
   const subscriptions = [...new Set([...named, bare(environment.SUBSCRIPTION ?? '')])].filter((name) => name !== '');
-  if (live) return (await import('./live.ts')).runLive({ flags, environment, scope, subscriptions, print, say });
+  if (live) return (await import('./live.ts')).runLive({ flags, environment, scope, subscriptions, postgres, print, say });
 
   const facts = await gatherFacts({
     sound: soundSettings(environment),
     scope,
     subscriptions,
+    postgres,
     own: ownPackage(),
     folder: process.cwd(),
     say,
   });
   const { pubsub, firestore } = facts.services;
-  if ('unchecked' in pubsub && 'unchecked' in firestore)
+  if ('unchecked' in pubsub && firestore && 'unchecked' in firestore)
     throw new ToolkitError(
       'SERVICE_UNAVAILABLE',
       `neither Pub/Sub (${pubsub.unchecked}) nor Firestore (${firestore.unchecked}) can be asked`,
     );
-  const diagnosis = diagnose(facts);
+  const diagnosis = withDatabaseFlags(diagnose(facts), postgres?.place);
   const outcome = { ...diagnosis, checked: checkedIn(facts, diagnosis.findings) };
   const lines = () => [
     ...problemLines(outcome),

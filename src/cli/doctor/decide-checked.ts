@@ -1,10 +1,12 @@
 import { decideFields } from './decide-fields.ts';
+import { decidePostgres } from './decide-postgres.ts';
 import type { Checked, Facts, Finding } from './facts.ts';
 
 /** What was read from the services and has no finding. It is empty if every call was refused. */
 export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[] {
-  const { topics, subscriptions, fields, place, outbox, blocked, unlimitedQueues = [] } = facts;
+  const { topics, subscriptions, fields, place, postgres, outbox, blocked, delay, unlimitedQueues = [] } = facts;
   const read: Checked[] = [
+    ...((postgres && place.postgres && decidePostgres(postgres, place.postgres).checked) ?? []),
     ...topics.flatMap(({ name, subscriptions }) => ('value' in subscriptions ? [{ what: `topic ${name}`, found: 'it exists' }] : [])),
     ...subscriptions.flatMap(({ name, found }) =>
       'value' in found && found.value
@@ -15,6 +17,7 @@ export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[]
     ...((fields && decideFields(fields, place).checked) ?? []),
     ...('value' in outbox ? [{ what: 'relay', found: 'no message of the outbox is overdue' }] : []),
     ...('value' in blocked && blocked.value.length === 0 ? [{ what: 'streams', found: 'none is blocked' }] : []),
+    ...(postgres && 'value' in delay && delay.value.ledger.overdue === 0 ? [{ what: 'delayed messages', found: 'none is overdue' }] : []),
     ...unlimitedQueues.map(soundQueue),
   ];
   return read.filter(({ what }) => !findings.some((finding) => finding.what === what));

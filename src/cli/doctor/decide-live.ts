@@ -162,6 +162,10 @@ function unpublished(place: Place, probe: Releasing, answer: string): Outcome {
 
 /** The release has taken the task, and not claimed the message. */
 function untouched(place: Place, probe: Releasing, behaviour: string): Outcome {
+  if (place.postgres) {
+    const why = `${behaviour} without touching the message, as a release does that reads Firestore, or another database or schema`;
+    return failed(probe, `${why}. It needs STORE=postgres and this DATABASE_URL and DATABASE_SCHEMA`, fixesFor(place).showReleaseLog());
+  }
   const here = `FIRESTORE_DATABASE=${place.database} and COLLECTION_PREFIX=${place.prefix || "''"}`;
   const why = `${behaviour} without touching the message, as a release does that reads another database or prefix than ${here}`;
   return failed(probe, why, 'export FIRESTORE_DATABASE=DATABASE-OF-THE-RELEASE');
@@ -192,6 +196,7 @@ export function decideRelease(place: Place, { dispatchCount = 0, lastAttempt }: 
     return fault(`it refuses the task (${status}). It must have ${token}${queue} in TASK_QUEUES${invoker}`, fixes.showReleaseLog());
   }
   if (status === 500) return untouched(place, probe, 'it answers 500');
+  if (status > 500 && place.postgres) return fault(`it answers ${status}: it is down, or cannot use Postgres`, fixes.showReleaseLog());
   if (status > 500) {
     const why = `it answers ${status}: it is down, or cannot use the database, for which its account needs roles/datastore.user`;
     return fault(why, fixes.grant('datastore.user', 'ACCOUNT-OF-THE-RELEASE'));

@@ -1,7 +1,10 @@
+import type { DelayStatus } from '../../shared/delay/status.ts';
 import type { Blocked } from '../../shared/fifo/cursor.ts';
+import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
 import { checkFifoSubscription, checkSubscription } from '../../shared/transports/subscription.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { decideFields } from './decide-fields.ts';
+import { decidePostgres } from './decide-postgres.ts';
 import type {
   Client,
   Facts,
@@ -26,6 +29,7 @@ export function diagnose(facts: Facts): Diagnosis {
     settingsOf(facts),
     clientsOf(facts),
     servicesOf(facts),
+    facts.postgres && facts.place.postgres ? decidePostgres(facts.postgres, facts.place.postgres) : {},
     topicsOf(facts),
     subscriptionsOf(facts),
     lettersOf(facts),
@@ -361,6 +365,7 @@ export function stoppedQueue(queue: string, state: string, place: Place): Findin
 function delayOf({ delay, place, hasRelease }: Facts): Part {
   if ('unchecked' in delay) return { notChecked: [{ what: 'delayed messages', why: delay.unchecked }] };
   const { queues, ledger, tasks } = delay.value;
+  if (queues.some(({ queue }) => isStoredQueue(queue))) return storedDelaysOf(delay.value);
   const still = queues.filter(({ state }) => state !== 'running');
   const findings = still.map(({ queue, state }) => stoppedQueue(queue, state, place));
   // A queue that is missing takes no new tasks either.
@@ -374,6 +379,20 @@ function delayOf({ delay, place, hasRelease }: Facts): Part {
   const why = `${faults.join('; ')}: this gives those a task again whose task is gone, and tells whose release fails`;
   const command = `${hasRelease ? '' : 'RELEASE_SERVICE=default '}npx pubsub-toolkit delay repair`;
   return { findings: [...findings, { level: 'error', what: 'delayed messages', why, command }] };
+}
+
+/** Without a queue, delayed messages wait in the database for a worker, a tick or a relay. */
+function storedDelaysOf({ ledger, tasks }: DelayStatus): Part {
+  const finding = (why: string, words: string): Part => ({
+    findings: [{ level: 'error', what: 'delayed messages', why, command: `npx pubsub-toolkit ${words}` }],
+  });
+  if (tasks && tasks.missing > 0)
+    return finding(`${tasks.missing} of ${tasks.lookedFor} that were looked at have no task, and would not come`, 'delay repair');
+  if (ledger.overdue === 0) return {};
+  return finding(
+    `${ledger.overdue} are overdue by more than a minute: no worker runs, or their topic fails. This publishes them, or says why not`,
+    'relay --once',
+  );
 }
 
 /** Defaults of Google Cloud that drop messages after days, which no emulator runs long enough to reach. */

@@ -1,6 +1,7 @@
 import type { DelayStatus } from '../../shared/delay/status.ts';
 import type { StreamStatus } from '../../shared/fifo/commands.ts';
 import type { FieldSetting } from '../../shared/google/admin.ts';
+import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import type { FifoSubscriptionRules, SubscriptionFacts } from '../../shared/transports/subscription.ts';
 
 /** What a service answered, or why that could not be found out. */
@@ -17,7 +18,22 @@ export type Place = {
   readonly emulators: { readonly [Name in ServiceName]?: string };
   /** Folder of this package. */
   readonly folder: string;
+  /** Set where Postgres takes the place of Firestore. */
+  readonly postgres?: PostgresPlace;
 };
+
+/** Holds no password. */
+export type PostgresPlace = {
+  readonly schema: string;
+  /** Only DATABASE_URL speaks for Postgres. */
+  readonly isImplied: boolean;
+  /** The URL as a shell word. */
+  readonly target: string;
+  /** The flags by which another command reaches this database; empty where the variables do. */
+  readonly flags: string;
+};
+
+export type PostgresFacts = { readonly health: DatabaseHealth } | { readonly unreachable: string } | { readonly lacksDriver: true };
 
 export type ServiceName = 'pubsub' | 'firestore' | 'tasks';
 
@@ -76,7 +92,9 @@ export type Facts = {
   readonly settings: readonly WrongSetting[];
   readonly clients: readonly Client[];
   /** Cloud Tasks is asked where settings name a queue. */
-  readonly services: { readonly pubsub: Told<Reach>; readonly firestore: Told<Reach>; readonly tasks?: Told<Reach> };
+  readonly services: { readonly pubsub: Told<Reach>; readonly firestore?: Told<Reach>; readonly tasks?: Told<Reach> };
+  /** In place of `services.firestore`, `indexes` and `fields`. */
+  readonly postgres?: PostgresFacts;
   readonly topics: readonly Topic[];
   readonly subscriptions: readonly Subscription[];
   /** How the consumer, its relays and sweeps are set. */

@@ -15,6 +15,8 @@ import type { Scope } from './decide-scope.ts';
 import type { Facts, OutboxStream, Place, Reach, Subscription, Told } from './facts.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import { type Need, readSubscription, readTopic } from './read-pubsub.ts';
+import { isReadable } from './decide-postgres.ts';
+import { type PostgresTarget, readPostgres } from './read-postgres.ts';
 import type { soundSettings } from './sound-settings.ts';
 
 export type Asked = {
@@ -22,6 +24,7 @@ export type Asked = {
   readonly scope: Scope;
   /** Those that are looked at; with none on an emulator all are. */
   readonly subscriptions: readonly string[];
+  readonly postgres?: PostgresTarget | undefined;
   readonly own: ReturnType<typeof ownPackage>;
   /** Where the program lies that uses the toolkit. */
   readonly folder: string;
@@ -37,29 +40,31 @@ const restMs = 600_000;
 const farMs = 365 * 86_400_000;
 
 /** Asks the services side by side, and changes nothing. */
-export async function gatherFacts({ sound, scope, subscriptions: named, own, folder, say }: Asked): Promise<Facts> {
+export async function gatherFacts({ sound, scope, subscriptions: named, postgres: target, own, folder, say }: Asked): Promise<Facts> {
   const { settings, numbers, environment } = sound;
   const { without } = scope;
-  const where = placeOf(settings, environment, own.folder);
+  const where = placeOf(settings, environment, own.folder, target?.place);
   const place = { ...where, timeoutMs: Number(settings.PROBE_TIMEOUT_MS) };
-  const runtime = openRuntime(configOf('doctor', environment), { log: { debug() {}, info() {}, warn() {}, error() {} } });
+  const runtime = openRuntime(configOf('doctor', environment, { postgres: target?.address }), { log: { debug() {}, info() {}, warn() {}, error() {} } });
   try {
-    const [pubsub, store] = await Promise.all([runtime.pubsub(), runtime.store()]);
-    say('asking whether Pub/Sub and Firestore answer');
-    const [pubsubReach, firestoreReach] = await Promise.all([
+    const [pubsub, firestore] = await Promise.all([runtime.pubsub(), target ? undefined : runtime.store()]);
+    say(`asking whether Pub/Sub and ${target ? 'Postgres' : 'Firestore'} answer`);
+    const [pubsubReach, firestoreReach, postgres] = await Promise.all([
       reachOf('pubsub', place, () => pubsub.getTopics({ autoPaginate: false, pageSize: 1 })),
-      without.database ? { unchecked: without.database } : reachOf('firestore', place, () => store.ready()),
+      firestore && (without.database ? { unchecked: without.database } : reachOf('firestore', place, () => firestore.ready())),
+      target && readPostgres(runtime, place),
     ]);
-    const [isPubsub, isFirestore] = [answers(pubsubReach), answers(firestoreReach)];
+    const [isPubsub, isFirestore] = [answers(pubsubReach), firestoreReach !== undefined && answers(firestoreReach)];
+    const hasDatabase = postgres ? isReadable(postgres) : isFirestore;
     say('asking for subscriptions, indexes, streams and queues');
-    const silent = { unchecked: without.database || 'Firestore was not reached' };
-    const [noOutbox, noStreams] = [without.outbox, without.streams].map((why) => (why ? { unchecked: why } : !isFirestore && silent));
+    const silent = { unchecked: without.database || (postgres ? 'the tables in Postgres cannot be read' : 'Firestore was not reached') };
+    const [noOutbox, noStreams] = [without.outbox, without.streams].map((why) => (why ? { unchecked: why } : !hasDatabase && silent));
     const [subscriptions, indexes, outbox, streams, delay] = await Promise.all([
       isPubsub ? subscriptionsOf(pubsub, named, place) : [],
-      isFirestore ? indexesOf(store, place, scope) : [],
-      noOutbox || told(place, () => outboxOf(store)),
+      firestore && isFirestore ? indexesOf(firestore, place, scope) : [],
+      noOutbox || told(place, async () => outboxOf(await runtime.store())),
       noStreams ? { blocked: noStreams, parked: noStreams } : streamsOf(runtime, place),
-      isFirestore ? delayOf(runtime, place) : { status: silent, reach: undefined },
+      hasDatabase ? delayOf(runtime, place) : { status: silent, reach: undefined },
     ]);
     say('asking for topics and TTL policies');
     const fields = isFirestore && (await fieldsOf(cloudAdmin(place), indexes, place, scope));
@@ -71,8 +76,9 @@ export async function gatherFacts({ sound, scope, subscriptions: named, own, fol
       nowMs: system.clock.nowMs(),
       place: where,
       settings: sound.wrong,
-      clients: clientsOf(own.manifest, folder),
-      services: { pubsub: pubsubReach, firestore: firestoreReach, ...(delay.reach && { tasks: delay.reach }) },
+      clients: clientsOf(own.manifest, folder, target ? 'pg' : '@google-cloud/firestore'),
+      services: { pubsub: pubsubReach, ...(firestoreReach && { firestore: firestoreReach }), ...(delay.reach && { tasks: delay.reach }) },
+      ...(postgres && { postgres }),
       topics,
       // Whoever reads dead letters is no consumer whose deadlines count.
       subscriptions: subscriptions.filter(
@@ -182,6 +188,7 @@ async function delayOf(
   { config, delays, tasks }: OpenRuntime,
   place: Asking,
 ): Promise<{ readonly status: Facts['delay']; readonly reach: Told<Reach> | undefined }> {
+  if (config.delays.storesTasks) return { reach: undefined, status: await told(place, async () => (await delays.commands()).status(1)) };
   const [queue] = config.delays.queues;
   if (queue === undefined) return { reach: undefined, status: { unchecked: 'TASK_QUEUES is not set' } };
   const [{ scheduler }, commands] = await Promise.all([delays.services(), delays.commands(), tasks.load()]);
@@ -201,11 +208,9 @@ async function attemptLimitsOf({ config, tasks }: OpenRuntime, place: Asking): P
   };
 }
 
-const clients = ['@google-cloud/firestore', '@google-cloud/pubsub', '@google-cloud/tasks'];
-
 /** As Node looks for them: in the folder of the program, then in each one around it. */
-function clientsOf({ dependencies, peerDependencies }: Asked['own']['manifest'], folder: string): Facts['clients'] {
-  return clients.flatMap((name) => {
+function clientsOf({ dependencies, peerDependencies }: Asked['own']['manifest'], folder: string, database: string): Facts['clients'] {
+  return [database, '@google-cloud/pubsub', '@google-cloud/tasks'].flatMap((name) => {
     const range = peerDependencies?.[name] ?? dependencies?.[name];
     const installed = installedIn(folder, name);
     return range && installed ? [{ name, installed, range }] : [];

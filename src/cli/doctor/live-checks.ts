@@ -4,12 +4,14 @@ import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.t
 import { isReleaseRecorded } from '../../shared/delay/release-record.ts';
 import { grpcCode } from '../../shared/google/grpc.ts';
 import { attemptLimitOf } from '../../shared/google/safe-resources.ts';
-import { nameIn, statusOf, told } from './ask.ts';
+import { type Asking, nameIn, statusOf, told } from './ask.ts';
 import { indexesOf as decideIndexes, lossyDefaultsOf, stoppedQueue, topicsOf, usableSubscriptionsOf } from './decide.ts';
 import { checkedIndexes, soundQueue } from './decide-checked.ts';
 import { decideFields } from './decide-fields.ts';
 import { decideForwarding, decideGrants, decidePush, needsNoGrants, type Permission } from './decide-live.ts';
-import type { Fields, Finding, Index, Outcome, Subscription } from './facts.ts';
+import { decidePostgres } from './decide-postgres.ts';
+import { readPostgres } from './read-postgres.ts';
+import type { Fields, Finding, Index, Outcome, PostgresPlace, Subscription } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import type { Live } from './live-context.ts';
 import { merged } from './live-steps.ts';
@@ -38,6 +40,17 @@ export async function checkDatabase({ place, account, runtime, admin }: Live): P
     const why = `this account may not read it: it lacks roles/datastore.user, or FIRESTORE_DATABASE is wrong (${textOf(error)})`;
     return fault(why, fixesFor(place).grant('datastore.user', account));
   }
+}
+
+export const checkPostgres = async ({ place, runtime }: Live, postgres: PostgresPlace): Promise<Outcome> =>
+  decidePostgres(await readPostgres(runtime, place), postgres);
+
+/** Whether Pub/Sub is an emulator that enforces no grants. Only a strict one lists its accounts. */
+export async function isPermissiveEmulator(place: Asking): Promise<boolean> {
+  const { pubsub } = place.emulators;
+  if (pubsub === undefined) return false;
+  const isStrict = await told(place, async () => (await fetch(`http://${pubsub}/accounts`, { signal: AbortSignal.timeout(place.timeoutMs) })).ok);
+  return !('value' in isStrict && isStrict.value);
 }
 
 export const checkIndexes = (live: Live, indexes: readonly Index[]): Outcome => ({
@@ -170,7 +183,8 @@ export async function checkReleaseDatabase({ place, scope, runtime }: Live): Pro
   if ('url' in release) return unknown;
   const address = { queue, service: release.service ?? '' };
   if (await isReleaseRecorded((await runtime.store()).releases, address))
-    return { checked: [{ what, found: `it reads ${place.database}` }] };
+    return { checked: [{ what, found: `it reads ${place.postgres ? `the schema ${place.postgres.schema}` : place.database}` }] };
+  if (place.postgres) return unknown;
   const elsewhere = await told(place, async () => runtime.readTerraformStore?.(({ releases }) => isReleaseRecorded(releases, address)));
   if (!('value' in elsewhere && elsewhere.value)) return unknown;
   const why = `the release reads the database ${terraformDatabase} and FIRESTORE_DATABASE is ${place.database}, so no delayed message is published`;

@@ -5,6 +5,7 @@ import { taskNamesOf } from '../../shared/delay/entries.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import type { TaskState } from '../../shared/google/admin.ts';
 import { grpcCode } from '../../shared/google/grpc.ts';
+import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
 import type { ProbeRun, ProbeStore } from '../../shared/store/probes.ts';
 import { statusOf, told } from './ask.ts';
 import type { Live } from './live-context.ts';
@@ -49,6 +50,8 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
 
 /** Waits a little for an attempt that is under way. @returns whether the task is known to have none */
 async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promise<boolean> {
+  // A worker that has begun a stored task has claimed its entry, or does so within the grace period.
+  if (isStoredQueue(queue)) return true;
   const { clock } = system;
   const gone = [grpcCode.notFound, grpcCode.failedPrecondition].map((code) => [code, {}] as const);
   for (const untilMs = clock.monotonicMs() + Math.min(place.timeoutMs / 2, 10_000); ; await pause(clock, 100)) {

@@ -4,10 +4,10 @@ import { type ReleaseServer, serveReleases } from '../../runtime/release-server.
 import { shortName } from '../../runtime/resources.ts';
 import { deadLetter } from '../../shared/core/delivery.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
-import type { Log, Meter } from '../../shared/core/ports.ts';
+import type { Log, Meter, Task } from '../../shared/core/ports.ts';
 import { selectionOf } from '../../shared/dead-letters/filter.ts';
 import { dedupIdOf } from '../../shared/dead-letters/record.ts';
-import { taskNamesOf } from '../../shared/delay/entries.ts';
+import { armEntry, taskNamesOf } from '../../shared/delay/entries.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import type { ProbeRun } from '../../shared/store/probes.ts';
 import { told } from './ask.ts';
@@ -19,6 +19,8 @@ import type { Until } from './live-steps.ts';
 import { followUpsOf } from './live-tasks.ts';
 
 const delayMs = 1_000;
+/** How long a running worker has to release a stored probe. */
+const workersFirstMs = 1_000;
 /** The cancelled probe is never due while a run lasts. */
 const cancelledDelayMs = 3 * 3_600_000;
 
@@ -28,8 +30,9 @@ export type Probes = ReturnType<typeof createProbes>;
 export function createProbes(live: Live, run: ProbeRun, topic: string, clients: Pick<Given, 'authClient'>) {
   const { place, environment, settings, admin } = live;
   const names = namesOf(run);
+  const { postgres, delays: { storesTasks } } = live.runtime.config;
   // An emulator has no App Engine of its own, so there `connect` releases its messages itself.
-  const standsIn = place.emulators.tasks !== undefined && settings.RELEASE_URL === '' && settings.RELEASE_SERVICE === '';
+  const standsIn = !storesTasks && place.emulators.tasks !== undefined && settings.RELEASE_URL === '' && settings.RELEASE_SERVICE === '';
   const given = configOf(
     'connect',
     { ...environment, DEAD_LETTER_TOPIC: undefined },
@@ -37,6 +40,7 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       relay: false,
       cpu: 'always',
       create: false,
+      postgres,
       ...(run.ownQueue && { queues: [run.ownQueue] }),
       ...(standsIn && { release: { service: run.name } }),
     },
@@ -76,7 +80,7 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
     const { nowMs, stored } = await (await runtime.store()).delays.look(ledgerKeyOf(id));
     const [task] = stored ? taskNamesOf(stored.record, nowMs) : [];
     if (!stored || !task) throw new Error('the delayed message is not in the ledger');
-    return { record: stored.record, task: `${task.queue}/tasks/${task.id}` };
+    return { record: stored.record, nowMs, name: task, task: `${task.queue}/tasks/${task.id}` };
   };
 
   let standIn: Promise<ReleaseServer> | undefined;
@@ -91,6 +95,27 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
     // On standby it gets only the tasks of its own service.
     standIn ??= serveReleases(runtime, listener, { queues: config.delays.queues, service: run.name, standby: true });
     return standIn;
+  };
+
+  /** Releases the delayed probe, and no other message, unless a worker is faster. */
+  const releaseStored = async (until: Until): Promise<Outcome> => {
+    const [{ scheduler }, { release }] = await Promise.all([runtime.delays.services(), runtime.delays.taskCalls()]);
+    return until('the delayed message was not published', async () => {
+      const { record, nowMs, name } = await entryOf(names.delayed);
+      if (record.state === 'fired') {
+        const by = hasStoodIn ? 'doctor itself, as no worker was faster' : 'a worker';
+        return runsOf(names.delayed).length > 0 && ok('delay', `a delayed message waited in the database, and was published by ${by}`);
+      }
+      if (nowMs < record.dueAtMs + workersFirstMs) return undefined;
+      if (!(await scheduler.exists(name)) && (await entryOf(names.delayed)).record.state === 'pending')
+        throw new Error('the delayed message has no task');
+      const schedule = async ({ id, body }: Task) => {
+        const { kind } = await release({ id, queue: shortName(record.queue), body: Buffer.from(body).toString(), attempt: 1 });
+        hasStoodIn ||= kind === 'published';
+      };
+      await armEntry({ ...scheduler, schedule }, record);
+      return undefined;
+    });
   };
 
   return {
@@ -150,6 +175,7 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       await send(names.delayed, { id: names.delayed, delayMs });
       requireTask(names.delayed);
       hasCreatedTask = true;
+      if (storesTasks) return releaseStored(until);
       const { task, record: first } = await entryOf(names.delayed);
       const { dueAtMs } = first;
       const probe = { release: config.delays.release, queue: first.queue, topic, isOwnTopic: run.hasOwnTopic };
@@ -178,10 +204,11 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       requireTask(names.cancelled);
       const { outcome } = await (await runtime.delays.client()).cancel(names.cancelled);
       requireTask(names.cancelled);
-      const { record, task } = await entryOf(names.cancelled);
+      const { record, name, task } = await entryOf(names.cancelled);
       if (outcome !== 'cancelled' || record.state !== 'cancelled')
         throw new Error(`cancel answered ${outcome}, and the message is ${record.state}`);
-      if ('value' in (await told(place, () => admin.task(task)))) throw new Error('the task of the cancelled message still exists');
+      const { scheduler } = await runtime.delays.services();
+      if (storesTasks ? await scheduler.exists(name) : 'value' in (await told(place, () => admin.task(task)))) throw new Error('the task of the cancelled message still exists');
       return ok('cancel', 'a delayed message was cancelled, and its task deleted');
     },
 

@@ -30,7 +30,8 @@ const temporarySubscription = {
 /** Prepares the topic, the subscription and the lock for one run's probes, and removes everything afterwards. */
 export async function createStage(live: Live, clients: Pick<Given, 'authClient'>, onLost: () => void) {
   const { place, settings, account, runtime, pubsub } = live;
-  const { probes: store, name: product } = await runtime.store();
+  const { probes: store, name: product } = await runtime.uncheckedStore();
+  const { storesTasks } = runtime.config.delays;
   if (!store) throw invalid(`doctor --live does not support ${product}`);
   const fixes = fixesFor(place);
   const name = `ptk-doctor-${hash(system.randomId()).slice(0, 12)}`;
@@ -41,7 +42,7 @@ export async function createStage(live: Live, clients: Pick<Given, 'authClient'>
     topic: fullTopicName(topic, place.projectId),
     startedMs: system.clock.nowMs(),
     hasOwnTopic: settings.PROBE_TOPIC === '',
-    ownQueue: place.emulators.tasks && settings.TASK_QUEUES === '' && !live.scope.without.release ? `${parent}/queues/${name}` : '',
+    ownQueue: place.emulators.tasks && settings.TASK_QUEUES === '' && !storesTasks && !live.scope.without.release ? `${parent}/queues/${name}` : '',
   };
   const subscription = shortName(topic);
   const lock = createLock(store, run, onLost);
@@ -100,8 +101,8 @@ export async function createStage(live: Live, clients: Pick<Given, 'authClient'>
 
   return {
     probes,
-    /** Whether delayed probes have a queue. */
-    hasQueue: () => settings.TASK_QUEUES !== '' || toClean.ownQueue !== '',
+    /** Whether delayed probes have a queue, or need none. */
+    hasQueue: () => storesTasks || settings.TASK_QUEUES !== '' || toClean.ownQueue !== '',
 
     async setUp(until: Until): Promise<Outcome> {
       const given = run.hasOwnTopic ? {} : await checkProbeTopic();
@@ -157,7 +158,7 @@ export async function createStage(live: Live, clients: Pick<Given, 'authClient'>
       const earlier = runs.length > 1 ? `, also those of ${runs.length - 1} earlier run(s)` : '';
       return {
         ...outcome,
-        checked: left.length > 0 ? [] : [{ what: 'cleanup', found: `documents, tasks and messages are removed${earlier}` }],
+        checked: left.length > 0 ? [] : [{ what: 'cleanup', found: `${place.postgres ? 'rows' : 'documents'}, tasks and messages are removed${earlier}` }],
       };
     },
   };

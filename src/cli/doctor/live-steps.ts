@@ -13,6 +13,8 @@ export type StepsParts = {
   readonly signal: AbortSignal;
   /** The finding of a step that threw or timed out. */
   readonly explain: (step: string, reason: string) => Finding;
+  /** Applied to the outcome of each step. */
+  readonly amend?: (outcome: Outcome) => Outcome;
   readonly onStart: (name: string) => void;
   readonly onEnd: (step: Step) => void;
 };
@@ -20,7 +22,7 @@ export type StepsParts = {
 const pollMs = 100;
 
 /** Runs steps one at a time, each until it ends, times out or is interrupted. */
-export function createSteps({ timeoutMs, signal, explain, onStart, onEnd }: StepsParts) {
+export function createSteps({ timeoutMs, signal, explain, amend = (outcome) => outcome, onStart, onEnd }: StepsParts) {
   const { clock } = system;
   const steps: Step[] = [];
 
@@ -52,7 +54,7 @@ export function createSteps({ timeoutMs, signal, explain, onStart, onEnd }: Step
     if (signal.aborted && mayInterrupt) return false;
     onStart(name);
     const startMs = clock.monotonicMs();
-    const { findings = [], notChecked = [], checked = [] } = await bounded(name, work, mayInterrupt);
+    const { findings = [], notChecked = [], checked = [] } = amend(await bounded(name, work, mayInterrupt));
     const status = findings.length > 0 ? 'failed' : checked.length > 0 ? 'ok' : 'not checked';
     const step = { name, status, ms: Math.round(clock.monotonicMs() - startMs), findings, notChecked, checked } as const;
     steps.push(step);

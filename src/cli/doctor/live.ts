@@ -13,6 +13,8 @@ import { nameIn, placeOf, reachOf } from './ask.ts';
 import { redisOf, servicesOf, settingsOf } from './decide.ts';
 import { unenforced } from './decide-fields.ts';
 import { decideFailure } from './decide-live.ts';
+import { withDatabaseFlags } from './decide-postgres.ts';
+import type { PostgresTarget } from './read-postgres.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Index, Outcome, Subscription } from './facts.ts';
 import { exitCodeOf, summaryLines } from './lines.ts';
@@ -29,6 +31,7 @@ export type LiveCall = {
   readonly environment: Environment;
   readonly scope: Scope;
   readonly subscriptions: readonly string[];
+  readonly postgres: PostgresTarget | undefined;
   readonly print: (line: string) => void;
   readonly say: (step: string) => void;
 };
@@ -43,7 +46,7 @@ const silent = { debug() {}, info() {}, warn() {}, error() {} };
  * Checks a deployment, sends probes through it, and cleans up.
  * @returns the exit code: 1 if a step failed, 2 if it was interrupted
  */
-export async function runLive({ flags, environment: given, scope, subscriptions, print, say }: LiveCall): Promise<number> {
+export async function runLive({ flags, environment: given, scope, subscriptions, postgres, print, say }: LiveCall): Promise<number> {
   const timeoutMs = timeoutOf(flags.timeout);
   const probeTopic = flags['probe-topic'] ?? given.PROBE_TOPIC;
   const { settings, environment, wrong } = soundSettings({
@@ -52,7 +55,7 @@ export async function runLive({ flags, environment: given, scope, subscriptions,
     PROBE_TOPIC: probeTopic,
   });
   // A request times out before its step does, so that the step can say which one it was.
-  const place = { ...placeOf(settings, environment, ownPackage().folder), timeoutMs: timeoutMs / 2 };
+  const place = { ...placeOf(settings, environment, ownPackage().folder, postgres?.place), timeoutMs: timeoutMs / 2 };
   checkProbeTopicName(bare(probeTopic ?? ''), [...flags.topic, ...subscriptions, settings.DEAD_LETTER_TOPIC, settings.FINAL_TOPIC]);
   const isLocal = Object.keys(place.emulators).length > 0;
   const impersonated = flags['impersonate-service-account'];
@@ -62,7 +65,7 @@ export async function runLive({ flags, environment: given, scope, subscriptions,
     );
   const identity = isLocal ? undefined : await findIdentity(impersonated);
   const clients = { authClient: identity?.authClient };
-  const runtime = openRuntime(configOf('doctor', environment), { ...clients, log: silent });
+  const runtime = openRuntime(configOf('doctor', environment, { postgres: postgres?.address }), { ...clients, log: silent });
   const admin = cloudAdmin({ ...place, credentials: identity?.headers });
   const live: Live = {
     place,
@@ -85,6 +88,7 @@ export async function runLive({ flags, environment: given, scope, subscriptions,
       const warning = / after [\d.]+ s$/.test(reason) && stage.probes.lastWarning();
       return decideFailure(live, step, warning ? `${reason}; the last warning was "${warning.text}": ${warning.reason}` : reason);
     },
+    amend: (outcome) => withDatabaseFlags(outcome, place.postgres),
     onStart: say,
     onEnd(step) {
       if (!flags.json) for (const line of stepLines(step)) print(line);
@@ -137,16 +141,17 @@ async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run):
   const [queue] = runtime.config.delays.queues;
   let unknown: Outcome['notChecked'] = [];
   const isReached = await run('services', async () => {
-    const store = await runtime.store();
+    // Postgres is asked in the step "database".
+    const store = place.postgres ? undefined : await runtime.store();
     const [ofPubsub, firestore, tasks] = await Promise.all([
       reachOf('pubsub', place, () => pubsub.getTopics({ autoPaginate: false, pageSize: 1 })),
-      scope.without.database ? ({ value: 'answers' } as const) : reachOf('firestore', place, () => store.ready()),
-      queue === undefined ? undefined : reachOf('tasks', place, async () => (await runtime.delays.services()).scheduler.stateOf(queue)),
+      scope.without.database || !store ? ({ value: 'answers' } as const) : reachOf('firestore', place, () => store.ready()),
+      queue === undefined ? undefined : reachOf('tasks', place, () => runtime.tasks.schedulerFor(runtime.config.delays.release).stateOf(queue)),
     ]);
     const outcome = servicesOf({ services: { pubsub: ofPubsub, firestore, ...(tasks && { tasks }) }, place });
     unknown = outcome.notChecked;
-    const found = scope.without.database
-      ? 'Pub/Sub answers'
+    const found = scope.without.database || !store
+      ? `Pub/Sub ${tasks ? 'and Cloud Tasks answer' : 'answers'}`
       : `${tasks ? 'Pub/Sub, Firestore and Cloud Tasks' : 'Pub/Sub and Firestore'} answer`;
     return outcome.findings?.length || unknown?.length ? outcome : { checked: [{ what: 'services', found }] };
   });
@@ -166,16 +171,19 @@ async function check(given: Live, run: Run, topics: readonly string[], names: re
   const { place, scope, runtime, pubsub, admin } = given;
   let live = given;
   const unless = runUnless(run);
-  const isReadable = await unless(scope.without.database, 'database', () => checks.checkDatabase(live));
+  const isReadable = await unless(scope.without.database, 'database', () => (place.postgres ? checks.checkPostgres(live, place.postgres) : checks.checkDatabase(live)));
   const noDatabase = scope.without.database || (!isReadable && 'the step "database" failed');
   const onDatabase = (name: string, work: () => Promise<Outcome>) => unless(noDatabase, name, work);
+  // A migration creates the indexes of Postgres.
+  const onFirestore = async (name: string, work: () => Promise<Outcome>) => place.postgres !== undefined || onDatabase(name, work);
+  if (place.postgres) live = { ...given, allowsAll: await checks.isPermissiveEmulator(place) };
   let indexes: readonly Index[] = [];
   let subscriptions: readonly Subscription[] = [];
-  const hasIndexes = await onDatabase('indexes', async () => {
+  const hasIndexes = await onFirestore('indexes', async () => {
     indexes = await indexesOf(await runtime.store(), place, scope);
     return checks.checkIndexes(live, indexes);
   });
-  const hasFieldIndexes = await onDatabase('TTL and exemptions', async () => {
+  const hasFieldIndexes = await onFirestore('TTL and exemptions', async () => {
     const fields = await fieldsOf(admin, indexes, place, scope);
     live = { ...given, allowsAll: 'unchecked' in fields.found && fields.found.unchecked === unenforced };
     return checks.checkFields(live, fields);
@@ -187,8 +195,9 @@ async function check(given: Live, run: Run, topics: readonly string[], names: re
   await run('topics', () => checks.checkTopics(live, topics, subscriptions));
   await run('dead-letter grants', () => checks.checkForwarding(live, subscriptions));
   await run('push', () => checks.checkPushes(live, subscriptions));
-  const hasQueues = await run('queues', () => checks.checkQueues(live));
-  const hasRelease = await onDatabase('release database', () => checks.checkReleaseDatabase(live));
+  const { storesTasks } = runtime.config.delays;
+  const hasQueues = storesTasks || (await run('queues', () => checks.checkQueues(live)));
+  const hasRelease = storesTasks || await onDatabase('release database', () => checks.checkReleaseDatabase(live));
   return {
     all: noDatabase,
     queries: !(hasIndexes && hasFieldIndexes) && 'an index is missing',

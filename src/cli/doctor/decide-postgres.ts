@@ -1,0 +1,103 @@
+import type { DatabaseHealth } from '../../shared/store/inspection.ts';
+import { quoted } from '../command-line/quoted.ts';
+import type { Finding, Outcome, PostgresFacts, PostgresPlace } from './facts.ts';
+
+/** What is wrong with the server, the schema, the privileges and autovacuum, and what is sound. */
+export function decidePostgres(facts: PostgresFacts, place: PostgresPlace): Outcome {
+  const hint = place.isImplied ? '. If the toolkit keeps its data in Firestore, set STORE=firestore' : '';
+  if ('lacksDriver' in facts) return { findings: [error('package pg', `it is not installed, and Postgres needs it${hint}`, 'npm install pg')] };
+  if ('unreachable' in facts)
+    return { findings: [error('Postgres', `it cannot be reached: ${facts.unreachable}${hint}`, `psql ${place.target} -c 'SELECT 1'`)] };
+  const { health } = facts;
+  const another = (kind: string) => `export DATABASE_URL=URL-OF-${kind}`;
+  if (health.serverFault) return { findings: [error('Postgres', health.serverFault, another('ANOTHER-DATABASE'))] };
+  const server: Outcome = health.isReadOnly
+    ? { findings: [error('Postgres', 'it takes no writes: it is a replica, or default_transaction_read_only is on', another('THE-PRIMARY'))] }
+    : { checked: [{ what: 'Postgres', found: `version ${health.server} answers` }] };
+  const hasTables = health.version === health.neededVersion || health.version === undefined;
+  const parts = [server, schemaOf(health, place, hint), ...(hasTables ? [privilegesOf(health, place), autovacuumOf(health, place)] : [])];
+  return {
+    findings: parts.flatMap(({ findings = [] }) => findings),
+    notChecked: parts.flatMap(({ notChecked = [] }) => notChecked),
+    checked: parts.flatMap(({ checked = [] }) => checked),
+  };
+}
+
+/** Whether the toolkit's tables can be read. */
+export const isReadable = (facts: PostgresFacts): boolean =>
+  'health' in facts &&
+  facts.health.serverFault === undefined &&
+  facts.health.version === facts.health.neededVersion &&
+  facts.health.missingTables.length === 0 &&
+  facts.health.tables.every(({ lacks }) => !lacks.includes('SELECT'));
+
+const error = (what: string, why: string, command: string): Finding => ({ level: 'error', what, why, command });
+const asOwner = (statements: readonly string[]) => `psql URL-AS-THE-OWNER -c ${quoted(statements.join('; '))}`;
+const identifier = (name: string) => `"${name.replaceAll('"', '""')}"`;
+
+function schemaOf({ version, neededVersion, missingTables }: DatabaseHealth, { schema }: PostgresPlace, hint: string): Outcome {
+  const what = `schema ${schema}`;
+  const fault = (why: string, command: string) => ({ findings: [error(what, why, command)] });
+  if (version === undefined) return { notChecked: [{ what, why: 'this role may not read its version' }] };
+  if (version === 0) return fault(`it is missing, so no program starts${hint}`, 'npx pubsub-toolkit migrate');
+  if (version < neededVersion) return fault(`it has version ${version}, and this package needs ${neededVersion}`, 'npx pubsub-toolkit migrate');
+  if (version > neededVersion)
+    return fault(
+      `a newer "pubsub-toolkit migrate" has written version ${version}, and this package knows ${neededVersion}`,
+      'npm install pubsub-toolkit@latest',
+    );
+  if (missingTables.length > 0)
+    return fault(
+      `it lacks the tables ${missingTables.join(', ')}. Restore them from a backup; this prints their definitions`,
+      'npx pubsub-toolkit migrate --print',
+    );
+  return { checked: [{ what, found: `it has version ${version}, as this package needs` }] };
+}
+
+function privilegesOf({ role, mayUseSchema, tables }: DatabaseHealth, { schema }: PostgresPlace): Outcome {
+  const what = `privileges of ${role}`;
+  const lacking = tables.filter(({ lacks }) => lacks.length > 0);
+  if (mayUseSchema && lacking.length === 0) return { checked: [{ what, found: 'it may read and write every table' }] };
+  const privileges = [...new Set(lacking.flatMap(({ lacks }) => lacks))].join(', ');
+  const where = lacking.length > 3 ? `${lacking.length} tables` : lacking.map(({ name }) => name).join(', ');
+  const lacks = [...(mayUseSchema ? [] : ['USAGE on the schema']), ...(lacking.length > 0 ? [`${privileges} on ${where}`] : [])];
+  const [on, to] = [`SCHEMA ${identifier(schema)}`, `TO ${identifier(role)}`];
+  const command = asOwner([`GRANT USAGE ON ${on} ${to}`, `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN ${on} ${to}`]);
+  return { findings: [error(what, `it lacks ${lacks.join(', and ')}`, command)] };
+}
+
+function autovacuumOf({ hasAutovacuum, tables }: DatabaseHealth, { schema }: PostgresPlace): Outcome {
+  const what = 'autovacuum';
+  const warning = (why: string, command: string): Finding => ({ level: 'warning', what, why: `${why}, so they grow and slow down`, command });
+  const off = tables.filter((table) => !table.hasAutovacuum).map(({ name }) => name);
+  const turnOn = ['ALTER SYSTEM SET autovacuum = on', 'ALTER SYSTEM SET track_counts = on', 'SELECT pg_reload_conf()'];
+  const findings = [
+    ...(hasAutovacuum
+      ? []
+      : [
+          warning(
+            'it is off on the server (a managed server has a flag for it), and no table is vacuumed',
+            `psql URL-AS-A-SUPERUSER ${turnOn.map((statement) => `-c ${quoted(statement)}`).join(' ')}`,
+          ),
+        ]),
+    ...(off.length === 0
+      ? []
+      : [
+          warning(
+            `it is off for the tables ${off.join(', ')}`,
+            asOwner(off.map((name) => `ALTER TABLE ${identifier(schema)}.${name} RESET (autovacuum_enabled)`)),
+          ),
+        ]),
+  ];
+  return findings.length > 0 ? { findings } : { checked: [{ what, found: 'it is on for every table' }] };
+}
+
+/** A fix that calls this toolkit must reach the database that doctor's flags named. */
+export function withDatabaseFlags<Part extends Outcome>(outcome: Part, place: PostgresPlace | undefined): Part {
+  if (!place?.flags) return outcome;
+  const add = <One extends { readonly command?: string }>(one: One): One =>
+    one.command === undefined
+      ? one
+      : { ...one, command: one.command.replace(/^npx pubsub-toolkit ((fifo|delay) )?\w+/, (words) => `${words} ${place.flags}`) };
+  return { ...outcome, findings: (outcome.findings ?? []).map(add), notChecked: (outcome.notChecked ?? []).map(add) };
+}

@@ -1,0 +1,30 @@
+import { type DatabaseChoice, type DatabaseFlags, type PostgresAddress, publicUrlOf } from '../../runtime/decide-database.ts';
+import { type OpenRuntime, postgresOf } from '../../runtime/open.ts';
+import { textOf } from '../../shared/core/errors.ts';
+import { quoted } from '../command-line/quoted.ts';
+import { type Asking, timed } from './ask.ts';
+import type { PostgresFacts, PostgresPlace } from './facts.ts';
+
+/** The Postgres database that doctor looks at. Only `place` may be printed. */
+export type PostgresTarget = { readonly address: PostgresAddress; readonly place: PostgresPlace };
+
+export function postgresTargetOf(choice: DatabaseChoice, given: DatabaseFlags): PostgresTarget | undefined {
+  if (choice.database !== 'postgres') return undefined;
+  const { address, isImplied } = choice;
+  const target = given.url === undefined ? '"$DATABASE_URL"' : quoted(publicUrlOf(address.url) ?? 'URL');
+  const flags = [
+    ...(given.url === undefined ? [] : [`--database-url ${target}`]),
+    ...(given.schema === undefined ? [] : [`--database-schema ${address.schema}`]),
+  ];
+  return { address, place: { schema: address.schema, isImplied, target, flags: flags.join(' ') } };
+}
+
+export async function readPostgres({ config, uncheckedStore }: OpenRuntime, place: Asking): Promise<PostgresFacts> {
+  if (config.postgres && !(await postgresOf(config.postgres).catch(() => undefined))) return { lacksDriver: true };
+  try {
+    const health = await timed(place, async () => (await uncheckedStore()).inspect.health?.());
+    return health ? { health } : { unreachable: 'it has no catalogs' };
+  } catch (error) {
+    return { unreachable: textOf(error).replace(/^Postgres: /, '') };
+  }
+}
