@@ -36,22 +36,24 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     toolkit: `BEGIN ISOLATION LEVEL READ COMMITTED${limitIdle}`,
   };
 
-  const acquire = (from: Pool): Promise<PoolClient> => {
-    const connecting = from.connect();
+  /** `onError` listens before the promise resolves: the error of a shutdown may arrive in the same packet as the end of the login. */
+  const acquire = (from: Pool, onError: (error: unknown) => void): Promise<PoolClient> => {
+    const connecting = new Promise<PoolClient>((resolve, reject) => {
+      from.connect((error, client) => (client ? resolve(client.on('error', onError)) : reject(error)));
+    });
     return within(clock, sessionTimeoutMs, 'STORE_UNAVAILABLE', 'the pool of Postgres connections', connecting).catch((error: unknown) => {
-      connecting.then((late) => late.release()).catch(() => {});
+      connecting.then((late) => late.off('error', onError).release()).catch(() => {});
       throw storeError(error);
     });
   };
 
   async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>): Promise<T> {
-    const client = await acquire(from);
     /** Why the connection cannot be used any more. */
     let loss: unknown;
     const onError = (error: unknown) => {
       loss ??= error;
     };
-    client.on('error', onError);
+    const client = await acquire(from, onError);
     const send = async (text: string, values?: unknown[], timeoutMs = sessionTimeoutMs) => {
       if (loss) throw loss;
       return within(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', client.query(text, values)).catch((error: unknown) => {
