@@ -65,10 +65,14 @@ export const crashTest: CrashTest = async (args) => {
       ...controls.filter(({ role }) => role === 'worker killed'),
       ...some(ways.flatMap(killedCells), 1, ({ situation }) => situation),
     ];
+    // A silence lasts long, so its cells share their rounds.
+    const cuts = cutCells(ways)
+      .sort((left, right) => right.role.localeCompare(left.role))
+      .flatMap((cell) => (!values.short ? cell : cell.stop.startsWith('COMMIT') ? { ...cell, queryTimeoutMs: 5_000 } : []));
     const survived = [
       ...controls.filter(({ role }) => role !== 'worker killed'),
       ...tried.flatMap(({ name, isUndisturbed }) => (isUndisturbed ? [newCell(name, 'none')] : [])),
-      ...some(ways.flatMap(cutCells), 2, ({ role }) => role),
+      ...some(cuts, 2, ({ role }) => role),
     ];
     const play = async (cells: Cell[]) => {
       const isKilled = cells[0]?.role === 'worker killed';

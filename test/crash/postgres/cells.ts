@@ -19,14 +19,22 @@ const isPoll = (step: string) => /^(SELECT|WITH|LISTEN|ModifyAckDeadline)\b/.tes
 export const killedCells = ({ situation, steps }: Way): Cell[] =>
   steps.filter((step) => !isPoll(step)).map((step) => newCell(situation, 'worker killed', step));
 
-/** Each COMMIT meets all four faults. Any other write may commit by itself, and loses its answer. */
-export const cutCells = ({ situation, steps }: Way): Cell[] =>
-  steps
-    .filter((step) => isWrite(step) && / sent\b/.test(step))
-    .flatMap((step) => {
-      const cuts: Cut[] = step.startsWith('COMMIT') ? ['cut before', 'cut after', 'silent before', 'silent after'] : ['cut after'];
-      return cuts.map((cut) => newCell(situation, cut, step));
-    });
+/** Each COMMIT meets all four faults. Any other write may commit by itself: it loses its answer, and in one situation meets silence too. */
+export function cutCells(ways: readonly Way[]): Cell[] {
+  const silenced = new Set<string>();
+  const cutsOf = (step: string): Cut[] => {
+    if (step.startsWith('COMMIT')) return ['cut before', 'cut after', 'silent before', 'silent after'];
+    // The application's own statements wait for as long as its pool lets them.
+    if (/ (orders|effects) |\d$/.test(step) || silenced.has(step)) return ['cut after'];
+    silenced.add(step);
+    return ['cut after', 'silent after'];
+  };
+  return ways.flatMap(({ situation, steps }) =>
+    steps
+      .filter((step) => isWrite(step) && / sent\b/.test(step))
+      .flatMap((step) => cutsOf(step).map((cut) => newCell(situation, cut, step))),
+  );
+}
 
 /** Broken programs, each with the fault that shows it. */
 const controls: Readonly<Record<Protection, readonly [situation: string, role: Fault, stop?: string]>> = {

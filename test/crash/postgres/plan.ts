@@ -21,6 +21,8 @@ export type Cell = BookedCell & {
   readonly id: string;
   readonly schema: string;
   readonly role: Fault;
+  /** Of the application's pool. Without it the toolkit's own limit ends a silence, after more than a minute. */
+  readonly queryTimeoutMs?: number;
   readonly without: Protection | 'nothing';
 };
 

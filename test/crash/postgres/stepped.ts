@@ -14,7 +14,8 @@ export type Step = (what: string, socket?: Socket) => Promise<void>;
 /** The same for a statement in every schema, such as `UPDATE dedup 3fa1`. */
 function nameOf(statement: string, schema: string): string {
   const text = statement.replaceAll(`"${schema}"`, schema).replaceAll(schema, 'ptk').trim();
-  if (/^(COMMIT|ROLLBACK)$/i.test(text)) return text.toUpperCase();
+  const [end] = /\b(COMMIT|ROLLBACK)$/.exec(text) ?? [];
+  if (end) return end;
   const [verb] = /^BEGIN|\b(INSERT|DELETE|(?<!FOR |KEY )UPDATE)\b/i.exec(text) ?? /^\w*/.exec(text) ?? [];
   const [, table] = /\bptk\."?(\w+)/.exec(text) ?? /\b(orders|effects)\b/.exec(text) ?? [];
   const digest = createHash('sha1')
@@ -24,7 +25,7 @@ function nameOf(statement: string, schema: string): string {
 }
 
 /** The toolkit makes its own connections from the options of this pool, so they have the steps too. */
-export function steppedPool(connectionString: string, schema: string, step: Step): pg.Pool {
+export function steppedPool(config: pg.PoolConfig, schema: string, step: Step): pg.Pool {
   class Client extends pg.Client {
     // biome-ignore lint/suspicious/noExplicitAny: it stands for all overloads of pg's query
     override query(...args: any[]): any {
@@ -37,7 +38,7 @@ export function steppedPool(connectionString: string, schema: string, step: Step
       void answer.then((result) => callback(undefined, result), callback);
     }
   }
-  return new pg.Pool({ connectionString, Client, max: 3 }).on('error', () => {});
+  return new pg.Pool({ ...config, Client, max: 3 }).on('error', () => {});
 }
 
 export function steppedPubsub(host: string, step: Step): PubSub {

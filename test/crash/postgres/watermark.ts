@@ -4,9 +4,8 @@ import type { Database } from '../../../src/shared/store/database.ts';
 /** The usual mistake of an outbox: its relay reads only entries that are not older than the newest one that it has seen. */
 export function withWatermark<Transaction>(database: Database<Transaction>): Database<Transaction> {
   return {
-    ...database,
-    open(...given) {
-      const store = database.open(...given);
+    openStore(parts) {
+      const store = database.openStore(parts);
       return { ...store, streams: { ...store.streams, pending: pendingAfterWatermark(store.streams) } };
     },
   };

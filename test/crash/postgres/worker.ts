@@ -54,7 +54,11 @@ async function play(cell: Cell): Promise<void> {
     await stepped;
   };
 
-  const pool = steppedPool(cut ? proxiedUrl : plan.databaseUrl, cell.schema, step);
+  const pool = steppedPool(
+    { connectionString: cut ? proxiedUrl : plan.databaseUrl, query_timeout: cell.queryTimeoutMs },
+    cell.schema,
+    step,
+  );
   const pubsub = steppedPubsub(host, step);
   const options = { schema: cell.schema, connections: 2, listen: situation.listen ?? true, idleTransactionTimeoutMs: 20_000 };
   const database = postgres(pool, options);
