@@ -4,7 +4,7 @@ import { atOnce } from '../../src/shared/core/time.ts';
 import { seedOf } from '../support/seed.ts';
 import { createBook } from './book.ts';
 import type { CrashTest } from './figures.ts';
-import { controlCells, cutCells, killedCells, newCell, sample } from './postgres/cells.ts';
+import { controlCells, cutCells, killedCells, newCell, sample, type Way } from './postgres/cells.ts';
 import type { Effect } from './postgres/journal.ts';
 import { judge, type Verdict } from './postgres/judge.ts';
 import type { Cell } from './postgres/plan.ts';
@@ -18,7 +18,8 @@ const roundsAtOnce = 4;
 
 /**
  * Workers on `connect({ database: postgres(pool) })` killed at each await, connections cut or silent around each commit, and the server killed under
- * load. `--short` takes a sample. `--situation NAME` and `--cells TEXT` choose cells, and `--keep` keeps their journals.
+ * load. `--short` takes a sample, and `--all` tries the steps that situations share in each of them.
+ * `--situation NAME` and `--cells TEXT` choose cells, and `--keep` keeps their journals.
  */
 export const crashTest: CrashTest = async (args) => {
   const { values } = parseArgs({
@@ -29,6 +30,7 @@ export const crashTest: CrashTest = async (args) => {
       situation: { type: 'string', multiple: true },
       kills: { type: 'string' },
       short: { type: 'boolean', default: false },
+      all: { type: 'boolean', default: false },
       keep: { type: 'boolean', default: false },
     },
   });
@@ -63,10 +65,10 @@ export const crashTest: CrashTest = async (args) => {
       values.short ? sample(cells.filter(isChosen), most, groupOf, random) : cells.filter(isChosen);
     const killed = [
       ...controls.filter(({ role }) => role === 'worker killed'),
-      ...some(ways.flatMap(killedCells), 1, ({ situation }) => situation),
+      ...some(killedCells(values.short ? ways.map(beforeRelease) : ways, values.all), 1, ({ situation }) => situation),
     ];
     // A silence lasts long, so its cells share their rounds.
-    const cuts = cutCells(ways)
+    const cuts = cutCells(ways, values.all)
       .sort((left, right) => right.role.localeCompare(left.role))
       .flatMap((cell) => (!values.short ? cell : cell.stop.startsWith('COMMIT') ? { ...cell, queryTimeoutMs: 5_000 } : []));
     const survived = [
@@ -74,6 +76,7 @@ export const crashTest: CrashTest = async (args) => {
       ...tried.flatMap(({ name, isUndisturbed }) => (isUndisturbed ? [newCell(name, 'none')] : [])),
       ...some(cuts, 2, ({ role }) => role),
     ];
+    mark(`${killed.length} cells to kill, ${survived.length} to survive`);
     const play = async (cells: Cell[]) => {
       const isKilled = cells[0]?.role === 'worker killed';
       await (isKilled ? killRound : surviveRound)(stage, cells);
@@ -128,5 +131,11 @@ export const crashTest: CrashTest = async (args) => {
   };
   return { figures, controls: controls.length };
 };
+
+/** A release that is killed holds its message for a minute, which is too long for the short run. */
+const beforeRelease = ({ situation, steps }: Way): Way => ({
+  situation,
+  steps: situation.startsWith('delay') ? steps.slice(0, steps.indexOf('delay 0 answered')) : steps,
+});
 
 const chunksOf = (cells: readonly Cell[]): Cell[][] => [...Map.groupBy(cells, (_, index) => Math.floor(index / cellsOfProcess)).values()];

@@ -7,12 +7,12 @@ export function timing(): (what: string) => void {
 }
 
 /** Like `until` of test/support, but returns false on timeout, so that the caller can report a finding. The limit should only end a hang. */
-export async function holds(withinMs: number, isSo: () => boolean | Promise<boolean>): Promise<boolean> {
+export async function holds(withinMs: number, isSo: () => boolean | Promise<boolean>, intervalMs = 50): Promise<boolean> {
   let held = false;
   const check = async () => {
     held = await isSo();
     return held;
   };
-  await waitFor(check, { interval: 50, timeout: { milliseconds: withinMs, fallback: () => {} } });
+  await waitFor(check, { interval: intervalMs, timeout: { milliseconds: withinMs, fallback: () => {} } });
   return held;
 }

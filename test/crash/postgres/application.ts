@@ -6,7 +6,7 @@ import { system, within } from '../../../src/shared/core/time.ts';
 import { hangMs } from '../../support/until.ts';
 import { holds } from '../timing.ts';
 import type { Journal } from './journal.ts';
-import type { Body, Cell } from './plan.ts';
+import { type Body, type Cell, idleTimeoutOf } from './plan.ts';
 import type { Step } from './stepped.ts';
 
 export type Sql = { query(text: string, values?: unknown[]): Promise<{ readonly rows: readonly unknown[] }> };
@@ -25,7 +25,7 @@ export type ApplicationParts = {
 /** The application's own limit for a COMMIT. It tries again afterwards, so a slow machine changes no outcome. */
 const commitTimeoutMs = 5_000;
 /** A control that loses a message waits this long for it. The message is at most two polls away by then. */
-const controlWaitMs = 15_000;
+const controlWaitMs = 12_000;
 
 export type Application = ReturnType<typeof createApplication>;
 
@@ -45,7 +45,7 @@ export function createApplication(parts: ApplicationParts) {
         return false;
       }
     };
-    if (!(await holds(limitMs, check))) throw new Error(`timed out waiting until ${what}${reason}`);
+    if (!(await holds(limitMs, check, 200))) throw new Error(`timed out waiting until ${what}${reason}`);
   }
 
   /** Tries until it succeeds, as the manual asks of a publisher. Once it has, no worker does it again. */
@@ -62,7 +62,7 @@ export function createApplication(parts: ApplicationParts) {
     const ignore = () => {};
     client.on('error', ignore);
     try {
-      await client.query('BEGIN');
+      await client.query(`BEGIN; SET LOCAL idle_in_transaction_session_timeout = ${idleTimeoutOf(cell)}`);
       const { rowCount } = await client.query('INSERT INTO orders VALUES ($1, $2) ON CONFLICT DO NOTHING', [cell.id, name]);
       if (rowCount === 1) await work(client);
       await within(system.clock, commitTimeoutMs, 'STORE_UNAVAILABLE', end, client.query(end));
@@ -130,7 +130,7 @@ export function createApplication(parts: ApplicationParts) {
       until(
         'the messages are handled',
         async () => (await missing(keys)).length === 0,
-        cell.without.includes('commit') && cell.role === 'none' ? controlWaitMs : undefined,
+        cell.without.includes('commit') ? controlWaitMs : undefined,
       ),
     acked: () =>
       until('every delivery is acked', async () => {

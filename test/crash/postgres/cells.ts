@@ -13,21 +13,36 @@ export function newCell(situation: string, role: Fault, stop = '', without: Cell
 export type Way = { readonly situation: string; readonly steps: readonly string[] };
 
 const isWrite = (step: string) => /^(INSERT|UPDATE|DELETE|COMMIT)\b/.test(step);
-/** Polls repeat for as long as a run takes, so only the first two of each read count. */
-const isPoll = (step: string) => /^(SELECT|WITH|LISTEN|ModifyAckDeadline)\b/.test(step) && Number(/ (\d+)$/.exec(step)?.[1] ?? 1) > 2;
+/** After these steps, something outside the process may have changed. */
+const hasChanged = (step: string) => /^(received|effect made)|^(INSERT|UPDATE|DELETE|COMMIT|Publish|Acknowledge)\b.* done/.test(step);
+/** The first pass of the expiry, which finds nothing. */
+const isExpiry = (step: string) => step.startsWith('DELETE dedup');
+const withoutCount = (step: string) => step.replace(/ \d+$/, '');
 
-export const killedCells = ({ situation, steps }: Way): Cell[] =>
-  steps.filter((step) => !isPoll(step)).map((step) => newCell(situation, 'worker killed', step));
+/** @returns a function that is true at its first call with each name */
+function firstTimes(): (name: string) => boolean {
+  const seen = new Set<string>();
+  return (name) => !seen.has(name) && Boolean(seen.add(name));
+}
 
-/** Each COMMIT meets all four faults. Any other write may commit by itself: it loses its answer, and in one situation meets silence too. */
-export function cutCells(ways: readonly Way[]): Cell[] {
-  const silenced = new Set<string>();
+/**
+ * A kill after every change, in every situation. A kill at any other step leaves the state of the change before it, so each of those is tried in one
+ * situation, unless `isExhaustive`.
+ */
+export function killedCells(ways: readonly Way[], isExhaustive: boolean): Cell[] {
+  const isNew = firstTimes();
+  const isTried = (step: string) => isExhaustive || (hasChanged(step) && !isExpiry(step)) || isNew(withoutCount(step));
+  return ways.flatMap(({ situation, steps }) => steps.filter(isTried).map((step) => newCell(situation, 'worker killed', step)));
+}
+
+/** Every COMMIT meets all four faults. Any other write may commit by itself, so it loses its answer: in one situation, unless `isExhaustive`. */
+export function cutCells(ways: readonly Way[], isExhaustive: boolean): Cell[] {
+  const isNew = firstTimes();
   const cutsOf = (step: string): Cut[] => {
     if (step.startsWith('COMMIT')) return ['cut before', 'cut after', 'silent before', 'silent after'];
+    if (!isExhaustive && !isNew(step)) return [];
     // The application's own statements wait for as long as its pool lets them.
-    if (/ (orders|effects) |\d$/.test(step) || silenced.has(step)) return ['cut after'];
-    silenced.add(step);
-    return ['cut after', 'silent after'];
+    return / (orders|effects) /.test(step) || step !== withoutCount(step) ? ['cut after'] : ['cut after', 'silent after'];
   };
   return ways.flatMap(({ situation, steps }) =>
     steps

@@ -26,6 +26,9 @@ export type Cell = BookedCell & {
   readonly without: Protection | 'nothing';
 };
 
+/** Only this limit frees the locks of a transaction whose connection has gone silent. */
+export const idleTimeoutOf = ({ role }: Cell): number => (role.startsWith('silent') ? 8_000 : 60_000);
+
 export type WorkerPlan = {
   readonly name: string;
   /**

@@ -31,9 +31,15 @@ export function steppedPool(config: pg.PoolConfig, schema: string, step: Step): 
     override query(...args: any[]): any {
       const callback = typeof args.at(-1) === 'function' ? args.pop() : undefined;
       const name = nameOf(args[0].text ?? args[0], schema);
-      const answer = step(`${name} sent`, this.connection.stream as Socket)
-        .then(() => Reflect.apply(super.query, this, args))
-        .finally(() => step(`${name} done`));
+      const send = async () => {
+        await step(`${name} sent`, this.connection.stream as Socket);
+        try {
+          return await Reflect.apply(super.query, this, args);
+        } finally {
+          await step(`${name} done`);
+        }
+      };
+      const answer = send();
       if (!callback) return answer;
       void answer.then((result) => callback(undefined, result), callback);
     }

@@ -4,11 +4,12 @@ import { connect } from '../../../src/entry/index.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
 import { presets } from '../../../src/runtime/config.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
+import { atOnce } from '../../../src/shared/core/time.ts';
 import { pubsubSettings } from '../../../src/shared/google/broker.ts';
 import { startWalk } from '../steps.ts';
 import { type Application, createApplication } from './application.ts';
 import { openJournal } from './journal.ts';
-import { type Cell, type Cut, type Line, projectId, type WorkerPlan } from './plan.ts';
+import { type Cell, type Cut, idleTimeoutOf, type Line, projectId, type WorkerPlan } from './plan.ts';
 import { startProxy } from './proxy.ts';
 import { situationOf } from './situations.ts';
 import { type Step, steppedPool, steppedPubsub } from './stepped.ts';
@@ -22,8 +23,8 @@ process.on('uncaughtException', (error) => {
   process.exit(1);
 });
 
-// `connect` has no options for these, and their defaults would make each recovery wait for 30 to 60 s.
-Object.assign(presets.connect.defaults, { OUTBOX_HANDOFF_MS: '5000', OUTBOX_RELAY_LEASE_MS: '5000', DELAY_LEASE_MS: '5000' });
+// `connect` has no options for these, and their defaults would make each recovery wait for 30 s.
+Object.assign(presets.connect.defaults, { OUTBOX_HANDOFF_MS: '5000', OUTBOX_RELAY_LEASE_MS: '5000' });
 
 const { leaseMs, name: worker } = plan;
 const host = process.env.PUBSUB_EMULATOR_HOST ?? '';
@@ -35,7 +36,8 @@ const outside = {
 const proxy = await startProxy(Number(new URL(plan.databaseUrl).port));
 const proxiedUrl = Object.assign(new URL(plan.databaseUrl), { port: proxy.port }).href;
 
-async function play(cell: Cell): Promise<void> {
+/** Resolves once the cell has subscribed; its script goes on. */
+async function start(cell: Cell): Promise<void> {
   const situation = situationOf(cell.situation);
   const journal = openJournal(plan.folder, cell.id);
   const note = (text: string) => journal.write({ is: 'log', worker, atMs: Date.now(), text });
@@ -60,7 +62,7 @@ async function play(cell: Cell): Promise<void> {
     step,
   );
   const pubsub = steppedPubsub(host, step);
-  const options = { schema: cell.schema, connections: 2, listen: situation.listen ?? true, idleTransactionTimeoutMs: 20_000 };
+  const options = { schema: cell.schema, connections: 2, listen: situation.listen ?? true, idleTransactionTimeoutMs: idleTimeoutOf(cell) };
   const database = postgres(pool, options);
   const logged = (fields: object, text: string) => note(`${text} ${JSON.stringify(fields)}`);
   const ptk = await connect({
@@ -95,8 +97,9 @@ async function play(cell: Cell): Promise<void> {
     await pubsub.close();
     await app.until('all clients are back in the pool', () => pool.end().then(() => true));
   };
-  await Promise.race([stopped.promise, finish()]).catch((error: unknown) => journal.write({ is: 'stuck', text: textOf(error) }));
-  say({ said: 'over', id: cell.id, steps });
+  void Promise.race([stopped.promise, finish()])
+    .catch((error: unknown) => journal.write({ is: 'stuck', text: textOf(error) }))
+    .then(() => say({ said: 'over', id: cell.id, steps }));
 }
 
 /** Under load the driver says when to end. */
@@ -106,4 +109,4 @@ function isLastLap({ journal }: Application, lap: number): boolean {
 }
 
 say({ said: 'ready', pid: process.pid });
-await Promise.all(plan.cells.map(play));
+await atOnce(4, plan.cells, start, () => true);
