@@ -15,6 +15,9 @@ import { timing } from './timing.ts';
 
 const cellsOfProcess = 30;
 const roundsAtOnce = 4;
+/** `publish` in the application's own transaction waits for as long as its client does. The full run leaves a silent COMMIT to the toolkit. */
+const queryTimeoutMs = 8_000;
+const isCommit = (step: string) => step.startsWith('COMMIT');
 
 /**
  * Workers on `connect({ database: postgres(pool) })` killed at each await, connections cut or silent around each commit, and the server killed under
@@ -70,7 +73,8 @@ export const crashTest: CrashTest = async (args) => {
     // A silence lasts long, so its cells share their rounds.
     const cuts = cutCells(ways, values.all)
       .sort((left, right) => right.role.localeCompare(left.role))
-      .flatMap((cell) => (!values.short ? cell : cell.stop.startsWith('COMMIT') ? { ...cell, queryTimeoutMs: 5_000 } : []));
+      .filter(({ stop }) => !values.short || isCommit(stop))
+      .map((cell) => (cell.role.startsWith('silent') && (values.short || !isCommit(cell.stop)) ? { ...cell, queryTimeoutMs } : cell));
     const survived = [
       ...controls.filter(({ role }) => role !== 'worker killed'),
       ...tried.flatMap(({ name, isUndisturbed }) => (isUndisturbed ? [newCell(name, 'none')] : [])),

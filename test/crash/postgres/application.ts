@@ -126,10 +126,11 @@ export function createApplication(parts: ApplicationParts) {
         }
       }),
     promise: (...bodies: readonly Body[]) => journal.write(...bodies.map((body) => ({ is: 'promise', ...body }) as const)),
-    handled: (keys: readonly string[]) =>
+    /** Waits until these messages have had their effect, but for `butFor` of them. */
+    handled: (keys: readonly string[], butFor = 0) =>
       until(
         'the messages are handled',
-        async () => (await missing(keys)).length === 0,
+        async () => (await missing(keys)).length <= butFor,
         cell.without.includes('commit') ? controlWaitMs : undefined,
       ),
     acked: () =>

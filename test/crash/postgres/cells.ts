@@ -41,8 +41,7 @@ export function cutCells(ways: readonly Way[], isExhaustive: boolean): Cell[] {
   const cutsOf = (step: string): Cut[] => {
     if (step.startsWith('COMMIT')) return ['cut before', 'cut after', 'silent before', 'silent after'];
     if (!isExhaustive && !isNew(step)) return [];
-    // The application's own statements wait for as long as its pool lets them.
-    return / (orders|effects) /.test(step) || step !== withoutCount(step) ? ['cut after'] : ['cut after', 'silent after'];
+    return step !== withoutCount(step) ? ['cut after'] : ['cut after', 'silent after'];
   };
   return ways.flatMap(({ situation, steps }) =>
     steps

@@ -7,7 +7,7 @@ import { textOf } from '../../../src/shared/core/errors.ts';
 import { atOnce } from '../../../src/shared/core/time.ts';
 import { pubsubSettings } from '../../../src/shared/google/broker.ts';
 import { startWalk } from '../steps.ts';
-import { type Application, createApplication } from './application.ts';
+import { createApplication } from './application.ts';
 import { openJournal } from './journal.ts';
 import { type Cell, type Cut, idleTimeoutOf, type Line, projectId, type WorkerPlan } from './plan.ts';
 import { startProxy } from './proxy.ts';
@@ -25,6 +25,9 @@ process.on('uncaughtException', (error) => {
 
 // `connect` has no options for these, and their defaults would make each recovery wait for 30 s.
 Object.assign(presets.connect.defaults, { OUTBOX_HANDOFF_MS: '5000', OUTBOX_RELAY_LEASE_MS: '5000' });
+
+/** Under load a publisher waits for its consumers, so the backlog at the end does not depend on the machine. */
+const mostInFlight = 5;
 
 const { leaseMs, name: worker } = plan;
 const host = process.env.PUBSUB_EMULATOR_HOST ?? '';
@@ -84,9 +87,13 @@ async function start(cell: Cell): Promise<void> {
 
   isWalking = true;
   let steps: readonly string[] = [];
+  const promised = () => journal.read('promise').map(({ key }) => key);
   const finish = async () => {
-    for (let lap = 0; lap === 0 || (cell.role === 'server killed' && !isLastLap(app, lap)); lap++) await situation.script(app, lap);
-    await app.handled(journal.read('promise').map(({ key }) => key));
+    for (let lap = 0; lap === 0 || (cell.role === 'server killed' && !journal.isDone('load')); lap++) {
+      if (lap > 0) await app.handled(promised(), mostInFlight);
+      await situation.script(app, lap);
+    }
+    await app.handled(promised());
     await app.acked();
     steps = [...walk.steps];
     if (plan.part === 'victim') return;
@@ -100,12 +107,6 @@ async function start(cell: Cell): Promise<void> {
   void Promise.race([stopped.promise, finish()])
     .catch((error: unknown) => journal.write({ is: 'stuck', text: textOf(error) }))
     .then(() => say({ said: 'over', id: cell.id, steps }));
-}
-
-/** Under load the driver says when to end. */
-function isLastLap({ journal }: Application, lap: number): boolean {
-  journal.write({ is: 'done', name: `lap ${lap}` });
-  return journal.isDone('load');
 }
 
 say({ said: 'ready', pid: process.pid });
