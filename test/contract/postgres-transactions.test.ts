@@ -336,6 +336,27 @@ test('publishing, streams and delays go on while the user holds the only connect
   expect(got.toSorted()).toEqual(['a', 'b']);
 });
 
+test('handlers that also query the pool leave it a connection', async () => {
+  const { ptk, pool, effects, rows } = await begin({ pool: { max: 3 }, options: { idleTransactionTimeoutMs: 0 } });
+  await ptk.subscribe('orders', ({ key }) => pool.query(adding(effects), [key]), { transaction: true });
+  await ptk.publish(
+    'orders',
+    range(20).map((n) => ({ key: `k${n}`, text: '' })),
+  );
+  await expect.poll(() => rows(`select count(*)::int from ${effects}`)).toEqual([{ count: 20 }]);
+});
+
+test('a handler that waits for the pool whose only connection it holds fails at the idle timeout', async () => {
+  const { ptk, pool } = await begin({ pool: { max: 1 }, connect: { log: quiet } });
+  await ptk.subscribe(
+    'orders',
+    (_, { transaction }) => transaction.query('set local idle_in_transaction_session_timeout = 10').then(() => pool.query('select 1')),
+    { transaction: true, retry: twice },
+  );
+  await ptk.publish('orders', { key: 'a', text: '' });
+  await expect.poll(() => ptk.deadLetters.count()).toBe(1);
+});
+
 test('the loss of every idle connection ends no process, and the next message is handled', async () => {
   const name = `lost-${process.pid}`;
   const { ptk, effects, rows } = await begin({ pool: { application_name: name, idleTimeoutMillis: 0 } });

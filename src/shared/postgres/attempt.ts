@@ -1,7 +1,7 @@
 import { errorCodeOf } from '../core/errors.ts';
 import { createCalls } from '../outbox/calls.ts';
 import { controlsTransaction, isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
-import type { Queryable, Session } from './driver.ts';
+import type { Owner, Queryable, Session } from './driver.ts';
 import type { Server } from './server.ts';
 import { always, statementOf } from './sql.ts';
 import { oneAtATime, type Within, withinKey } from './within.ts';
@@ -34,7 +34,7 @@ export type Outcome<T> = { readonly result: T } | { readonly error: unknown; rea
  */
 export async function attempt<Client extends Queryable, T>(
   server: Server<Client>,
-  owner: 'user' | 'toolkit',
+  owner: Owner,
   work: (attempt: Attempt<Client>) => Promise<T>,
   awaitsHooks = false,
 ): Promise<Outcome<T>> {

@@ -16,16 +16,18 @@ export type Session<Client> = {
   script(text: string): Promise<void>;
 };
 
+/** Whose code runs in a transaction: that of a handler, of `ptk.transaction`, or only the toolkit's, which is always READ COMMITTED. */
+export type Owner = 'handler' | 'user' | 'toolkit';
+
 /** How the store reaches Postgres. */
 export interface Driver<Client extends Queryable = Queryable> {
   /** Runs one statement in a transaction of its own. It never waits for a connection that the user holds. @throws the error of the client */
   query(statement: Statement): Promise<readonly Row[]>;
   /**
    * Commits if `work` resolves, and rolls back otherwise. A transaction that a failed statement has aborted is rejected with 25P02.
-   * @param owner `user` if the user's code runs in it; the toolkit's own are READ COMMITTED
    * @throws the error of `work` or of a refused commit; STORE_UNAVAILABLE without a connection, and then the commit may have been applied
    */
-  transaction<T>(owner: 'user' | 'toolkit', work: (session: Session<Client>) => Promise<T>): Promise<T>;
+  transaction<T>(owner: Owner, work: (session: Session<Client>) => Promise<T>): Promise<T>;
   /** Reports the payloads of a channel until `close`, and `undefined` whenever some may have been missed. Called at most once. */
   listen(channel: string, onPayload: (payload: string | undefined) => void): void;
   /** Closes the connections that the driver has opened. */

@@ -1,7 +1,7 @@
 import type { RetryOwner } from '../dead-letters/store.ts';
 import { nameIn } from './decide.ts';
 import type { Server } from './server.ts';
-import { instant, millis, type Sql, sql } from './sql.ts';
+import { always, instant, millis, type Sql, sql } from './sql.ts';
 import { ownerOf } from './tables.ts';
 
 /** A table with a column `due_at`. */
@@ -36,12 +36,12 @@ export function dueByOwner({ run, clock, changes }: Server, table: DueTable) {
  * time later. So every read but the first also looks for rows before `fromMs`. The first follows a pass, which has left those that it could not finish.
  */
 export const watchingDue =
-  ({ run, clock, changes }: Server, table: DueTable) =>
+  ({ run, clock, changes }: Server, table: DueTable, isPending: Sql = always) =>
   (fromMs: number, onNext: OnNext, onError: OnError) => {
     const read = async (isFirst: boolean) => {
       const from = instant(fromMs);
-      const [row] = await run(sql`SELECT ${earliest(table, sql`due_at >= ${from}`)} AS next,
-        ${isFirst ? sql`${null}` : earliest(table, sql`due_at < ${from}`)} AS earlier, ${millis(clock.now())} AS now`);
+      const [row] = await run(sql`SELECT ${earliest(table, sql`${isPending} AND due_at >= ${from}`)} AS next,
+        ${isFirst ? sql`${null}` : earliest(table, sql`${isPending} AND due_at < ${from}`)} AS earlier, ${millis(clock.now())} AS now`);
       const dueAtMs = dueAtIn(row?.next);
       const isDue = dueAtMs !== undefined && dueAtMs <= Number(row?.now);
       return row?.earlier && !isDue ? fromMs : dueAtMs;

@@ -15,7 +15,11 @@ export function outboxQueries({ run, first, page }: Reader, tables: Tables): Out
   ] as const;
   return {
     dueEntries: (dueByMs, limit, after) =>
-      page(outbox, { where: sql`t.due_at <= ${instant(dueByMs)}`, order: [['due_at', 'time']], limit, after }, entryRowOf),
+      page(
+        outbox,
+        { where: sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)}`, order: [['due_at', 'time']], limit, after },
+        entryRowOf,
+      ),
     deadEntries: (limit, after) => page(outbox, { where: raw("t.state = 'dead'"), order: byPlace, limit, after }, entryRowOf),
     async entryAt({ stream, epoch, seq }) {
       const found = outbox.found((await run(entriesIn(tables, { stream, epoch, from: seq, to: seq }, 1, false)))[0]);

@@ -35,8 +35,9 @@ function first(schema: string): string[] {
       published: "(stream, epoch, seq) WHERE state = 'published' AND stream <> ''",
       pending: "(stream, epoch, seq) WHERE state = 'pending' AND stream <> ''",
       dead: "(stream, epoch, seq, id) WHERE state = 'dead'",
-      due: '(due_at, id) WHERE due_at IS NOT NULL',
-      due_by_stream: '(stream, due_at, id) WHERE due_at IS NOT NULL',
+      // Each predicate follows from the queries of one index only. With statistics from an idle time, all of them look empty and equally good.
+      due: "(due_at, id) WHERE due_at IS NOT NULL AND state = 'pending'",
+      due_by_stream: "(stream, due_at, id) WHERE due_at IS NOT NULL AND stream >= ''",
       key: '(key_hash)',
     }),
     ...create('relays', [], {}),

@@ -48,7 +48,7 @@ export function pgliteDriver<Client extends PGliteTransaction>(
   return {
     query: sessions.query,
     transaction: (owner, work) =>
-      owner === 'user' ? usersTransaction(work) : sessions.transaction((own) => work({ ...own, client: clientOf(own) as Client })),
+      owner !== 'toolkit' ? usersTransaction(work) : sessions.transaction((own) => work({ ...own, client: clientOf(own) as Client })),
     listen(channel, onPayload) {
       const stop = db.onNotification((from, payload) => from === channel && onPayload(payload));
       const started = sessions

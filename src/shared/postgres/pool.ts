@@ -1,5 +1,6 @@
 import type { Pool, PoolClient, PoolConfig } from 'pg';
 import { ToolkitError, textOf } from '../core/errors.ts';
+import type { Clock } from '../core/ports.ts';
 import { within } from '../core/time.ts';
 import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
@@ -47,13 +48,24 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     });
   };
 
-  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>): Promise<T> {
+  /** @param onReleased called once the transaction no longer holds a connection */
+  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>, onReleased = () => {}) {
     /** Why the connection cannot be used any more. */
     let loss: unknown;
     const onError = (error: unknown) => {
       loss ??= error;
+      // At once: `work` may be waiting for another connection of a full pool.
+      release();
     };
+    let release = () => {};
     const client = await acquire(from, onError);
+    release = () => {
+      release = () => {};
+      // A lost connection may report a second error, so it keeps the listener.
+      if (!loss) client.off('error', onError);
+      client.release(loss !== undefined);
+      onReleased();
+    };
     const send = async (text: string, values?: unknown[], timeoutMs = sessionTimeoutMs) => {
       if (loss) throw loss;
       return within(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', client.query(text, values)).catch((error: unknown) => {
@@ -79,9 +91,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       if (loss || phase === 'begin' || (phase === 'commit' && isOutage(sqlStateOf(error)))) throw storeError(loss ?? error);
       throw error;
     } finally {
-      // A lost connection may report a second error, so it keeps the listener.
-      if (!loss) client.off('error', onError);
-      client.release(loss !== undefined);
+      release();
     }
   }
 
@@ -99,7 +109,14 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
         throw error;
       }
     },
-    transaction: (owner, work) => (owner === 'user' ? transact(pool, begin.user, work) : limited(() => transact(own, begin.toolkit, work))),
+    transaction(owner, work) {
+      if (owner === 'toolkit') return limited(() => transact(own, begin.toolkit, work));
+      if (owner === 'user') return transact(pool, begin.user, work);
+      return new Promise((resolve, reject) => {
+        const holding = () => new Promise<void>((free) => void transact(pool, begin.user, work, free).then(resolve, reject).finally(free));
+        void handlersOf(pool, clock)(holding);
+      });
+    },
     listen(channel, onPayload) {
       listener = startListener(poolLike(pool, 1).on('error', onIdleError), channel, onPayload, { clock, log });
     },
@@ -111,10 +128,19 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
   };
 }
 
+const handlers = new WeakMap<Pool, ReturnType<typeof createLimiter>>();
+
+/** Handlers leave one connection of a pool free, if it has two: for the rest of the program, and for a handler that also queries the pool. */
+function handlersOf(pool: Pool, clock: Clock) {
+  const limited = handlers.get(pool) ?? createLimiter(clock, Math.max(pool.options.max - 1, 1), Number.POSITIVE_INFINITY);
+  handlers.set(pool, limited);
+  return limited;
+}
+
 /** It counts as a failure of the handler: as an outage, a handler that is always too slow would be retried for ever. */
 const idleError = (cause: unknown): Error =>
   new Error(
-    'Postgres has ended a transaction that sent no statement for too long: shorten the handler, or raise idleTransactionTimeoutMs',
+    'Postgres has ended a transaction that sent no statement for too long: do not wait for the same pool inside it, shorten the handler, or raise idleTransactionTimeoutMs',
     {
       cause,
     },

@@ -102,7 +102,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
   return {
     nowMs: clock.nowMs,
     readClock: async () => Number((await run(sql`SELECT ${millis(clock.now())} AS now`))[0]?.now),
-    watch: watchingDue(server, outbox),
+    watch: watchingDue(server, outbox, raw("state = 'pending'")),
     callsIn: (transaction) => within(transaction).calls,
 
     async look(stream, group) {

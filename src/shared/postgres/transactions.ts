@@ -27,7 +27,7 @@ async function transact<Client extends Queryable>(
   tables: Tables,
   work: (attempt: Attempt<Client>) => Promise<readonly CursorMove[]>,
 ): Promise<'committed' | 'nothing' | 'contended'> {
-  const outcome = await attempt(server, 'user', work);
+  const outcome = await attempt(server, 'handler', work);
   if ('result' in outcome) return moveAfterCommit(server, tables, outcome.result).then(() => 'committed');
   if (outcome.error === lost || isContention(outcome.state)) return 'contended';
   if (outcome.error === nothing) return 'nothing';
