@@ -15,7 +15,7 @@ import type { RedisClient } from '../shared/redis/client.ts';
 import { openRedis } from '../shared/redis/open.ts';
 import { checkRedis } from '../shared/redis/records.ts';
 import { redisStore } from '../shared/redis/store.ts';
-import type { Database } from '../shared/store/database.ts';
+import type { Database, DatabaseParts } from '../shared/store/database.ts';
 import type { Store } from '../shared/store/store.ts';
 import { type Config, terraformDatabase } from './config.ts';
 import type { PostgresAddress } from './decide-database.ts';
@@ -66,7 +66,12 @@ export function openRuntime(config: Config, given: Given) {
     const database = given.database ?? (config.postgres && (await postgresOf(config.postgres)));
     if (config.postgres && prefix !== '' && !settings.REDIS_URL)
       log.warn({}, 'COLLECTION_PREFIX has no effect on Postgres; set DATABASE_SCHEMA');
-    const opened = database?.openStore({ system, log, simulatedNowMs: emulator && (() => simulatedNowMs(emulator)) });
+    const opened = database?.openStore({
+      system,
+      log,
+      broker: brokerOf(config, given),
+      simulatedNowMs: emulator && (() => simulatedNowMs(emulator)),
+    });
     if (opened) closers.push(() => opened.close());
     return opened;
   });
@@ -131,6 +136,12 @@ export function openRuntime(config: Config, given: Given) {
 
 /** @throws INVALID_SETTINGS without the package `pg` */
 export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<unknown>> => postgresAt(url, { schema });
+
+/** A command or the console leaves no record: it may look at a developer's database without an emulator. */
+function brokerOf({ emulators, relays, projectId }: Config, { pubsub }: Given): DatabaseParts['broker'] {
+  if (emulators.pubsub || pubsub?.isEmulator) return 'emulator';
+  return relays ? { cloudProject: projectId } : undefined;
+}
 
 /** An emulator on real time differs by more only after its clock was advanced. */
 const realTimeMs = 100;

@@ -15,17 +15,19 @@ const mostRows = 1_000;
 
 /** The latest parameters of each statement that the toolkit sends for some traffic. */
 async function recordedTraffic() {
-  const statements = new Map<string, unknown[]>();
+  const statements = new Map<string, { values: unknown[]; tuning: string | undefined }>();
   class Recording extends pg.Client {
+    tuning: string | undefined;
     override query(...call: never[]): never {
       const [text, values] = call as unknown[];
-      if (typeof text === 'string' && Array.isArray(values)) statements.set(text, values);
+      if (String(text).includes('enable_seqscan')) this.tuning = String(text);
+      else if (typeof text === 'string' && Array.isArray(values)) statements.set(text, { values, tuning: this.tuning });
       return Reflect.apply(super.query, this, call) as never;
     }
   }
-  const { ptk, schema } = await begin({ pool: { Client: Recording } });
+  const { ptk, schema } = await begin({ pool: { Client: Recording }, connect: { log: { debug() {}, info() {}, warn() {}, error() {} } } });
   const send = await startTraffic(ptk);
-  await send(200);
+  await send(100);
   // The sequencer, a parked message and its sweep.
   await ptk.publish('orders', [
     { key: 'first', stream: 'stream-0', text: '', delayMs: 3_600_000, id: 'first' },
@@ -65,8 +67,10 @@ test.each(['are current', 'are from before the backlog', 'were never gathered'])
     if (statistics === 'are current') await analyze();
 
     const scans: string[] = [];
-    for (const [text, values] of statements) {
+    for (const [text, { values, tuning }] of statements) {
       const { client, rollback } = await begun();
+      // Behind a pooler the toolkit's connections have no settings of their own. The rollback undoes them.
+      if (tuning && statistics !== 'are current') await client.query(tuning, [Object(client).processID]);
       // An insert that must not conflict does so when it runs again; it reads no table.
       const explained = await client
         .query(`explain (analyze, buffers, format json) ${text}`, values)

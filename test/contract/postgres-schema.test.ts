@@ -44,6 +44,16 @@ describe('the schema', () => {
     await expect(on(schema, { create })).rejects.toThrow(/has version \d+, which a newer "pubsub-toolkit migrate".*npm install/);
   });
 
+  test('that has served a project on Google Cloud refuses an emulator, which would swallow its outbox', async () => {
+    const { schema } = await emptyStore();
+    const parts = { system: patientSystem, log: console, broker: { cloudProject: 'shop' } };
+    const inCloud = postgres(testPool(), { schema }).openStore(parts);
+    await inCloud.checkSchema?.().finally(inCloud.close);
+    await expect(on(schema)).rejects.toThrow(`serves the project shop on Google Cloud`);
+    await rows(`DELETE FROM ${schema}.cloud_projects`);
+    await expect(on(schema)).resolves.toHaveProperty('publish');
+  });
+
   test('needs a role that may create it, and then only the privileges to read and write', async () => {
     const [schema, url] = [newSchema(), new URL(inject('postgresUrl'))];
     [url.username, url.password] = [schema, 'secret'];

@@ -20,6 +20,7 @@ function first(schema: string): string[] {
     ),
   ];
   return [
+    `CREATE TABLE ${schema}.cloud_projects (id text PRIMARY KEY)`,
     ...create('dedup', [name('failure'), 'renewed_at timestamptz'], {
       failed: '(failure) WHERE failure IS NOT NULL',
       renewed: '(renewed_at) WHERE renewed_at IS NOT NULL',

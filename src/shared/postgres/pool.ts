@@ -18,6 +18,13 @@ const rollbackTimeoutMs = 5_000;
 const closeTimeoutMs = 2_000;
 
 /**
+ * Session settings for the toolkit's own connections. A queue is usually analyzed while it is empty, and the planner may then read and sort a whole
+ * backlog to find its first rows. A pooler announces a process id of its own, so a session that other clients share is left as it is.
+ */
+const tuning = `SELECT set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false), set_config('jit', 'off', false),
+  set_config('default_transaction_isolation', 'read committed', false) WHERE pg_backend_pid() = $1`;
+
+/**
  * The driver for a `pg.Pool`. The user's code runs on that pool. The toolkit's statements run on a pool of its own with the same options: a handler that
  * holds the user's last connection may be waiting for one of them, such as the renewal of its lease.
  */
@@ -27,6 +34,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
   const onIdleError = (error: unknown) => log.warn({ reason: textOf(error) }, 'an idle connection to Postgres was lost');
   const own = poolLike(pool, connections).on('error', onIdleError);
   pool.setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1).on('error', onIdleError);
+  const tuned = new WeakSet<PoolClient>();
   let listener: ReturnType<typeof startListener> | undefined;
   // A transaction may need a second connection, for a payload.
   const limited = createLimiter(clock, Math.max(connections - 2, 1), ownTimeoutMs);
@@ -99,6 +107,8 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     async query({ text, values }) {
       const client = await own.connect();
       try {
+        if (!tuned.has(client)) await client.query(tuning, [Object(client).processID]);
+        tuned.add(client);
         const { rows } = await client.query(text, values);
         client.release();
         return rows;

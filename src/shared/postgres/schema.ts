@@ -1,4 +1,5 @@
 import { invalid, textOf } from '../core/errors.ts';
+import type { DatabaseParts } from '../store/database.ts';
 import { type SchemaState, schemaFault, serverFault, sqlState, sqlStateOf, storeError } from './decide.ts';
 import { latestVersion, migrationScript } from './migrations.ts';
 import type { Server } from './server.ts';
@@ -17,6 +18,20 @@ export async function readSchemaState({ run, clock, name, settings }: Server): P
 export async function checkSchema(server: Server): Promise<void> {
   const fault = schemaFault(await readSchemaState(server), server.settings.schema, latestVersion);
   if (fault) throw invalid(fault);
+}
+
+/**
+ * With an emulator, a relay would publish real messages into it and mark them as published. So a service on Google Cloud records its project.
+ * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
+ */
+export async function checkBroker({ run, name, settings: { schema } }: Server, broker: DatabaseParts['broker']): Promise<void> {
+  const projects = name('cloud_projects');
+  if (typeof broker === 'object') await run(sql`INSERT INTO ${projects} VALUES (${broker.cloudProject}) ON CONFLICT DO NOTHING`);
+  const [used] = broker === 'emulator' ? await run(sql`SELECT id FROM ${projects} LIMIT 1`) : [];
+  if (used)
+    throw invalid(
+      `the Postgres schema ${schema} serves the project ${used.id} on Google Cloud, and Pub/Sub is an emulator, where its messages would be lost: use another database or schema; if this is a copy, run DELETE FROM ${schema}.cloud_projects`,
+    );
 }
 
 /** A schema that is up to date needs no privilege and takes no lock. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */

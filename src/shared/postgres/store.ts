@@ -9,7 +9,7 @@ import type { PostgresSettings } from './options.ts';
 import { postgresPayloadStore } from './payloads.ts';
 import { postgresProbeStore } from './probes.ts';
 import { postgresRecordStore } from './records.ts';
-import { checkSchema, migrate } from './schema.ts';
+import { checkBroker, checkSchema, migrate } from './schema.ts';
 import { createServer } from './server.ts';
 import { sql } from './sql.ts';
 import { postgresStreamStore } from './streams.ts';
@@ -55,7 +55,7 @@ export function postgresStore<Client extends Queryable>(
     },
     ready: () => server.run(sql`SELECT 1`),
     migrate: () => migrate(server),
-    checkSchema: () => checkSchema(server),
+    checkSchema: () => checkSchema(server).then(() => checkBroker(server, parts.broker)),
     expire: postgresExpiry(server, tables),
     writeCount: server.changes.writeCount,
     close() {

@@ -6,6 +6,8 @@ export type DatabaseParts = {
   readonly log: Log;
   /** The time of an embedded emulator while it differs from real time. The store then uses it in place of the server's clock. */
   readonly simulatedNowMs?: (() => number | undefined) | undefined;
+  /** Where the messages go. A database that has served a project on Google Cloud refuses an emulator. */
+  readonly broker?: 'emulator' | { readonly cloudProject: string } | undefined;
 };
 
 /** A store with the connections that it has opened. */
