@@ -138,6 +138,20 @@ describe('the user’s own BEGIN … COMMIT', () => {
     expect(await rows(`select id from ${schema}.outbox`)).toEqual([]);
   });
 
+  test('calls that wait behind a failed one write nothing into the client’s next transaction', async () => {
+    const { ptk, schema, rows } = await begin();
+    const { client: transaction, commit } = await begun();
+    const messages = [{ text: 'no key' }, ...range(5).map((n) => ({ key: `k${n}`, text: '' }))];
+    const publishing = messages.map((message) => ptk.publish('orders', message, { transaction }));
+    await expect(Promise.all(publishing)).rejects.toThrow('needs a key');
+    await transaction.query('rollback');
+    await transaction.query('begin');
+    const own = ptk.publish('orders', { key: 'next', text: '' }, { transaction });
+    await Promise.allSettled(publishing);
+    await own.finally(commit);
+    expect(await rows(`select record::json ->> 'key' as key from ${schema}.outbox`)).toEqual([{ key: 'next' }]);
+  });
+
   test('a savepoint that is rolled back takes its messages and their numbers with it', async () => {
     const { ptk } = await begin();
     const { got, handle, until } = recorder();

@@ -38,25 +38,40 @@ export function within(transaction: Queryable): Within {
 }
 
 /**
- * A transaction that the user has begun. Errors of the client pass through, for the user's own retries. Each call first reads the id of the transaction,
- * and writes only under that id: a call that was not awaited would otherwise write after ROLLBACK, or into the client's next transaction.
+ * A transaction that the user has begun. Errors of the client pass through, for the user's own retries. Each call reads the id of the transaction when it is
+ * made, and writes only under that id: a call that is not awaited, or waits behind a failed one, would otherwise write after ROLLBACK, or into the
+ * client's next transaction.
  */
 function withinUsers(client: Queryable): Within {
   const calls = createCalls();
-  const run = oneAtATime(async (given) => {
+  const send: Run = async (given) => {
     const { text, values } = statementOf(given);
     return (await client.query(text, values)).rows as readonly Row[];
-  });
+  };
+  const run = oneAtATime(send);
   let id: string | null = null;
+  let reading: Promise<readonly Row[]> | undefined;
+  /** It does not wait for `run`, so the client gets it before the user's next statement. Calls share a read that is under way. */
+  const readId = () => {
+    if (reading) return reading;
+    const forget = () => {
+      reading = undefined;
+    };
+    reading = send(sql`SELECT pg_current_xact_id()::text AS id`);
+    reading.then(forget, forget);
+    return reading;
+  };
   return {
     run,
     calls: {
       finish: calls.finish,
-      run: (call) =>
-        calls.run(async () => {
-          id = (await run(sql`SELECT pg_current_xact_id()::text AS id`))[0]?.id ?? null;
+      run(call) {
+        const read = readId();
+        return calls.run(async () => {
+          id = (await read)[0]?.id ?? null;
           return call();
-        }),
+        });
+      },
     },
     async write(statement) {
       const rows = await run(statement(sql`pg_current_xact_id()::text = ${id}`));
