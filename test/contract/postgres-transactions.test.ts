@@ -51,6 +51,26 @@ describe('the user’s own BEGIN … COMMIT', () => {
     await expect.poll(() => rows(`select id from ${schema}.outbox where state = 'pending'`)).toEqual([]);
   });
 
+  test.each([1, 150])('one that stays open after it has published %i pending keys again holds up no other message', async (count) => {
+    const { ptk, another } = await begin({ connect: { relay: false } });
+    const { got, handle } = recorder();
+    await ptk.subscribe('orders', handle);
+    const again = range(count).map((n) => ({ key: `k${n}`, text: 'again' }));
+    for (const messages of [again, [{ key: 'other', text: 'other' }]]) {
+      const { client: transaction, commit } = await begun();
+      await ptk.publish('orders', messages, { transaction }).finally(commit);
+    }
+    const { client: transaction, rollback } = await begun();
+    try {
+      await ptk.publish('orders', again, { transaction });
+      await another({});
+      await expect.poll(() => got).toEqual(['other']);
+    } finally {
+      await rollback();
+    }
+    await expect.poll(() => got.length).toBe(count + 1);
+  });
+
   test('of two that lock streams in opposite order, Postgres aborts one with 40P01, and its retry leaves no gap', async () => {
     const { ptk } = await begin();
     const { got, handle, until } = recorder();

@@ -102,7 +102,7 @@ function createFlushes(given: RelayParts, own: OwnEntries) {
       const isWaitOver = clock.monotonicMs() - startMs >= claimWaitMs;
       const due = pending.filter(({ entry }) => isWaitOver || entry.attempts === 0 || entry.nextAttemptAtMs <= clock.nowMs());
       const claimed = due.length > 0 && (await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs));
-      if (!claimed) await backOff(waits++);
+      if (!claimed || claimed.length === 0) await backOff(waits++);
       else {
         const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
         await publishClaimed(claimed, due, turn);

@@ -196,18 +196,23 @@ export function createUnorderedRelay(parts: TurnParts, mark: Marker): (signal?: 
   return async (signal) => {
     const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
     const untilMs = clock.monotonicMs() + turnMs;
+    /** Entries that were locked. They must not hide those behind them. */
+    const locked = new Set<string>();
+    const accepts = (pending: PendingEntry) => isAllowed(pending) && !locked.has(pending.id);
     for (let tries = 0; tries < claimTries && !turn.isLeft && !signal?.aborted; ) {
       // A user's store may ignore the filter.
-      const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, isAllowed)).filter(isAllowed);
+      const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts)).filter(accepts);
       if (due.length === 0) break;
       const claimed = await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs);
       if (!claimed) {
         tries += 1;
         continue;
       }
+      for (const { id } of due) locked.add(id);
+      for (const { id } of claimed) locked.delete(id);
       await publishClaimed(claimed, due, turn);
       if (due.length < entriesAtOnce) break;
-      turn.isLeft = clock.monotonicMs() >= untilMs;
+      turn.isLeft = claimed.length > 0 && clock.monotonicMs() >= untilMs;
     }
     return turn;
   };

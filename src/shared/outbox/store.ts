@@ -91,7 +91,8 @@ export interface StreamStore<Transaction = unknown> {
   pendingUnordered?(ids: readonly string[]): Promise<readonly PendingEntry[]>;
   /**
    * One commit: each entry has one attempt more and is not due before the instant.
-   * @returns them as they are now, or `undefined` when one of them changed meanwhile: then none is claimed
+   * @returns them as they are now, or `undefined` when one of them changed meanwhile: then none is claimed. Entries that another transaction has
+   *   locked are left out
    */
   claimUnordered(entries: readonly PendingEntry[], nextAttemptAtMs: number): Promise<readonly PendingEntry[] | undefined>;
   /** Changes an entry unless it changed since: a failure must never set a published entry back. */

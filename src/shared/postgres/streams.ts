@@ -92,6 +92,10 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
       ? { id, record: entry, keepMs: 'forever' }
       : { id, record: entry, keepMs: delayedKeepMs(entry.dueAtMs, clock.nowMs()) };
 
+  /** A locked entry is being claimed by another relay, or replaced by a transaction, which may stay open for long. */
+  const isUnlocked = (ids: readonly string[]): Sql =>
+    sql`t.id = ANY (ARRAY(SELECT t.id FROM ${outbox.name} t WHERE ${hasId(ids)} FOR UPDATE SKIP LOCKED))`;
+
   const updating = (entries: readonly PendingEntry[], version: string, condition: Sql) =>
     outbox.update(
       entries.map(({ id, entry: record, version: expected }) => ({ id, record, expected, keepMs: 'forever' })),
@@ -202,13 +206,15 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     async claimUnordered(entries, nextAttemptAtMs) {
       const version = newVersion();
       const claimed = entries.map((one) => ({ ...one, entry: { ...one.entry, attempts: one.entry.attempts + 1, nextAttemptAtMs } }));
+      const ids = entries.map(({ id }) => id);
       const seen = list(entries.map((one) => `${one.version} ${storedName(one.id)}`));
-      // A locked row is being claimed by another relay, or replaced by a transaction.
-      const free = sql`SELECT t.id FROM ${outbox.name} t
-        WHERE ${hasId(entries.map(({ id }) => id))} AND t.version || ' ' || t.id = ANY (${seen}) FOR UPDATE SKIP LOCKED`;
-      const isWhole = sql`(SELECT count(*) FROM free) = ${entries.length}`;
-      const rows = await run(sql`WITH free AS (${free}) ${updating(claimed, version, isWhole)}`);
-      return rows.length === entries.length ? claimed.map((one) => ({ ...one, version })) : undefined;
+      const unchanged = sql`SELECT count(*) = ${entries.length} AS is_whole FROM ${outbox.name} t
+        WHERE ${hasId(ids)} AND t.version || ' ' || t.id = ANY (${seen})`;
+      const claiming = updating(claimed, version, sql`(SELECT is_whole FROM unchanged) AND ${isUnlocked(ids)}`);
+      const rows = await run(sql`WITH unchanged AS (${unchanged}), claimed AS (${claiming})
+        SELECT id FROM unchanged LEFT JOIN claimed ON true WHERE is_whole`);
+      const taken = new Set(rows.map(({ id }) => id));
+      return rows.length > 0 ? claimed.filter(({ id }) => taken.has(storedName(id))).map((one) => ({ ...one, version })) : undefined;
     },
 
     async note(pending, change) {
