@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { recorder } from '../support/connected.ts';
 import { begun, postgresConnections } from '../support/postgres-connections.ts';
 import { newPool, testPool } from '../support/postgres-schemas.ts';
+import { unmigratedStore } from '../support/postgres-stores.ts';
 
 const { begin, backlog } = postgresConnections();
 
@@ -69,6 +70,19 @@ describe('the user’s own BEGIN … COMMIT', () => {
       await rollback();
     }
     await expect.poll(() => got.length).toBe(count + 1);
+  });
+
+  test('one that replaces an entry while it is being published keeps no other entry from being marked', async () => {
+    const { ptk, schema, rows } = await begin({ connect: { relay: false } });
+    const { streams } = unmigratedStore({ schema });
+    const messages = ['a', 'b'].map((key) => ({ key, text: '' }));
+    const first = await begun();
+    await ptk.publish('orders', messages, { transaction: first.client }).finally(first.commit);
+    const marks = (await streams.dueUnordered(Number.POSITIVE_INFINITY, 10)).map((pending) => ({ ...pending, messageId: 'm' }));
+    const { client: transaction, rollback } = await begun();
+    await ptk.publish('orders', messages.slice(0, 1), { transaction });
+    await streams.markPublished(marks, 60_000).finally(rollback);
+    expect(await rows(`select record::json ->> 'key' as key from ${schema}.outbox where state = 'pending'`)).toEqual([{ key: 'a' }]);
   });
 
   test('of two that lock streams in opposite order, Postgres aborts one with 40P01, and its retry leaves no gap', async () => {

@@ -155,7 +155,11 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
       }));
       const { plain = [], conditional = [] } = Object.groupBy(writes, ({ expected }) => (expected === undefined ? 'plain' : 'conditional'));
       if (plain.length > 0) await run(outbox.insert(plain, newVersion(), 'replace', impatient));
-      if (conditional.length > 0) await run(outbox.update(conditional, newVersion(), impatient));
+      if (conditional.length === 0) return;
+      await run(outbox.update(conditional, newVersion(), impatient)).catch((error: unknown) => {
+        if (sqlStateOf(error) !== sqlState.lockNotAvailable) throw error;
+        return run(outbox.update(conditional, newVersion(), isUnlocked(conditional.map(({ id }) => id))));
+      });
     },
 
     find: async (stream, epoch, seq) => (await inRange({ stream, epoch, from: seq, to: seq }, 1, true)).map(entryOf)[0],
