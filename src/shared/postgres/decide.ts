@@ -23,8 +23,12 @@ export function sqlStateOf(error: unknown): string | undefined {
 /** Another transaction won, and a retry may succeed. */
 export const isContention = (state: string | undefined): boolean => state === sqlState.serializationFailure || state === sqlState.deadlock;
 
-/** The server failed, ran out of a resource, or has become read-only. No statement is at fault. */
-export const isOutage = (state: string | undefined): boolean => state !== undefined && /^(08|53|57P|58|XX|25006)/.test(state);
+/**
+ * The server failed, ran out of a resource, or has become read-only. No statement is at fault. One is for 08P01 (a wrong number of parameters), 53400
+ * (`temp_file_limit`) and XX000 (any error of some extensions); a pooler that reports an outage with these codes also closes the connection.
+ */
+export const isOutage = (state: string | undefined): boolean =>
+  state !== undefined && /^(?!08P01|53400|XX000)(08|53|57P|58|XX|25006)/.test(state);
 
 export function storeError(error: unknown): ToolkitError {
   if (errorCodeOf(error) === 'STORE_UNAVAILABLE') return error as ToolkitError;

@@ -4,7 +4,7 @@ import type { Clock } from '../core/ports.ts';
 import { within } from '../core/time.ts';
 import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
-import { isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
+import { isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
 import type { Driver, Session } from './driver.ts';
 import { startListener } from './listener.ts';
 import type { PostgresSettings } from './options.ts';
@@ -115,7 +115,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       } catch (error) {
         // `pool.query` would close the connection after a lock timeout or a conflict too.
         const state = sqlStateOf(error);
-        client.release(state === undefined || isOutage(state));
+        client.release(!isContention(state) && state !== sqlState.lockNotAvailable && state !== sqlState.uniqueViolation);
         throw error;
       }
     },
