@@ -289,6 +289,17 @@ describe.each([
     expect(await ptk.deadLetters.count()).toBe(0);
   });
 
+  test('gives up a connection whose server has become read-only', async () => {
+    const { ptk, pool, effects, rows } = await begin({ pool: { max: 1, idleTimeoutMillis: 0 }, connect: { log: quiet } });
+    await pool.query('set default_transaction_read_only = on');
+    await ptk.subscribe('orders', ({ key }, { transaction }) => transaction.query(adding(effects), [key]), {
+      ...options,
+      fifo: { ...options.fifo, leaseMs: 1_000 },
+    });
+    await ptk.publish('orders', { key: 'a', text: '', ...place });
+    await expect.poll(() => rows(`select * from ${effects}`)).toEqual([{ id: 'a', n: 1 }]);
+  });
+
   test('refuses a statement once the handler has returned', async () => {
     const { ptk } = await begin();
     const kept = Promise.withResolvers<{ transaction: pg.PoolClient }>();

@@ -54,6 +54,10 @@ export async function attempt<Client extends Queryable, T>(
       ? new Error('a statement has failed and aborted the transaction: rethrow its error, or run it in a savepoint', { cause: failure })
       : error;
 
+  /** The user's code may have caught or wrapped the error of an outage. */
+  const orOutage = (error: unknown): unknown =>
+    isOutage(sqlStateOf(failure)) && errorCodeOf(error) !== 'STORE_UNAVAILABLE' ? storeError(failure) : error;
+
   const failOwn = (error: unknown): never => {
     record(error);
     const state = sqlStateOf(error);
@@ -110,7 +114,7 @@ export async function attempt<Client extends Queryable, T>(
 
   try {
     const result = await server.driver.transaction(owner, async (session) => {
-      const done = await work(attemptIn(session));
+      const done = await work(attemptIn(session)).catch((error: unknown) => Promise.reject(orOutage(error)));
       isCommitting = true;
       return done;
     });
@@ -119,8 +123,7 @@ export async function attempt<Client extends Queryable, T>(
   } catch (error) {
     if (isCommitting && errorCodeOf(error) === 'STORE_UNAVAILABLE') await afterCommit();
     if (isCommitting) record(error);
-    const state = sqlStateOf(failure);
-    return { error: isOutage(state) && errorCodeOf(error) !== 'STORE_UNAVAILABLE' ? storeError(failure) : explained(error), state };
+    return { error: explained(orOutage(error)), state: sqlStateOf(failure) };
   }
 }
 

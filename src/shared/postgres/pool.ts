@@ -96,8 +96,10 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       if (sqlStateOf(loss) === sqlState.idleInTransaction) throw idleError(loss);
       if (phase === 'commit' && loss)
         throw new ToolkitError('STORE_UNAVAILABLE', `Postgres: the commit may or may not have been applied: ${textOf(error)}`, error);
-      if (loss || phase === 'begin' || (phase === 'commit' && isOutage(sqlStateOf(error)))) throw storeError(loss ?? error);
-      throw error;
+      if (loss) throw storeError(loss);
+      // After a failover this connection may lead to a read-only server for as long as it is in use. A new one finds the primary.
+      if (isOutage(sqlStateOf(error))) onError(error);
+      throw phase === 'begin' || (phase === 'commit' && loss) ? storeError(error) : error;
     } finally {
       release();
     }
