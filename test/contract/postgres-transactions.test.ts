@@ -418,6 +418,29 @@ test('a handler that waits for the pool whose only connection it holds fails at 
   await expect.poll(() => ptk.deadLetters.count()).toBe(1);
 });
 
+test('a message that gets no connection of the pool in time uses up no attempt', async () => {
+  const [givenBack, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const log = { ...quiet, warn: (_: object, text: string) => void (text === 'delivery not handled' && givenBack.resolve()) };
+  const { ptk, schema, rows } = await begin({ pool: { max: 1 }, options: { idleTransactionTimeoutMs: 0 }, connect: { log } });
+  const begunKeys: string[] = [];
+  const handle = ({ key }: { key: string }) => {
+    begunKeys.push(key);
+    return mayEnd.promise;
+  };
+  await ptk.subscribe('orders', handle, { transaction: true, retry: twice, dedup: { storeTimeoutMs: 1_000 } });
+  await ptk.publish(
+    'orders',
+    range(3).map((n) => ({ key: `k${n}`, text: '' })),
+  );
+  const counted = () => rows(`select record::json ->> 'key' as key from ${schema}.dedup where record::json ->> 'attempts' <> '0'`);
+  try {
+    await givenBack.promise;
+    await expect.poll(async () => (await counted()).filter(({ key }) => !begunKeys.includes(key))).toEqual([]);
+  } finally {
+    mayEnd.resolve();
+  }
+});
+
 test('the loss of every idle connection ends no process, and the next message is handled', async () => {
   const name = `lost-${process.pid}`;
   const { ptk, effects, rows } = await begin({ pool: { application_name: name, idleTimeoutMillis: 0 } });

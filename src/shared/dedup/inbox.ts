@@ -40,10 +40,11 @@ export interface InboxStore<Transaction> {
   /**
    * One try of one transaction: reads the marker, runs the work, writes the marker that it returns (last) and commits. Where
    * the work returns nothing, nothing is written.
+   * @param isOwn the work runs no code of the user's, and must not wait for a connection of theirs
    * @returns `contended` when another transaction won, or a read of the work was broken off: nothing was written
    * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work or of a write that it made
    */
-  transact(key: string, work: Work<Transaction>, keepMs: number): Promise<Transacted>;
+  transact(key: string, work: Work<Transaction>, keepMs: number, isOwn?: boolean): Promise<Transacted>;
   get(key: string): Promise<Stored<DedupRecord> | undefined>;
 }
 
@@ -94,8 +95,8 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
   const outcomeParts: OutcomeParts = { consumer, telemetry: watched, maxResultBytes, replay };
   const claimOf = createClaims(parts, options);
 
-  const transact = (key: string, work: Work<Transaction>, keepMs: number): Promise<Transacted> =>
-    timedTransaction(system.clock, storeTimeoutMs, (timed: Work<Transaction>) => store.transact(key, timed, keepMs), work);
+  const transact = (key: string, work: Work<Transaction>, keepMs: number, isOwn: boolean): Promise<Transacted> =>
+    timedTransaction(system.clock, storeTimeoutMs, (timed: Work<Transaction>) => store.transact(key, timed, keepMs, isOwn), work);
 
   const settled = async (decision: Ending, delivery: Delivery): Promise<Verdict> => {
     if (decision.kind === 'committed') return ack('processed');
@@ -112,10 +113,11 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
     work: Work<Transaction>,
     found: Found,
     keepMs = claim.ttlMs,
+    isOwn = false,
   ): Promise<Ending | Transacted> => {
     for (let tries = 1; tries <= contentionTries; tries++) {
       try {
-        const outcome = await transact(documentId, work, keepMs);
+        const outcome = await transact(documentId, work, keepMs, isOwn);
         if (found.ending) return found.ending;
         if (outcome !== 'contended') return outcome;
       } catch (error) {
@@ -138,7 +140,9 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
       found.ending = decision;
       return undefined;
     };
-    const outcome = await committed(delivery, work, found, delivery.claim.ttlMs + (wait ? endOfWait(wait, nowMs) - nowMs : 0));
+    const keepMs = delivery.claim.ttlMs + (wait ? endOfWait(wait, nowMs) - nowMs : 0);
+    // An attempt is counted only while handlers can run. Its end must be recorded also when they cannot.
+    const outcome = await committed(delivery, work, found, keepMs, attempt !== 1);
     return typeof outcome === 'object' ? outcome : undefined;
   };
 

@@ -6,7 +6,7 @@ import type { Store } from '../store/store.ts';
 import { type Attempt, attempt } from './attempt.ts';
 import { type CursorMove, lost, type Marker, moveAfterCommit, writeCursors, writeRecords } from './commit-writes.ts';
 import { isContention, isOutage, sqlState, storeError } from './decide.ts';
-import type { Queryable } from './driver.ts';
+import type { Owner, Queryable } from './driver.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
 import { lockTimeoutMs, type Server } from './server.ts';
 import { sql } from './sql.ts';
@@ -26,8 +26,9 @@ async function transact<Client extends Queryable>(
   server: Server<Client>,
   tables: Tables,
   work: (attempt: Attempt<Client>) => Promise<readonly CursorMove[]>,
+  owner: Owner = 'handler',
 ): Promise<'committed' | 'nothing' | 'contended'> {
-  const outcome = await attempt(server, 'handler', work);
+  const outcome = await attempt(server, owner, work);
   if ('result' in outcome) return moveAfterCommit(server, tables, outcome.result).then(() => 'committed');
   if (outcome.error === lost || isContention(outcome.state)) return 'contended';
   if (outcome.error === nothing) return 'nothing';
@@ -58,7 +59,7 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
   const { dedup } = tables;
   return {
     get: postgresRecordStore(server, dedup).get,
-    async transact(key, work, keepMs) {
+    async transact(key, work, keepMs, isOwn) {
       const once = async ({ run, withLoan }: Attempt<Client>) => {
         // The lock only saves a second copy its run; `writeRecords` decides.
         const lock = sql`pg_try_advisory_xact_lock(hashtextextended(${JSON.stringify([server.settings.schema, key])}, 0))::text`;
@@ -71,7 +72,7 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
         await writeRecords(tables, run, [{ documentId: key, record, keepMs }], new Map([[key, marker]]));
         return [];
       };
-      return transact(server, tables, once);
+      return transact(server, tables, once, isOwn ? 'toolkit' : 'handler');
     },
   };
 }
