@@ -53,7 +53,7 @@ function withinUsers(client: Queryable): Within {
   let reading: Promise<readonly Row[]> | undefined;
   /** It does not wait for `run`, so the client gets it before the user's next statement. Calls share a read that is under way. */
   const readId = () => {
-    if (reading) return reading;
+    if (reading !== undefined) return reading;
     const forget = () => {
       reading = undefined;
     };
