@@ -88,7 +88,7 @@ function projects(tier: Tier | undefined) {
     project('terraform', filesOf('terraform'), { globalSetup: [build] }),
     ...onBothDatabases('contract', filesOf('contract'), [redis, postgres]),
     ...onBothDatabases('emulator', filesOf('emulator'), [postgres, google]),
-    project('package', filesOf('package'), { globalSetup: [build, pack] }),
+    project('package', filesOf('package'), { globalSetup: [build, pack, postgres] }),
     ...onBothDatabases('e2e', filesOf('e2e'), [build, chromium, postgres]),
   ];
 }

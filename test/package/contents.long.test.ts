@@ -56,7 +56,7 @@ test('on a Node that is too old one sentence says which it needs, whichever entr
     '--import',
     `data:text/javascript,Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '22.12.0' } })`,
   );
-  expect(entries).toHaveLength(19);
+  expect(entries).toHaveLength(20);
   expect(stdout.trim()).toBe('pubsub-toolkit needs Node.js 22.13 or later, and this is 22.12.0');
 });
 
