@@ -4,11 +4,11 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { type Database, postgres } from '../../src/entry/postgres.ts';
 import { silentLog, underFaults, useEmulator } from '../../src/testing/index.ts';
-import { handledOrders, postgresConnections } from '../support/postgres-connections.ts';
+import { handledOrders, clientConnections } from '../support/postgres-clients.ts';
 
 const db = await PGlite.create();
 afterAll(() => db.close());
-const connected = postgresConnections();
+const connected = clientConnections();
 let schemas = 0;
 const newDatabase = () => postgres(db, { schema: `shop_${++schemas}` });
 const column = async (text: string) => (await db.query<unknown[]>(text, [], { rowMode: 'array' })).rows.flat();
@@ -103,7 +103,11 @@ describe.each<[string, Begin]>([
 test('the lease of one handler is renewed while the transaction of another is open, and stays so after its rollback', async () => {
   const ptk = await connected(newDatabase());
   const [running, done] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  await ptk.subscribe('mail', () => (running.resolve(), done.promise), { topic: 'orders', dedup: { leaseMs: 10_000 } });
+  const handle = () => {
+    running.resolve();
+    return done.promise;
+  };
+  await ptk.subscribe('mail', handle, { topic: 'orders', dedup: { leaseMs: 10_000 } });
   await ptk.publish('orders', { key: 'a', text: 'x' });
   onTestFinished(() => done.resolve());
   await running.promise;

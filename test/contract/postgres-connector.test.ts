@@ -1,12 +1,12 @@
 import { connect, type Socket } from 'node:net';
 import { afterAll, expect, inject, test } from 'vitest';
 import { postgres } from '../../src/entry/postgres.ts';
-import { handledOrders, postgresConnections } from '../support/postgres-connections.ts';
+import { handledOrders, clientConnections } from '../support/postgres-clients.ts';
 import { dropSchemas, newPool, testPool } from '../support/postgres-schemas.ts';
 import { newSchema } from '../support/postgres-stores.ts';
 
 afterAll(dropSchemas);
-const connected = postgresConnections();
+const connected = clientConnections();
 
 /** As that of Cloud SQL's connector: the socket is already connecting, and ignores the host and port that `pg` passes to it. */
 function connectorSocket({ hostname, port }: URL): Socket {

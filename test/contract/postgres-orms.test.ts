@@ -16,13 +16,13 @@ import {
   postgres,
   type Queryable,
 } from '../../src/entry/postgres.ts';
-import { handledOrders, postgresConnections } from '../support/postgres-connections.ts';
+import { handledOrders, clientConnections } from '../support/postgres-clients.ts';
 import { dropSchemas, testPool } from '../support/postgres-schemas.ts';
 import { newSchema } from '../support/postgres-stores.ts';
 import { generatePrismaClient } from '../support/prisma-client.ts';
 import { hangMs } from '../support/until.ts';
 
-const connected = postgresConnections();
+const connected = clientConnections();
 const [prisma, pglite] = await Promise.all([generatePrismaClient(), PGlite.create()]);
 afterAll(async () => {
   prisma.remove();

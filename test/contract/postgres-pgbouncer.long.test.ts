@@ -4,7 +4,7 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { postgres } from '../../src/entry/postgres.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { startPgBouncer } from '../support/pgbouncer.ts';
-import { postgresConnections } from '../support/postgres-connections.ts';
+import { clientConnections } from '../support/postgres-clients.ts';
 import { dropSchemas, newPool, testPool } from '../support/postgres-schemas.ts';
 import { newSchema } from '../support/postgres-stores.ts';
 import { newProjectId } from '../support/unique-names.ts';
@@ -12,7 +12,7 @@ import { newProjectId } from '../support/unique-names.ts';
 // Fewer than the clients open, and more than the transactions that they can hold: those may wait for a statement of the toolkit.
 const bouncer = await startPgBouncer(inject('postgresUrl'), { serverConnections: 8 });
 afterAll(() => dropSchemas().finally(bouncer.stop));
-const connected = postgresConnections();
+const connected = clientConnections();
 const upTo = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
 
 test('the bouncer keeps no session state, so the tests below prove something', async () => {

@@ -1,33 +1,41 @@
-import { afterAll, beforeAll, onTestFinished } from 'vitest';
+import type pg from 'pg';
 import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
-import { connect } from '../../src/connect/connect.ts';
-import { type Emulator, startEmulator } from '../../src/entry/emulator.ts';
-import type { Database } from '../../src/entry/postgres.ts';
-import { silentLog } from '../../src/testing/doubles.ts';
-import { stretchSystemTimeouts } from './patient-system.ts';
-import { newProjectId } from './unique-names.ts';
+import { type PostgresOptions, postgres } from '../../src/entry/postgres.ts';
+import { connections } from './connected.ts';
+import { newPool, testPool } from './postgres-schemas.ts';
+import { newSchema } from './postgres-stores.ts';
 
-/** One emulator for the tests of a file that choose their own client of Postgres. A connection has a new project, and is closed after its test. */
+type Setup = { readonly pool?: pg.PoolConfig; readonly options?: PostgresOptions; readonly connect?: ConnectOptions };
+
+/** Connections with options of their own, for the tests that are about Postgres alone. */
 export function postgresConnections() {
-  let emulator: Emulator;
-  beforeAll(async () => {
-    emulator = await startEmulator();
-  });
-  afterAll(() => emulator.close());
-  return async <Transaction>(database: Database<Transaction>, options: ConnectOptions<Transaction> = {}): Promise<Toolkit<Transaction>> => {
-    stretchSystemTimeouts(6_000);
-    const ptk = await connect({ projectId: newProjectId(), emulator, database, log: silentLog, ...options });
-    onTestFinished(() => ptk.close());
-    return ptk;
+  const { connected, connectedAnew, emulator, backlog } = connections();
+  const optionsOf = (pool: pg.Pool, schema: string, { options, connect }: Setup) =>
+    ({ ...connect, database: postgres(pool, { schema, pollMs: 50, ...options }) }) as ConnectOptions;
+  return {
+    emulator,
+    backlog,
+    /** A connection to a new project and schema, and a table of the user's, `effects (id, n)`. */
+    async begin(setup: Setup = {}) {
+      const [schema, pool] = [newSchema(), newPool(setup.pool)];
+      const ptk = (await connectedAnew(optionsOf(pool, schema, setup))) as Toolkit<never> as Toolkit<pg.PoolClient>;
+      const effects = `${schema}.effects`;
+      await testPool().query(`create table ${effects} (id text primary key, n integer not null default 1)`);
+      return {
+        ...{ ptk, pool, schema, effects },
+        rows: async (text: string) => (await testPool().query(text)).rows,
+        /** Another process. */
+        another: async (other: Setup = setup) =>
+          (await connected(optionsOf(newPool(other.pool), schema, other))) as Toolkit<never> as Toolkit<pg.PoolClient>,
+      };
+    },
   };
 }
 
-/** Subscribes to `orders`. @returns resolves to the messages that were handled, once nothing more is due */
-export async function handledOrders<Transaction>(ptk: Toolkit<Transaction>) {
-  const handled: { key: string | undefined; stream: string | undefined; data: Buffer }[] = [];
-  await ptk.subscribe('billing', ({ key, stream, data }) => void handled.push({ key, stream, data: Buffer.from(data) }), {
-    topic: 'orders',
-  });
-  const messages = () => ptk.settled().then(() => handled);
-  return { messages, keys: async () => (await messages()).map(({ key }) => key) };
+/** A client of the test in a transaction. */
+export async function begun(pool: pg.Pool = testPool(), how = '') {
+  const client = await pool.connect();
+  await client.query(`begin ${how}`);
+  const end = (statement: string) => () => client.query(statement).finally(() => client.release());
+  return { client, commit: end('commit'), rollback: end('rollback') };
 }

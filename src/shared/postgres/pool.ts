@@ -1,5 +1,6 @@
 import type { Pool, PoolClient, PoolConfig } from 'pg';
 import { ToolkitError, textOf } from '../core/errors.ts';
+import type { Clock } from '../core/ports.ts';
 import { within } from '../core/time.ts';
 import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
@@ -36,22 +37,35 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     toolkit: `BEGIN ISOLATION LEVEL READ COMMITTED${limitIdle}`,
   };
 
-  const acquire = (from: Pool): Promise<PoolClient> => {
-    const connecting = from.connect();
+  /** `onError` listens before the promise resolves: the error of a shutdown may arrive in the same packet as the end of the login. */
+  const acquire = (from: Pool, onError: (error: unknown) => void): Promise<PoolClient> => {
+    const connecting = new Promise<PoolClient>((resolve, reject) => {
+      from.connect((error, client) => (client ? resolve(client.on('error', onError)) : reject(error)));
+    });
     return within(clock, sessionTimeoutMs, 'STORE_UNAVAILABLE', 'the pool of Postgres connections', connecting).catch((error: unknown) => {
-      connecting.then((late) => late.release()).catch(() => {});
+      connecting.then((late) => late.off('error', onError).release()).catch(() => {});
       throw storeError(error);
     });
   };
 
-  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>): Promise<T> {
-    const client = await acquire(from);
+  /** @param onReleased called once the transaction no longer holds a connection */
+  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>, onReleased = () => {}) {
     /** Why the connection cannot be used any more. */
     let loss: unknown;
     const onError = (error: unknown) => {
       loss ??= error;
+      // At once: `work` may be waiting for another connection of a full pool.
+      release();
     };
-    client.on('error', onError);
+    let release = () => {};
+    const client = await acquire(from, onError);
+    release = () => {
+      release = () => {};
+      // A lost connection may report a second error, so it keeps the listener.
+      if (!loss) client.off('error', onError);
+      client.release(loss !== undefined);
+      onReleased();
+    };
     const send = async (text: string, values?: unknown[], timeoutMs = sessionTimeoutMs) => {
       if (loss) throw loss;
       return within(clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', client.query(text, values)).catch((error: unknown) => {
@@ -77,9 +91,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       if (loss || phase === 'begin' || (phase === 'commit' && isOutage(sqlStateOf(error)))) throw storeError(loss ?? error);
       throw error;
     } finally {
-      // A lost connection may report a second error, so it keeps the listener.
-      if (!loss) client.off('error', onError);
-      client.release(loss !== undefined);
+      release();
     }
   }
 
@@ -97,7 +109,14 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
         throw error;
       }
     },
-    transaction: (owner, work) => (owner === 'user' ? transact(pool, begin.user, work) : limited(() => transact(own, begin.toolkit, work))),
+    transaction(owner, work) {
+      if (owner === 'toolkit') return limited(() => transact(own, begin.toolkit, work));
+      if (owner === 'user') return transact(pool, begin.user, work);
+      return new Promise((resolve, reject) => {
+        const holding = () => new Promise<void>((free) => void transact(pool, begin.user, work, free).then(resolve, reject).finally(free));
+        void handlersOf(pool, clock)(holding);
+      });
+    },
     listen(channel, onPayload) {
       listener = startListener(poolLike(pool, 1).on('error', onIdleError), channel, onPayload, { clock, log });
     },
@@ -109,10 +128,19 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
   };
 }
 
+const handlers = new WeakMap<Pool, ReturnType<typeof createLimiter>>();
+
+/** Handlers leave one connection of a pool free, if it has two: for the rest of the program, and for a handler that also queries the pool. */
+function handlersOf(pool: Pool, clock: Clock) {
+  const limited = handlers.get(pool) ?? createLimiter(clock, Math.max(pool.options.max - 1, 1), Number.POSITIVE_INFINITY);
+  handlers.set(pool, limited);
+  return limited;
+}
+
 /** It counts as a failure of the handler: as an outage, a handler that is always too slow would be retried for ever. */
 const idleError = (cause: unknown): Error =>
   new Error(
-    'Postgres has ended a transaction that sent no statement for too long: shorten the handler, or raise idleTransactionTimeoutMs',
+    'Postgres has ended a transaction that sent no statement for too long: do not wait for the same pool inside it, shorten the handler, or raise idleTransactionTimeoutMs',
     {
       cause,
     },
