@@ -7,7 +7,8 @@ import { consoleWorlds } from '../support/emulator-console.ts';
 import { fill, pages } from '../support/full-console.ts';
 
 const { open, time, emulator } = await consoleWorlds();
-const { db, projectId, sources } = open();
+const { firestore, projectId, sources } = open();
+const db = firestore();
 beforeAll(() => fill(db, { streams: 95, parked: 100, delayed: 120 }, time.nowMs()));
 
 const finds: Record<string, () => Promise<unknown>> = {

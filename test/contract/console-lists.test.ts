@@ -101,14 +101,12 @@ describe('the outbox', () => {
   });
 
   test('has what its topic refused, each once over all pages', async () => {
-    const { db, read } = open();
-    const batch = db.batch();
+    const { plant, read } = open();
     const entry = { v: 1, state: 'dead', epoch: 100, key: 'k', topic: 't', attempts: 3, nextAttemptAt: null };
-    for (const seq of upTo(120)) batch.set(db.doc(`ptk-outbox/x${seq}`), { ...entry, stream: `@${seq % 3}.0`, seq });
-    await batch.commit();
+    await plant(upTo(120).map((seq) => [`ptk-outbox/x${seq}`, { ...entry, stream: `@${seq % 3}.0`, seq }]));
     const pages = await pagesOf(
       (after) => read(readOutbox, 'dead', after),
-      (page) => db.doc(`ptk-outbox/later${page}`).set({ ...entry, stream: '@0.0', seq: 0 }),
+      (page) => plant([[`ptk-outbox/later${page}`, { ...entry, stream: '@0.0', seq: 0 }]]),
     );
     expect(pages.map(({ length }) => length)).toEqual([50, 50, 20]);
     expect(new Set(pages.flat().map(({ seq }) => seq)).size).toBe(120);
@@ -154,11 +152,9 @@ describe('now', () => {
   });
 
   test('who has waited longest comes first, and beyond 25 there are more', async () => {
-    const { db, read } = open();
-    const batch = db.batch();
+    const { plant, read } = open();
     const cursor = (n: number) => ({ v: 1, blocked: { seq: 100 - n, reason: 'attempts', since: new Date(time.nowMs() - n * minute) } });
-    for (const n of upTo(30)) batch.set(db.doc(`ptk-cursors/billing~s${n}`), cursor(n));
-    await batch.commit();
+    await plant(upTo(30).map((n) => [`ptk-cursors/billing~s${n}`, cursor(n)]));
     const { stopped } = await read(readNow);
     expect(stopped.rows.map(({ stream }) => stream)).toEqual(upTo(25).map((n) => `s${31 - n}`));
     expect(stopped.isMore).toBe(true);

@@ -4,6 +4,7 @@ import { readBody } from '../../src/console/reads/body.ts';
 import { readMessage } from '../../src/console/reads/message.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
+import { onFirestore } from '../support/database-under-test.ts';
 import { consoleWorlds, minute, redisSources, shippedIndexes } from '../support/emulator-console.ts';
 import { draft } from '../support/emulator-sequencing.ts';
 import { newKeyPrefix } from '../support/unique-names.ts';
@@ -141,8 +142,8 @@ describe('the life of a message', () => {
   });
 
   test('one without a stream is told by whoever has handled it', async () => {
-    const { db, outbox, relay, consumer, read } = open();
-    await db.runTransaction((transaction) => outbox().add(transaction, { topic: 'mails', key: 'k', data: Buffer.from('') }));
+    const { addToOutbox, relay, consumer, read } = open();
+    await addToOutbox('mails', 'k');
     expect((await read(readMessage, 'k')).lives).toMatchObject([{ consumer: undefined, place: undefined, now: { kind: 'unpublished' } }]);
     await relay()();
     await consumer('mailer').deliver('k');
@@ -151,16 +152,18 @@ describe('the life of a message', () => {
     expect(lives[0]?.steps.map(({ what }) => what)).toEqual(['written', 'published', 'running', 'done']);
   });
 
-  test('one that an earlier version wrote down needs its stream, until a consumer knows it', async () => {
-    const { db, consumer, read } = await published('a');
-    const document = db.doc(`ptk-outbox/${hash('s')}~${hash('a')}`);
-    const { keyHash: _, v: __, ...earlier } = (await document.get()).data() ?? {};
-    await document.set(earlier);
-    expect((await read(readMessage, 'a')).lives).toEqual([]);
-    expect((await read(readMessage, 'a', 's')).lives).toMatchObject([{ now: { kind: 'published' } }]);
-    await consumer('billing').deliver('a');
-    expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', place: { sequence: 1 }, now: { kind: 'done' } }]);
-  });
+  // Earlier versions had only Firestore.
+  if (onFirestore)
+    test('one that an earlier version wrote down needs its stream, until a consumer knows it', async () => {
+      const { firestore, consumer, read } = await published('a');
+      const document = firestore().doc(`ptk-outbox/${hash('s')}~${hash('a')}`);
+      const { keyHash: _, v: __, ...earlier } = (await document.get()).data() ?? {};
+      await document.set(earlier);
+      expect((await read(readMessage, 'a')).lives).toEqual([]);
+      expect((await read(readMessage, 'a', 's')).lives).toMatchObject([{ now: { kind: 'published' } }]);
+      await consumer('billing').deliver('a');
+      expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', place: { sequence: 1 }, now: { kind: 'done' } }]);
+    });
 
   test.each(['"><img src=x onerror=alert(1)>', 'a/b.c~d_e é', '__key__', ' 17 ', '🂡'])(
     'a key is found as its user types it: %s',
@@ -202,10 +205,10 @@ describe('the life of a message', () => {
   });
 
   test('a position of a later version hides no other', async () => {
-    const { db, consumer, read } = await published('a');
+    const { change, consumer, read } = await published('a');
     await consumer('billing').deliver('a');
+    await change('ptk-cursors', { v: 2 });
     await consumer('shipping').deliver('a');
-    await db.doc('ptk-cursors/billing~s').update({ v: 2 });
     const { lives } = await read(readMessage, 'a');
     expect(lives.map(({ consumer, now }) => [consumer, now.kind])).toEqual([
       ['billing', 'done'],
@@ -247,13 +250,15 @@ describe('what is read after a click alone', () => {
   });
 });
 
-test('a database without the indexes of this version tells so, and what is found by ids', async () => {
-  const fieldOverrides = shippedIndexes.fieldOverrides?.filter(({ fieldPath }) => fieldPath !== 'keyHash') ?? [];
-  const { open } = await consoleWorlds({ ...shippedIndexes, fieldOverrides });
-  const { sequencer, consumer, sources } = open();
-  const { publish, flush } = sequencer();
-  await publish(draft('a'));
-  await flush();
-  await consumer('billing').deliver('a');
-  expect(await readMessage(sources, 'a')).toMatchObject({ lacksIndex: true, lives: [{ consumer: 'billing', now: { kind: 'done' } }] });
-});
+// On Postgres a migration creates every index.
+if (onFirestore)
+  test('a database without the indexes of this version tells so, and what is found by ids', async () => {
+    const fieldOverrides = shippedIndexes.fieldOverrides?.filter(({ fieldPath }) => fieldPath !== 'keyHash') ?? [];
+    const { open } = await consoleWorlds({ ...shippedIndexes, fieldOverrides });
+    const { sequencer, consumer, sources } = open();
+    const { publish, flush } = sequencer();
+    await publish(draft('a'));
+    await flush();
+    await consumer('billing').deliver('a');
+    expect(await readMessage(sources, 'a')).toMatchObject({ lacksIndex: true, lives: [{ consumer: 'billing', now: { kind: 'done' } }] });
+  });

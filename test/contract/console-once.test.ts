@@ -1,4 +1,3 @@
-import type { Firestore } from '@google-cloud/firestore';
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import { readNow } from '../../src/console/reads/now.ts';
@@ -9,17 +8,19 @@ import { hash, type Message } from '../../src/shared/core/message.ts';
 import type { Log, Meter, System } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { type KeepDuplicates, storedDuplicates } from '../../src/shared/dedup/duplicates.ts';
-import { firestoreStore } from '../../src/shared/firestore/store.ts';
+import type { Store } from '../../src/shared/store/store.ts';
 import { memoryRecordStore, silentLog } from '../../src/testing/doubles.ts';
 import { countingTimers } from '../support/clocks.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
+import { onFirestore } from '../support/database-under-test.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
 import { consoleWorlds, minute, redisSources } from '../support/emulator-console.ts';
 import { draft, upTo } from '../support/emulator-sequencing.ts';
 import { gate } from '../support/manual-system.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
 import { patientSystem as machine } from '../support/patient-system.ts';
+import { storeOf } from '../support/store-under-test.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 
 const { open, time } = await consoleWorlds();
@@ -48,13 +49,12 @@ describe('what fails now', () => {
   });
 
   test('needs somebody while its message comes again, and has no stream whose page tells it', async () => {
-    const { db, outbox, relay, sequencer, consumer, read } = open();
+    const { addToOutbox, relay, sequencer, consumer, read } = open();
     const numbered = sequencer();
     await numbered.publish(draft('in a stream'));
     await numbered.flush();
     const keys = ['comes again', 'malformed'];
-    for (const key of keys)
-      await db.runTransaction((transaction) => outbox().add(transaction, { topic: 'mails', key, data: Buffer.from('') }));
+    for (const key of keys) await addToOutbox('mails', key);
     await relay()();
     const failing = async ({ attributes }: Message) => {
       throw attributes['ptk-key'] === 'malformed' ? malformed('no order') : new TypeError('no');
@@ -69,10 +69,10 @@ describe('what fails now', () => {
 describe('duplicates', () => {
   let processes = 0;
   /** A process that writes them down. */
-  const counting = (db: () => Firestore, log: Log = silentLog) => {
+  const counting = (store: () => Store<unknown>, log: Log = silentLog) => {
     const clock = countingTimers(time);
     const system: System = { clock, randomId: () => `process-${++processes}`, random: () => 0 };
-    const keep: KeepDuplicates = async (hour) => firestoreStore(db(), time).duplicates(hour);
+    const keep: KeepDuplicates = async (hour) => store().duplicates(hour);
     const meter = keptMeter();
     /** Resolves once its write is answered and the 10 s until the next one have begun. */
     const resting = () => expect.poll(clock.pendingTimers).toBe(1);
@@ -81,10 +81,10 @@ describe('duplicates', () => {
   const duplicate = ['ptk.dedup.duplicates', { consumer: 'my.app', kind: 'hop' }] as const;
 
   test('are told by hour, consumer and kind, over all processes', async () => {
-    const { db, outbox, relay, consumer, read } = open();
-    await db.runTransaction((transaction) => outbox().add(transaction, { topic: 'mails', key: 'k', data: Buffer.from('') }));
+    const { store, addToOutbox, relay, consumer, read } = open();
+    await addToOutbox('mails', 'k');
     await relay()();
-    const [one, other] = [counting(() => db), counting(() => db)];
+    const [one, other] = [counting(() => store), counting(() => store)];
     const deliver = (meter: Meter, ...keys: string[]) => consumer('my.app', undefined, { dedup: { meter } }).deliver(...keys);
     await deliver(one, 'k', 'k', 'k');
     await deliver(other, 'k');
@@ -106,9 +106,9 @@ describe('duplicates', () => {
   });
 
   test('are written at once, since a function may be frozen then, and 10 s later what came meanwhile', async () => {
-    const { db } = open();
-    const counter = counting(() => db);
-    const counted = async () => (await db.collection('ptk-duplicates').get()).docs.map((document) => document.get('counts'));
+    const { store, records } = open();
+    const counter = counting(() => store);
+    const counted = async () => (await records('ptk-duplicates')).map(({ counts }) => counts);
     expect(await counted()).toEqual([]);
     counter.record(...duplicate);
     await counter.resting();
@@ -122,12 +122,12 @@ describe('duplicates', () => {
   });
 
   test('cost no message anything while the store is away, and are written with the next one', async () => {
-    const { db } = open();
+    const { store, records, firestore } = open();
     let isAway = true;
     const warnings: object[] = [];
     const away = () => {
       if (isAway) throw new Error('away');
-      return db;
+      return store;
     };
     const counter = counting(away, { ...silentLog, warn: (fields) => void warnings.push(fields) });
     counter.record(...duplicate);
@@ -135,21 +135,22 @@ describe('duplicates', () => {
     isAway = false;
     counter.record(...duplicate);
     await counter.close();
-    const [document] = (await db.collection('ptk-duplicates').get()).docs;
-    const { hourAt, expireAt, ...fields } = document?.data() ?? {};
-    expect(fields).toEqual({ v: 1, counts: { 'my%2Eapp~hop': 2 } });
+    expect(await records('ptk-duplicates')).toEqual([{ v: 1, hourAtMs: expect.any(Number), counts: { 'my%2Eapp~hop': 2 } }]);
+    // Postgres counts the expiry from the write, in a column.
+    if (!onFirestore) return;
+    const { hourAt, expireAt } = (await firestore().collection('ptk-duplicates').get()).docs[0]?.data() ?? {};
     expect(expireAt.toMillis() - hourAt.toMillis()).toBe(8 * 24 * hour);
   });
 
   test('of more processes than are added up the earlier hours are left out, and so is what is no count', async () => {
-    const { db, read } = open();
+    const { plant, read } = open();
     const hourAt = (ago: number) => new Date(Math.floor(time.nowMs() / hour - ago) * hour);
-    const batch = db.batch();
-    for (const n of upTo(150)) batch.set(db.doc(`ptk-duplicates/a${n}`), { v: 1, hourAt: hourAt(1), counts: { 'a~hop': 1 } });
-    for (const n of upTo(150)) batch.set(db.doc(`ptk-duplicates/b${n}`), { v: 1, hourAt: hourAt(2), counts: { 'a~hop': 1 } });
-    batch.set(db.doc('ptk-duplicates/c1'), { hourAt: hourAt(0), counts: { 'a~hop': 'many', b: 2, '%~hop': 1, 'c~hop': 5 } });
-    batch.set(db.doc('ptk-duplicates/c2'), { v: 2, hourAt: hourAt(0), counts: { 'a~hop': 1 } });
-    await batch.commit();
+    await plant([
+      ...upTo(150).map((n) => [`ptk-duplicates/a${n}`, { v: 1, hourAt: hourAt(1), counts: { 'a~hop': 1 } }] as const),
+      ...upTo(150).map((n) => [`ptk-duplicates/b${n}`, { v: 1, hourAt: hourAt(2), counts: { 'a~hop': 1 } }] as const),
+      ['ptk-duplicates/c1', { hourAt: hourAt(0), counts: { 'a~hop': 'many', b: 2, '%~hop': 1, 'c~hop': 5 } }],
+      ['ptk-duplicates/c2', { v: 2, hourAt: hourAt(0), counts: { 'a~hop': 1 } }],
+    ]);
     const { duplicates, reads } = await read(readOnce);
     expect(duplicates).toEqual({
       rows: [
@@ -185,7 +186,7 @@ describe('where the keys are in Redis alone', () => {
       await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry')).toBe(1);
       await ptk.close();
     }
-    const store = firestoreStore((await connectedAnew()).firestore, machine.clock);
+    const store = storeOf(await connectedAnew()).store;
     const rows = async () => {
       const { duplicates } = await readOnce({ store, clock: machine.clock, redis: redisSources(redis) });
       return duplicates.rows.filter((row) => row.consumer === consumer);
@@ -209,16 +210,16 @@ describe('a connection', () => {
     const ptk = await connectedAnew();
     const end = gate();
     const record = dedupRecord({ state: 'failed', firstSeenAtMs: machine.clock.nowMs() - hour, ttlMs: 24 * hour });
-    await firestoreStore(ptk.firestore, machine.clock).records.put(`billing~${hash('k')}`, record, 'absent', 'forever');
+    await storeOf(ptk).store.records.put(`billing~${hash('k')}`, record, 'absent', 'forever');
     await ptk.subscribe('billing', () => end.opened, { topic: 'orders' });
     await ptk.publish('orders', { key: 'k', text: 'slow' });
-    const long = ptk.firestore.collection('ptk-dedup').where('state', '==', 'running').orderBy('renewedAt');
-    await expect.poll(async () => (await long.get()).docs.map((document) => document.get('key'))).toEqual(['k']);
+    const { inspect } = storeOf(ptk).store;
+    await expect.poll(async () => (await inspect.begin().longRuns(5)).rows.map(({ record }) => record.key)).toEqual(['k']);
     end.open();
   });
 
   test.each([
-    ['counts duplicates where Firestore has its records', {}, [{ 'billing~publisher_retry': 1 }]],
+    ['counts duplicates where the database has its records', {}, [{ 'billing~publisher_retry': 1 }]],
     ['writes nothing where they are elsewhere', { store: memoryRecordStore<DedupRecord>(machine.clock) }, []],
   ])('%s', async (_, options, expected) => {
     const meter = keptMeter();
@@ -230,14 +231,14 @@ describe('a connection', () => {
     await ptk.publish('orders', { key: 'k', text: 'first' });
     await expect.poll(() => meter.counts.get('ptk.dedup.duplicates publisher_retry')).toBe(1);
     await ptk.close();
-    const { firestore } = await connected();
-    const counted = async () => (await firestore.collection('ptk-duplicates').get()).docs.map((document) => document.get('counts'));
+    const { records } = storeOf(await connected());
+    const counted = async () => (await records('ptk-duplicates')).map(({ counts }) => counts);
     await expect.poll(counted).toEqual(expected);
   });
 });
 
 test('consumers are found by what they keep: a position, a parked message or a key', async () => {
-  const { db, read, sources } = open();
+  const { plant, read, sources } = open();
   expect((await read(readConsumers)).consumers).toEqual([]);
   for (const path of [
     'ptk-cursors/b%2Ec~s',
@@ -247,10 +248,11 @@ test('consumers are found by what they keep: a position, a parked message or a k
     'ptk-dedup/once~2~1',
     'ptk-dedup/ptk-check~1',
   ])
-    await db.doc(path).set({ v: 1 });
-  for (const n of upTo(3)) await db.doc(`ptk-parked/${n}`).set({ consumer: 'new', dueAt: new Date(n) });
+    await plant([[path, { v: 1 }]]);
+  for (const n of upTo(3)) await plant([[`ptk-parked/${n}`, { consumer: 'new', dueAt: new Date(n) }]]);
   const { consumers, reads } = await read(readConsumers);
   expect(consumers).toEqual(['b-c', 'b.c', 'new', 'once']);
-  expect(reads).toBe(8);
+  // Firestore also bills the three queries that find nothing more.
+  expect(reads).toBe(onFirestore ? 8 : 5);
   expect((await readConsumers({ ...sources, consumers: ['known'] })).consumers).toContain('known');
 });

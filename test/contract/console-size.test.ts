@@ -1,12 +1,15 @@
 import { expect, test } from 'vitest';
+import { mostCounted } from '../../src/console/reads/sources.ts';
+import { onPostgres } from '../support/database-under-test.ts';
 import { consoleWorlds } from '../support/emulator-console.ts';
-import { fill, pages, type Size } from '../support/full-console.ts';
+import { documentsOf, pages, type Size } from '../support/full-console.ts';
+import { schemaOf, testPool } from '../support/postgres-schemas.ts';
 
 const { open, time } = await consoleWorlds();
 
 async function readsByPage(size: Size): Promise<Record<string, number>> {
-  const { db, read } = open();
-  await fill(db, size, time.nowMs());
+  const { plant, read } = open();
+  await plant(documentsOf(size, time.nowMs()));
   const costs: Record<string, number> = {};
   for (const [name, page] of Object.entries(pages)) costs[name] = (await read(page)).reads;
   return costs;
@@ -18,6 +21,33 @@ test('no page reads more than 300 documents, and none reads more in a database t
   expect(await readsByPage({ streams: 900, parked: 900, delayed: 900 })).toEqual(costs);
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);
   // Each list is full, or this would tell nothing.
-  expect(costs).toMatchObject({ 'Delayed, two pages': 2 * 51, Outbox: 53, 'Outbox, dead': 51 });
+  expect(costs).toMatchObject({ 'Delayed, two pages': 2 * 51, Outbox: onPostgres ? 52 : 53, 'Outbox, dead': 51 });
   expect(costs.Now).toBeGreaterThan(100);
 });
+
+type Plan = { readonly [name: string]: unknown; readonly Plans?: readonly Plan[] };
+
+/** The most rows that one scan of a plan has visited. */
+function rowsScanned({ Plans = [], ...node }: Plan): number {
+  const visited = (Number(node['Actual Rows']) + Number(node['Rows Removed by Filter'] ?? 0)) * Number(node['Actual Loops']);
+  return Math.max('Relation Name' in node || 'Index Name' in node ? visited : 0, ...Plans.map(rowsScanned));
+}
+
+// Firestore has no plans: what a query returns is what it costs.
+if (onPostgres)
+  test('no query visits more rows than its limit, in tables that are far larger', async () => {
+    const { plant, read, statements, projectId } = open();
+    await plant(documentsOf({ streams: 12_000, parked: 24_000, delayed: 24_000, many: 12_000 }, time.nowMs()));
+    const tables = ['streams', 'cursors', 'parked', 'delays', 'outbox', 'dedup', 'duplicates', 'lateness'];
+    await testPool().query(`analyze ${tables.map((table) => `${schemaOf(projectId)}.${table}`).join(', ')}`);
+    statements.length = 0;
+    for (const page of Object.values(pages)) await read(page);
+    expect(statements.length).toBeGreaterThan(50);
+    const beyondLimit: [string, number][] = [];
+    for (const { text, values } of statements) {
+      const { rows } = await testPool().query(`explain (analyze, format json) ${text}`, values);
+      const scanned = rowsScanned(rows[0]['QUERY PLAN'][0].Plan);
+      if (scanned > (text.includes('count(*)') ? mostCounted + 1 : 300)) beyondLimit.push([text, scanned]);
+    }
+    expect(beyondLimit).toEqual([]);
+  });

@@ -124,21 +124,18 @@ describe('why a stream stands still', () => {
   });
 
   test('a position of a later version is an error that says so', async () => {
-    const { db, consumer, sources } = await numbered();
+    const { change, consumer, sources } = await numbered();
     await consumer('billing').deliver('1');
-    await db.doc('ptk-cursors/billing~s').update({ v: 2 });
+    await change('ptk-cursors', { v: 2 });
     await expect(readStream(sources, 'billing', 's')).rejects.toMatchObject({ code: 'RECORD_UNREADABLE' });
   });
 });
 
 describe('streams by name', () => {
   test('120 of them are 50, 50 and 20, each once, though others are added meanwhile', async () => {
-    const { db, read } = open();
-    const counters = async (names: readonly string[]) => {
-      const batch = db.batch();
-      for (const name of names) batch.set(db.doc(`ptk-streams/${name}`), { v: 1, next: 2, epoch: 100, rev: 1, topic: 't' });
-      await batch.commit();
-    };
+    const { plant, read } = open();
+    const counters = (names: readonly string[]) =>
+      plant(names.map((name) => [`ptk-streams/${name}`, { v: 1, next: 2, epoch: 100, rev: 1, topic: 't' }]));
     await counters(upTo(120).map((n) => `b${1_000 + n}`));
     const pages: string[][] = [];
     for (let after: string | undefined; pages.length === 0 || after !== undefined; ) {

@@ -11,7 +11,7 @@ describe('a page on another port', () => {
   test('changes nothing, neither by the forms of the console nor by the routes of the emulator', async () => {
     const ptk = await populated(await connectedAnew({ relay: false }));
     const { url, lines } = await startConsole({ emulator: emulator(), project: ptk.projectId });
-    const before = await writes(ptk.firestore);
+    const before = await writes(ptk);
     const stranger = await serve((_, response) => void response.writeHead(200, { 'content-type': 'text/html' }).end('<p>hello'));
     const page = await open(stranger);
     const submitted = async (to: string, fields: Readonly<Record<string, string>>) => {
@@ -37,7 +37,7 @@ describe('a page on another port', () => {
     for (const action of actions) expect([action, await submitted(url, { action, ...fields })]).toEqual([action, 403]);
     for (const route of ['reset', 'shutdown', 'time'])
       expect([route, await submitted(`http://${emulator().pubsub.address}/${route}`, { advanceMs: '1' })]).toEqual([route, 403]);
-    expect(await writes(ptk.firestore)).toEqual(before);
+    expect(await writes(ptk)).toEqual(before);
     // Each try is told.
     expect(lines.map(({ action, outcome }) => [action, outcome])).toEqual(actions.map((action) => [action, 'refused']));
   });

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { consoleHandler } from '../../src/console/console.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
-import { keptActions, serve, startConsole } from '../support/console-world.ts';
+import { consoleDatabase, keptActions, serve, startConsole } from '../support/console-world.ts';
 import { fetchPage, pageSaying } from '../support/plain-page.ts';
 import { namesOf, populated, writes } from './console-fixtures.ts';
 
@@ -50,7 +50,13 @@ describe('in an Express app, read-only and behind a login', () => {
     app.use(
       '/admin/ptk',
       login,
-      consoleHandler({ emulator: emulator(), environment: { GOOGLE_CLOUD_PROJECT: ptk.projectId }, access, log }),
+      consoleHandler({
+        emulator: emulator(),
+        environment: { GOOGLE_CLOUD_PROJECT: ptk.projectId },
+        access,
+        log,
+        ...consoleDatabase(ptk.projectId),
+      }),
     );
     return { ptk, lines, url: await serve(app) };
   };
@@ -77,7 +83,7 @@ describe('in an Express app, read-only and behind a login', () => {
 
   test('no action is done that is asked for without a button', async () => {
     const { ptk, url, lines } = await start();
-    const before = await writes(ptk.firestore);
+    const before = await writes(ptk);
     const headers = { authorization: 'ada', 'sec-fetch-site': 'same-origin' };
     expect(namesOf('actions')).toContain('fifo.skip');
     for (const action of namesOf('actions')) {
@@ -85,7 +91,7 @@ describe('in an Express app, read-only and behind a login', () => {
       const response = await fetch(`${url}admin/ptk/stream?stream=order-17`, { method: 'POST', headers, body });
       expect([action, response.status]).toEqual([action, 403]);
     }
-    expect(await writes(ptk.firestore)).toEqual(before);
+    expect(await writes(ptk)).toEqual(before);
     expect(lines).toEqual(namesOf('actions').map((action) => expect.objectContaining({ action, user: 'ada', outcome: 'refused' })));
   });
 });

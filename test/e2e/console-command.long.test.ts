@@ -7,6 +7,7 @@ import { connect } from '../../src/connect/connect.ts';
 import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { useBrowser } from '../support/browser.ts';
+import { databaseEnvironment, databaseOptions, onPostgres } from '../support/database-under-test.ts';
 import { openNetwork } from '../support/network.ts';
 import { fetchPage } from '../support/plain-page.ts';
 import { newProjectId } from '../support/unique-names.ts';
@@ -21,12 +22,16 @@ afterAll(() => emulator.close());
 
 /** The built command; resolves to the process and its first line. */
 async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}) {
+  const project = env.GOOGLE_CLOUD_PROJECT ?? newProjectId();
   const child = spawn(process.execPath, ['dist/src/cli/main.js', 'console', '--port', '0', ...args], {
     cwd: root,
     env: {
       PATH: process.env.PATH,
       NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
-      GOOGLE_CLOUD_PROJECT: newProjectId(),
+      GOOGLE_CLOUD_PROJECT: project,
+      ...databaseEnvironment(project),
+      // Without it, a database that has no schema yet would not be used.
+      ...(onPostgres && { STORE: 'postgres' }),
       ...emulator.env,
       ...env,
     },
@@ -47,21 +52,23 @@ test('it prints its address, serves the start page there, and ends with 0 on SIG
 
 test('the first page at its address is whole: where it looks, what needs somebody, and the way to every other page', async () => {
   const projectId = newProjectId();
-  const ptk = await connect({ projectId, emulator, log: silentLog });
+  const ptk = await connect({ projectId, emulator, log: silentLog, ...databaseOptions(projectId) });
   onTestFinished(() => ptk.close());
   const refused = () => Promise.reject(new RangeError('the card 4242 is refused'));
   await ptk.subscribe('billing', refused, { topic: 'orders', fifo: { maxAttempts: 1, holdMs: 0 } });
   await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
-  const stopped = ptk.firestore.collection('ptk-cursors').orderBy('blocked.since');
-  await expect.poll(async () => (await stopped.get()).size).toBe(1);
+  await expect.poll(() => ptk.streams.blocked('billing')).toHaveLength(1);
 
   const { line } = await start([], { GOOGLE_CLOUD_PROJECT: projectId });
   const page = await open(line.split(' ')[0] ?? '');
   expect(await page.title()).toBe(`Now · ${projectId}`);
-  expect(await page.locator('.place, .why p').allInnerTexts()).toEqual([`Emulator ${projectId}`, '1 stream stands still']);
+  expect(await page.locator('.place, .why p').allInnerTexts()).toEqual([
+    `Emulator ${projectId}${onPostgres ? ` / Postgres ${databaseEnvironment(projectId).DATABASE_SCHEMA}` : ''}`,
+    '1 stream stands still',
+  ]);
   const place = String.raw`RangeError at e2e/console-command\.long\.test\.ts:\d+`;
   expect(await page.locator('tbody tr').allInnerTexts()).toEqual([expect.stringMatching(`^order-17\tbilling\t1\t${place}\t`)]);
-  expect(await page.locator('#foot').textContent()).toMatch(/^\d+ documents read$/);
+  expect(await page.locator('#foot').textContent()).toMatch(onPostgres ? /^\d+ rows read$/ : /^\d+ documents read$/);
   // Its style and its script have come too.
   expect(await page.locator('header').evaluate((header) => getComputedStyle(header).display)).toBe('flex');
   expect(await page.getByRole('button', { name: 'Live' }).isVisible()).toBe(true);
@@ -78,9 +85,15 @@ test('its address is there before a service is asked, and a page tells that none
   const network = await openNetwork();
   onTestFinished(() => network.close());
   await network.cut();
-  const { line } = await start(['--json', '--read-only'], { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${network.port}` });
+  const { line } = await start(
+    ['--json', '--read-only'],
+    onPostgres ? { DATABASE_URL: `postgres://127.0.0.1:${network.port}/shop` } : { FIRESTORE_EMULATOR_HOST: `127.0.0.1:${network.port}` },
+  );
   const { console: told } = JSON.parse(line);
   expect(told).toEqual({ url: expect.any(String), access: 'read' });
   const response = await fetch(told.url);
-  expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('This could not be read')]);
+  expect([response.status, await response.text()]).toEqual([
+    503,
+    expect.stringContaining(onPostgres ? 'Postgres: ' : 'This could not be read'),
+  ]);
 });

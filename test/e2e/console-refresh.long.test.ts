@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
+import { storeOf } from '../support/store-under-test.ts';
+import { leaveToRelay } from './console-fixtures.ts';
 
 const open = useBrowser();
 const { connectedAnew, emulator } = connections();
@@ -15,9 +17,10 @@ async function openStream() {
   const publish = (number: number) => ptk.publish('orders', messageOf(number));
   await publish(1);
   // Without a relay the second one never comes, and the others wait for it.
-  await ptk.firestore.runTransaction(async (transaction) => void (await ptk.publish('orders', messageOf(2), { transaction })));
+  await leaveToRelay(ptk, 'orders', messageOf(2));
   await publish(3);
-  await expect.poll(async () => (await ptk.firestore.collection('ptk-parked').get()).size).toBe(1);
+  const { records } = storeOf(ptk);
+  await expect.poll(() => records('ptk-parked')).toHaveLength(1);
   const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
   // Not a page of the console: that would start refreshing by the real clock.
   const page = await open(`${url}look.css`);

@@ -4,6 +4,9 @@ import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
 import { fetchPage, pageSaying } from '../support/plain-page.ts';
+import { storeOf } from '../support/store-under-test.ts';
+import { storedIn } from '../support/stored-rows.ts';
+import { leaveToRelay } from './console-fixtures.ts';
 
 const { connected, connectedAnew, emulator } = connections();
 const stream = 'order-17';
@@ -77,9 +80,8 @@ test('a number is not skipped that was missing when the page was made, and has c
 test('the first number of a stream is passed over too, before its consumer has a position', async () => {
   const { ptk, publish, says, click, formOf, press, handled } = await started({}, { relay: false });
   const first = { stream, key: '1', text: '1' };
-  await ptk.firestore.runTransaction(async (transaction) => void (await ptk.publish('orders', first, { transaction })));
-  const { docs } = await ptk.firestore.collection('ptk-outbox').get();
-  await docs[0]?.ref.update({ state: 'dead', nextAttemptAt: null });
+  await leaveToRelay(ptk, 'orders', first);
+  await storeOf(ptk).change('ptk-outbox', { state: 'dead', nextAttemptAt: null });
   await publish(2, 3);
   await says('Number 1 will not come.');
   const form = formOf('Skip 1');
@@ -103,8 +105,8 @@ test('a stream follows the new counter of its publisher', async () => {
   const { ptk, publish, says, click, handled } = await started();
   await publish(1, 2);
   await says('Every number is done.');
-  await ptk.firestore.doc(`ptk-streams/${stream}`).delete();
-  await ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-outbox'));
+  await storedIn(ptk, 'streams').clear();
+  await storedIn(ptk, 'outbox').clear();
   // A publisher that knows nothing of the old one.
   const anew = await connected({ projectId: ptk.projectId });
   await anew.publish('orders', { stream, key: 'again', text: 'again' });

@@ -4,6 +4,7 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
+import { storeOf } from '../support/store-under-test.ts';
 import { hangMs } from '../support/until.ts';
 import { atOnce, leaveToRelay, range } from './console-fixtures.ts';
 
@@ -74,8 +75,7 @@ describe('a stream that stands still', () => {
     await leaveToRelay(ptk, 'orders', { stream: 'order-17', key: '7', text: '7' });
     for (const number of range(8, 12)) await publish(number);
     // As a relay leaves what a topic refuses for good.
-    const { docs } = await ptk.firestore.collection('ptk-outbox').where('seq', '==', 7).get();
-    await docs[0]?.ref.update({ state: 'dead', nextAttemptAt: null });
+    await storeOf(ptk).change('ptk-outbox', { state: 'dead', nextAttemptAt: null }, ({ seq }) => seq === 7);
 
     const { url, lines } = await consoleOf(ptk);
     const page = await open(`${url}stream?stream=order-17`);

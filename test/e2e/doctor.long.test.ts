@@ -20,13 +20,13 @@ import { runCli } from '../../src/cli/program.ts';
 import type { Emulator } from '../../src/emulator/server.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
-import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
-import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { databaseEnvironment, onFirestore } from '../support/database-under-test.ts';
 import { context } from '../support/memory-fifo-processes.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
+import { type StoreUnderTest, storeUnderTest } from '../support/store-under-test.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-doctor';
@@ -36,6 +36,7 @@ const retryPolicy = { minimumBackoff: { seconds: 10 }, maximumBackoff: { seconds
 let emulator: Emulator;
 let pubsub: PubSub;
 let db: Firestore;
+let opened: StoreUnderTest;
 let tasks: CloudTasksClient;
 let env: Record<string, string>;
 
@@ -43,6 +44,8 @@ beforeAll(async () => {
   emulator = await startEmulator();
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
+  opened = storeUnderTest({ projectId, system, firestore: () => db });
+  await opened.ready();
   tasks = cloudTasksClient(projectId, emulator.tasks.address);
   env = {
     PATH: process.env.PATH ?? '',
@@ -52,11 +55,12 @@ beforeAll(async () => {
     ...emulator.env,
     GOOGLE_CLOUD_PROJECT: projectId,
     CONSUMER: 'billing',
+    ...databaseEnvironment(projectId),
   };
 });
 
 afterAll(async () => {
-  await Promise.all([db.terminate(), pubsub.close(), tasks.close()]);
+  await Promise.all([db.terminate(), opened.close(), pubsub.close(), tasks.close()]);
   await emulator.close();
 });
 
@@ -123,23 +127,25 @@ test('a queue that is missing is made, and one that is paused goes on', async ()
   await withWorkarounds([`queue ${queue}`], { TASK_QUEUES: queue });
 });
 
-test('indexes that the emulator lacks, and a setting that no program takes, are mended in the same shell', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
-  writeFileSync(join(folder, 'indexes.json'), '{"indexes":[],"fieldOverrides":[]}');
-  const ports = '--pubsub-port 0 --firestore-port 0 --tasks-port 0';
-  const strict = await emulatorBy(`${built} emulator ${ports} --firestore-indexes ${folder}/indexes.json`);
-  const more = { ...strict.env, LOG_LEVEL: 'loud' };
-  const { code, stdout } = await shell(`${built} doctor --json`, more);
-  const { findings }: Diagnosis = JSON.parse(stdout).doctor;
-  expect([code, findings.map(({ what }) => what)]).toEqual([
-    1,
-    ['setting LOG_LEVEL', expect.stringMatching(/^\d+ indexes of the emulator$/)],
-  ]);
-  const again = await emulatorBy(findings[1]?.command ?? '');
-  expect(again.env).toEqual(strict.env);
-  expect(await shell(`${findings[0]?.command}; ${built} doctor --json`, more)).toMatchObject({ code: 0 });
-  rmSync(folder, { recursive: true });
-});
+// On Postgres a migration creates every index.
+if (onFirestore)
+  test('indexes that the emulator lacks, and a setting that no program takes, are mended in the same shell', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
+    writeFileSync(join(folder, 'indexes.json'), '{"indexes":[],"fieldOverrides":[]}');
+    const ports = '--pubsub-port 0 --firestore-port 0 --tasks-port 0';
+    const strict = await emulatorBy(`${built} emulator ${ports} --firestore-indexes ${folder}/indexes.json`);
+    const more = { ...strict.env, LOG_LEVEL: 'loud' };
+    const { code, stdout } = await shell(`${built} doctor --json`, more);
+    const { findings }: Diagnosis = JSON.parse(stdout).doctor;
+    expect([code, findings.map(({ what }) => what)]).toEqual([
+      1,
+      ['setting LOG_LEVEL', expect.stringMatching(/^\d+ indexes of the emulator$/)],
+    ]);
+    const again = await emulatorBy(findings[1]?.command ?? '');
+    expect(again.env).toEqual(strict.env);
+    expect(await shell(`${findings[0]?.command}; ${built} doctor --json`, more)).toMatchObject({ code: 0 });
+    rmSync(folder, { recursive: true });
+  });
 
 test('it tells people in short lines, and without a project that it could not run', async () => {
   const [missing, homeless] = await Promise.all([
@@ -171,14 +177,13 @@ test('a subscription that fits no consumer in order is changed, and made anew wh
 
 test('streams that wait for a relay, a sweep, an operator or a lost number go on by the commands that it names', async () => {
   const publisher = { publish: () => Promise.reject(new Error('it is dead')) };
-  const streams = firestoreStreamStore(db, system.clock);
+  const { streams } = opened.store;
   const sequencer = createSequencer({ streams, publisher, system, log: silentLog, topicOrder: 'strict' });
   await sequencer.publish({ stream: 'left', topic: 'steps', key: 'a', data: Buffer.from('a') });
-  const { docs } = await db.collection('ptk-outbox').where('stream', '==', 'left').get();
   const longAgoMs = system.clock.nowMs() - 600_000;
-  for (const { ref } of docs) await ref.update({ nextAttemptAt: new Date(longAgoMs) });
+  await opened.change('ptk-outbox', { nextAttemptAt: new Date(longAgoMs) });
 
-  const store = firestoreFifoStore(db, system.clock);
+  const store = opened.store.cursors;
   const options = { maxAttempts: 1 };
   const handled: string[] = [];
   const fifo = createFifo({ consumer: 'billing', store, system, log: silentLog, deadLetters: keptDeadLetters(), options })(
@@ -208,23 +213,25 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
   swept.close();
 });
 
-test('services that give no answer are found, with the command that starts an emulator on their ports', async () => {
-  const silent = createServer(() => {});
-  const port = await listening(silent);
-  const address = `127.0.0.1:${port}`;
-  const variables = { PUBSUB_EMULATOR_HOST: address, FIRESTORE_EMULATOR_HOST: address, CLOUD_TASKS_EMULATOR_HOST: address };
-  const { code, stdout } = await shell(`${built} doctor --json`, { ...variables, PROBE_TIMEOUT_MS: '300' });
-  const start = `npx pubsub-toolkit emulator --pubsub-port ${port} --firestore-port ${port} --tasks-port ${port}`;
-  const { findings }: Diagnosis = JSON.parse(stdout).doctor;
-  expect([code, findings.map(({ what, command }) => [what, command])]).toEqual([
-    1,
-    [
-      ['Pub/Sub', start],
-      ['Firestore', start],
-    ],
-  ]);
-  silent.close();
-});
+// postgres-commands.test.ts has a Postgres that gives none.
+if (onFirestore)
+  test('services that give no answer are found, with the command that starts an emulator on their ports', async () => {
+    const silent = createServer(() => {});
+    const port = await listening(silent);
+    const address = `127.0.0.1:${port}`;
+    const variables = { PUBSUB_EMULATOR_HOST: address, FIRESTORE_EMULATOR_HOST: address, CLOUD_TASKS_EMULATOR_HOST: address };
+    const { code, stdout } = await shell(`${built} doctor --json`, { ...variables, PROBE_TIMEOUT_MS: '300' });
+    const start = `npx pubsub-toolkit emulator --pubsub-port ${port} --firestore-port ${port} --tasks-port ${port}`;
+    const { findings }: Diagnosis = JSON.parse(stdout).doctor;
+    expect([code, findings.map(({ what, command }) => [what, command])]).toEqual([
+      1,
+      [
+        ['Pub/Sub', start],
+        ['Firestore', start],
+      ],
+    ]);
+    silent.close();
+  });
 
 /** An emulator that a line in a shell runs until the test is over: the variables that it prints. */
 async function emulatorBy(line: string): Promise<{ readonly env: Record<string, string> }> {

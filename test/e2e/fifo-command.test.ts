@@ -5,32 +5,36 @@ import { runCli } from '../../src/cli/program.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { parkedFor } from '../../src/shared/fifo/store.ts';
-import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { runCommand } from '../support/command.ts';
+import { databaseEnvironment } from '../support/database-under-test.ts';
 import { context } from '../support/memory-fifo-processes.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 import { listenTo } from '../support/received.ts';
+import { type StoreUnderTest, storeUnderTest } from '../support/store-under-test.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-fifo-command';
 let emulator: Backend;
 let db: Firestore;
+let opened: StoreUnderTest;
 let pubsub: PubSub;
 
 beforeAll(async () => {
   emulator = await startBackend();
   db = firestoreClient(emulator.firestore.address, projectId);
+  opened = storeUnderTest({ projectId, system, firestore: () => db });
+  await opened.ready();
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
 });
 
 afterAll(async () => {
-  await Promise.all([db.terminate(), pubsub.close()]);
+  await Promise.all([db.terminate(), opened.close(), pubsub.close()]);
   await emulator.close();
 });
 
-const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c' };
+const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', ...databaseEnvironment(projectId) };
 
 /** The command in this process, which is quicker: its exit code, and what it prints. */
 async function told(...args: string[]): Promise<readonly [number, string]> {
@@ -48,7 +52,7 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
   const runs: string[] = [];
   const fifo = createFifo({
     consumer: 'c',
-    store: firestoreFifoStore(db, system.clock),
+    store: opened.store.cursors,
     system,
     log: silentLog,
     deadLetters: keptDeadLetters(),
@@ -87,7 +91,7 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
 
 test('blocked lists a stream whose next number has been missing for FIFO_GAP_TIMEOUT_MS', async () => {
   const place = { consumer: 'gaps', stream: 's', epoch: 100, seq: 2 };
-  await firestoreFifoStore(db, system.clock).park(parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 600_000, 60_000));
+  await opened.store.cursors.park(parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 600_000, 60_000));
   const listed = async (FIFO_GAP_TIMEOUT_MS: string) => {
     const lines: string[] = [];
     await runCli(['fifo', 'blocked'], { ...emulator.env, ...environment, CONSUMER: 'gaps', FIFO_GAP_TIMEOUT_MS }, (line) =>

@@ -2,30 +2,33 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
-import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
-import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
+import { databaseEnvironment } from '../support/database-under-test.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
+import { type StoreUnderTest, storeUnderTest } from '../support/store-under-test.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-given-up';
 let emulator: Backend;
 let pubsub: PubSub;
 let db: Firestore;
+let opened: StoreUnderTest;
 
 beforeAll(async () => {
   emulator = await startBackend();
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
+  opened = storeUnderTest({ projectId, system, firestore: () => db });
+  await opened.ready();
 });
 
 afterAll(async () => {
-  await Promise.all([pubsub.close(), db.terminate()]);
+  await Promise.all([pubsub.close(), db.terminate(), opened.close()]);
   await emulator.close();
 });
 
@@ -34,7 +37,7 @@ async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
   await runCli(
     ['redrive', '--subscription', 'dead', '--limit', '1', ...args],
-    { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId },
+    { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(projectId) },
     (line: string) => void lines.push(line),
   );
   return lines;
@@ -49,7 +52,7 @@ test('a message that failed until Pub/Sub gave it up is shown, sent again once a
   const deadLetterPolicy = { deadLetterTopic: dead.name, maxDeliveryAttempts: 5 };
   const [subscription] = await pubsub.topic('payments').createSubscription('payments', { deadLetterPolicy });
   const handle = createDedup({
-    ...{ consumer: 'billing', store: firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup'), system, log: silentLog },
+    ...{ consumer: 'billing', store: opened.store.records, system, log: silentLog },
     options: { maxAttempts: 5 },
   })(async ({ data }) => {
     if (!isWell) throw new Error('the bank is closed');

@@ -4,16 +4,16 @@ import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
-import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../src/shared/dedup/dedup.ts';
-import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { pubsubPublisher } from '../../src/shared/google/pubsub.ts';
 import { deadLetterTopic } from '../../src/shared/transports/dead-letters.ts';
 import { startPull } from '../../src/shared/transports/pull.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
 import { runCommand } from '../support/command.ts';
+import { databaseEnvironment } from '../support/database-under-test.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
+import { type StoreUnderTest, storeUnderTest } from '../support/store-under-test.ts';
 import { firestoreClient } from '../support/targets.ts';
 
 const projectId = 'ptk-redrive';
@@ -21,20 +21,23 @@ const projectId = 'ptk-redrive';
 let emulator: Backend;
 let pubsub: PubSub;
 let db: Firestore;
+let opened: StoreUnderTest;
 
 beforeAll(async () => {
   // It stands still: what is held for a minute comes again only if it is given back.
   emulator = await startBackend({ time: manualTime(Date.now()) });
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
+  opened = storeUnderTest({ projectId, system, firestore: () => db });
+  await opened.ready();
 });
 
 afterAll(async () => {
-  await Promise.all([pubsub.close(), db.terminate()]);
+  await Promise.all([pubsub.close(), db.terminate(), opened.close()]);
   await emulator.close();
 });
 
-const environment = { GOOGLE_CLOUD_PROJECT: projectId };
+const environment = { GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(projectId) };
 
 const command = (...args: string[]) => runCommand(['redrive', ...args], { ...emulator.env, ...environment });
 
@@ -53,7 +56,7 @@ async function withConflict(topic: string) {
   await Promise.all([pubsub.createTopic(topic), pubsub.createTopic(dead)]);
   const [subscription] = await pubsub.topic(topic).createSubscription(`${topic}-in`);
   await pubsub.topic(dead).createSubscription(dead);
-  const store = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
+  const store = opened.store.records;
   const handle = createDedup({ consumer: topic, store, system, log: silentLog })(
     async ({ data }) => void ran.push(Buffer.from(data).toString()),
   );
@@ -128,7 +131,10 @@ test.each<[string[], RegExp]>([
   [['--subscription', 'x', '--as', 'new'], /^--as is "new"; it must be accept-new or keep-old$/],
   [['--subscription', 'x', '--as', 'keep-old', '--limit', '0'], /^--limit is "0"; it must be a whole number from 1 to 999999999$/],
   [['--subscription', 'x', '--as', 'keep-old', '--topic', 'a b'], /^--topic is "a b", which is no name of a topic$/],
-  [['--subscription', 'x', '--as', 'keep-old', '--store', 'sql'], /^STORE is "sql"; it must be one of firestore, redis, two-tier, postgres$/],
+  [
+    ['--subscription', 'x', '--as', 'keep-old', '--store', 'sql'],
+    /^STORE is "sql"; it must be one of firestore, redis, two-tier, postgres$/,
+  ],
   [['--subscription', 'x', '--as', 'keep-old', '--store', 'redis'], /^REDIS_URL is not set; STORE=redis needs it$/],
   [['--subscription', 'x', '--as', 'keep-old', '--all'], /^unknown option '--all'/],
 ])('redrive %j is refused with one sentence', async (args, sentence) => {

@@ -6,25 +6,30 @@ import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
-import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { type Backend, startBackend } from '../support/backend.ts';
+import { databaseEnvironment, onPostgres } from '../support/database-under-test.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
+import { type StoreUnderTest, storeUnderTest } from '../support/store-under-test.ts';
 import { firestoreClient } from '../support/targets.ts';
 import { hangMs } from '../support/until.ts';
 
 const projectId = 'ptk-relay-command';
 const root = fileURLToPath(new URL('../../', import.meta.url));
+const location = onPostgres ? databaseEnvironment(projectId) : { COLLECTION_PREFIX: 'shop-' };
 let emulator: Backend;
 let pubsub: PubSub;
 let db: Firestore;
+let opened: StoreUnderTest;
 const received: string[] = [];
 
 beforeAll(async () => {
   emulator = await startBackend();
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
+  opened = storeUnderTest({ projectId, system, firestore: () => db, prefix: 'shop-' });
+  await opened.ready();
   await pubsub.createTopic('orders');
   const [subscription] = await pubsub.topic('orders').createSubscription('orders');
   subscription.on('message', (message) => {
@@ -34,13 +39,13 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await Promise.all([pubsub.close(), db.terminate()]);
+  await Promise.all([pubsub.close(), db.terminate(), opened.close()]);
   await emulator.close();
 });
 
 /** Numbered, and left to a relay. */
 async function leave(stream: string, topic: string, ...names: string[]): Promise<void> {
-  const streams = firestoreStreamStore(db, system.clock, 'shop-');
+  const { streams } = opened.store;
   const publisher = { publish: () => Promise.reject(new Error('unused')) };
   const { publish } = createSequencer({ streams, publisher, system, log: silentLog, topicOrder: 'strict' });
   await Promise.all(names.map((name) => publish({ stream, topic, key: `${stream}/${name}`, data: Buffer.from(name) })));
@@ -51,7 +56,7 @@ function start(
   args: readonly string[],
   more: Readonly<Record<string, string>> = {},
 ): { child: ChildProcess; lines: string[]; errors: string[] } {
-  const env = { PATH: process.env.PATH, ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, COLLECTION_PREFIX: 'shop-', ...more };
+  const env = { PATH: process.env.PATH, ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...location, ...more };
   const child = spawn(process.execPath, ['dist/src/cli/main.js', 'relay', ...args], { cwd: root, env, stdio: ['ignore', 'pipe', 'pipe'] });
   onTestFinished(() => void child.kill('SIGKILL'));
   const [lines, errors]: [string[], string[]] = [[], []];
@@ -79,7 +84,7 @@ describe('pubsub-toolkit relay', () => {
       { published: 2, failed: 0, dead: 0, streams: 1 },
       { published: 1, failed: 0, dead: 0, streams: 1 },
     ]);
-    expect((await db.collection('shop-ptk-relays').get()).docs.map((lease) => lease.get('runId'))).toEqual(['']);
+    expect((await opened.records('ptk-relays')).map(({ runId }) => runId)).toEqual(['']);
   });
 
   test('--once makes one pass, and fails where something could not be published', async () => {

@@ -4,6 +4,7 @@ import { createServer, type RequestListener } from 'node:http';
 import { onTestFinished } from 'vitest';
 import { type ConsoleOptions, consoleHandler } from '../../src/console/console.ts';
 import type { Log } from '../../src/shared/core/ports.ts';
+import { databaseOptions } from './database-under-test.ts';
 
 /** Serves on any free port of loopback until the test is over; resolves to the address. */
 export async function serve(listener: RequestListener): Promise<string> {
@@ -25,11 +26,19 @@ export function keptActions() {
   return { lines, log };
 }
 
+/** The option that makes a console use a project's database. */
+export const consoleDatabase = (project: string): ConsoleOptions => ({ database: databaseOptions(project).database });
+
 /** A console of a project on an emulator. */
 export async function startConsole(options: ConsoleOptions & { readonly project: string }) {
   const { project, ...own } = options;
   const { lines, log } = keptActions();
-  const handler = consoleHandler({ environment: { GOOGLE_CLOUD_PROJECT: project }, log, ...own });
+  const handler = consoleHandler({
+    log,
+    ...own,
+    ...consoleDatabase(project),
+    environment: { GOOGLE_CLOUD_PROJECT: project, ...own.environment },
+  });
   const sent: { readonly method: string | undefined; readonly body: string }[] = [];
   const url = await serve((request, response) => {
     const end = response.end.bind(response);

@@ -1,4 +1,4 @@
-/** Real: publishers, consumers and what the pages read. Emulated: Firestore, in a time that a test moves and with the indexes that Terraform makes. */
+/** Real: publishers, consumers and what the pages read. The database is Postgres, or an emulated Firestore with Terraform's indexes; a test moves its time. */
 
 import { readFileSync } from 'node:fs';
 import { afterAll, expect, onTestFinished, TestRunner } from 'vitest';
@@ -14,13 +14,17 @@ import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../src/shared/fifo/options.ts';
-import { firestoreStore } from '../../src/shared/firestore/store.ts';
+import { createOutbox } from '../../src/shared/outbox/outbox.ts';
+import { createRelay } from '../../src/shared/outbox/relay.ts';
+import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import type { RedisClient } from '../../src/shared/redis/client.ts';
 import { duplicatesInRedis } from '../../src/shared/redis/duplicates.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
-import { sequencing } from './emulator-sequencing.ts';
+import { onFirestore } from './database-under-test.ts';
 import { patientSystem } from './patient-system.ts';
+import { recordingPublisher } from './recording-publisher.ts';
+import { type StoreUnderTest, storeUnderTest } from './store-under-test.ts';
 import { firestoreClient } from './targets.ts';
 import { newProjectId } from './unique-names.ts';
 
@@ -44,36 +48,41 @@ export async function consoleWorlds(indexes = shippedIndexes) {
   // Only a test lets time pass, and what waits for an answer waits in real time.
   const system = { ...patientSystem, clock: { ...patientSystem.clock, nowMs: () => time.nowMs() } };
   const clients: ReturnType<typeof firestoreClient>[] = [];
+  const stores: StoreUnderTest[] = [];
   const atEnd = TestRunner.getCurrentTest() ? onTestFinished : afterAll;
   atEnd(async () => {
-    await Promise.all(clients.map((client) => client.terminate()));
+    await Promise.all([...clients.map((client) => client.terminate()), ...stores.map(({ close }) => close())]);
     await emulator.close();
   });
-  const databases = {
-    emulator,
-    open() {
-      const projectId = newProjectId();
-      const client = () => {
-        const db = firestoreClient(emulator.firestore.address, projectId);
-        clients.push(db);
-        return db;
-      };
-      return { projectId, client };
-    },
-  };
 
   const open = () => {
-    const parts = sequencing(databases, system);
-    const { db, publisher } = parts;
+    const projectId = newProjectId();
+    const firestore = () => {
+      const db = firestoreClient(emulator.firestore.address, projectId);
+      clients.push(db);
+      return db;
+    };
+    const opened = storeUnderTest({ projectId, system, firestore, time });
+    stores.push(opened);
+    const { store } = opened;
+    const publisher = recordingPublisher();
     const deadLetters = keptDeadLetters();
     const shared = { system, log: silentLog };
-    const store = firestoreStore(db, system.clock);
+    const parts = { ...shared, streams: store.streams, publisher };
     const sources: Sources = { store, clock: system.clock };
     const signal = new AbortController().signal;
     const arrived = ({ attributes, data, orderingKey = '' }: OutgoingMessage, messageId: string): Message =>
       testMessage({ messageId, attributes, data, orderingKey, publishTimeMs: time.nowMs() });
     return {
-      ...parts,
+      ...opened,
+      projectId,
+      firestore,
+      publisher,
+      sequencer: () => createSequencer(parts),
+      relay: () => createRelay({ ...parts, leases: store.relayLeases }),
+      /** Commits a message without a stream. */
+      addToOutbox: (topic: string, key: string) =>
+        store.transaction((transaction) => createOutbox(parts).add(transaction, { topic, key, data: Buffer.from('') })),
       sources,
       time,
       deadLetters,
@@ -113,10 +122,8 @@ export async function consoleWorlds(indexes = shippedIndexes) {
       ): Promise<A> {
         const before = emulator.firestore.documentReads();
         const answer = await of(sources, ...given);
-        expect({ reads: answer.reads, lacksIndex: answer.lacksIndex }).toEqual({
-          reads: emulator.firestore.documentReads() - before,
-          lacksIndex: false,
-        });
+        expect(answer.lacksIndex).toBe(false);
+        if (onFirestore) expect(answer.reads).toBe(emulator.firestore.documentReads() - before);
         return answer;
       },
     };

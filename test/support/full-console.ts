@@ -14,7 +14,8 @@ import { freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../src/shared/fifo/store.ts';
 
 /** Of each stream the consumer has done number 1; where more were given, number 2 has not come. */
-export type Size = { readonly streams: number; readonly parked: number; readonly delayed: number };
+export type Size = { readonly streams: number; readonly parked: number; readonly delayed: number; readonly many?: number };
+export type Planted = readonly [path: string, fields: object];
 
 /** More of each than the 300 documents that a page may read. */
 export const beyondReads: Size = { streams: 1_000, parked: 1_000, delayed: 1_000 };
@@ -22,15 +23,13 @@ export const beyondReads: Size = { streams: 1_000, parked: 1_000, delayed: 1_000
 const epoch = 100;
 const consumer = 'billing';
 const minute = 60_000;
-/** So many of what needs somebody: more than a list shows. */
-const many = 300;
 const writesAtOnce = 500;
 const batchesAtOnce = 4;
 
 const streamOf = (n: number) => `order-${n}`;
 
-/** Every document that a page may read, without what none shows. */
-function* documentsOf({ streams, parked, delayed }: Size, nowMs: number): Generator<readonly [path: string, fields: object]> {
+/** Every document that a page may read, without what none shows. `many` of each kind need somebody: more than a list shows. */
+export function* documentsOf({ streams, parked, delayed, many = 300 }: Size, nowMs: number): Generator<Planted> {
   const at = (minutesAgo: number) => new Date(nowMs - minutesAgo * minute);
   // One stream has half of what is parked, a tenth of the others have the rest, and all else is done.
   const [half, waiting] = [Math.ceil(parked / 2), Math.ceil(streams / 10)];
@@ -79,8 +78,10 @@ function* documentsOf({ streams, parked, delayed }: Size, nowMs: number): Genera
 }
 
 /** Fills an empty database. */
-export async function fill(db: Firestore, size: Size, nowMs: number): Promise<void> {
-  const documents = documentsOf(size, nowMs);
+export const fill = (db: Firestore, size: Size, nowMs: number): Promise<void> => writeDocuments(db, documentsOf(size, nowMs));
+
+export async function writeDocuments(db: Firestore, planted: Iterable<Planted>, prefix = ''): Promise<void> {
+  const documents = planted[Symbol.iterator]();
   const write = async () => {
     for (;;) {
       const batch = db.batch();
@@ -88,7 +89,7 @@ export async function fill(db: Firestore, size: Size, nowMs: number): Promise<vo
       for (; writes < writesAtOnce; writes++) {
         const { value, done } = documents.next();
         if (done) break;
-        batch.set(db.doc(value[0]), value[1]);
+        batch.set(db.doc(`${prefix}${value[0]}`), value[1]);
       }
       if (writes === 0) return;
       await batch.commit();

@@ -35,3 +35,13 @@ export async function dropSchemas(): Promise<void> {
   own = undefined;
   await Promise.all(pools.splice(0).map((pool) => pool.end()));
 }
+
+/** Every row of a project's schema, as its table, id and version. */
+export async function rowVersionsOf(projectId: string): Promise<string[]> {
+  const schema = schemaOf(projectId);
+  const tables = await testPool().query("select tablename from pg_tables where schemaname = $1 and tablename <> 'schema_versions'", [
+    schema,
+  ]);
+  const selects = tables.rows.map(({ tablename }) => `select '${tablename} ' || id || ' ' || version as line from ${schema}.${tablename}`);
+  return (await testPool().query(`${selects.join(' union all ')} order by 1`)).rows.map(({ line }) => line);
+}

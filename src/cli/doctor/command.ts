@@ -7,13 +7,13 @@ import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
-import { withDatabaseFlags } from './decide-postgres.ts';
-import { postgresTargetOf } from './read-postgres.ts';
 import { diagnose } from './decide.ts';
 import { checkedIn } from './decide-checked.ts';
+import { withDatabaseFlags } from './decide-postgres.ts';
 import { scopeOf } from './decide-scope.ts';
 import { gatherFacts } from './gather.ts';
 import { coloured, exitCodeOf, problemLines, summaryLines } from './lines.ts';
+import { postgresTargetOf } from './read-postgres.ts';
 import { soundSettings } from './sound-settings.ts';
 import { readTerraformOutput } from './terraform-output.ts';
 

@@ -5,14 +5,19 @@ import type { Finding, Outcome, PostgresFacts, PostgresPlace } from './facts.ts'
 /** What is wrong with the server, the schema, the privileges and autovacuum, and what is sound. */
 export function decidePostgres(facts: PostgresFacts, place: PostgresPlace): Outcome {
   const hint = place.isImplied ? '. If the toolkit keeps its data in Firestore, set STORE=firestore' : '';
-  if ('lacksDriver' in facts) return { findings: [error('package pg', `it is not installed, and Postgres needs it${hint}`, 'npm install pg')] };
+  if ('lacksDriver' in facts)
+    return { findings: [error('package pg', `it is not installed, and Postgres needs it${hint}`, 'npm install pg')] };
   if ('unreachable' in facts)
     return { findings: [error('Postgres', `it cannot be reached: ${facts.unreachable}${hint}`, `psql ${place.target} -c 'SELECT 1'`)] };
   const { health } = facts;
   const another = (kind: string) => `export DATABASE_URL=URL-OF-${kind}`;
   if (health.serverFault) return { findings: [error('Postgres', health.serverFault, another('ANOTHER-DATABASE'))] };
   const server: Outcome = health.isReadOnly
-    ? { findings: [error('Postgres', 'it takes no writes: it is a replica, or default_transaction_read_only is on', another('THE-PRIMARY'))] }
+    ? {
+        findings: [
+          error('Postgres', 'it takes no writes: it is a replica, or default_transaction_read_only is on', another('THE-PRIMARY')),
+        ],
+      }
     : { checked: [{ what: 'Postgres', found: `version ${health.server} answers` }] };
   const hasTables = health.version === health.neededVersion || health.version === undefined;
   const parts = [server, schemaOf(health, place, hint), ...(hasTables ? [privilegesOf(health, place), autovacuumOf(health, place)] : [])];
@@ -40,7 +45,8 @@ function schemaOf({ version, neededVersion, missingTables }: DatabaseHealth, { s
   const fault = (why: string, command: string) => ({ findings: [error(what, why, command)] });
   if (version === undefined) return { notChecked: [{ what, why: 'this role may not read its version' }] };
   if (version === 0) return fault(`it is missing, so no program starts${hint}`, 'npx pubsub-toolkit migrate');
-  if (version < neededVersion) return fault(`it has version ${version}, and this package needs ${neededVersion}`, 'npx pubsub-toolkit migrate');
+  if (version < neededVersion)
+    return fault(`it has version ${version}, and this package needs ${neededVersion}`, 'npx pubsub-toolkit migrate');
   if (version > neededVersion)
     return fault(
       `a newer "pubsub-toolkit migrate" has written version ${version}, and this package knows ${neededVersion}`,
@@ -68,7 +74,12 @@ function privilegesOf({ role, mayUseSchema, tables }: DatabaseHealth, { schema }
 
 function autovacuumOf({ hasAutovacuum, tables }: DatabaseHealth, { schema }: PostgresPlace): Outcome {
   const what = 'autovacuum';
-  const warning = (why: string, command: string): Finding => ({ level: 'warning', what, why: `${why}, so they grow and slow down`, command });
+  const warning = (why: string, command: string): Finding => ({
+    level: 'warning',
+    what,
+    why: `${why}, so they grow and slow down`,
+    command,
+  });
   const off = tables.filter((table) => !table.hasAutovacuum).map(({ name }) => name);
   const turnOn = ['ALTER SYSTEM SET autovacuum = on', 'ALTER SYSTEM SET track_counts = on', 'SELECT pg_reload_conf()'];
   const findings = [

@@ -11,12 +11,12 @@ import type { Store } from '../../shared/store/store.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';
+import { isReadable } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Facts, OutboxStream, Place, Reach, Subscription, Told } from './facts.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
-import { type Need, readSubscription, readTopic } from './read-pubsub.ts';
-import { isReadable } from './decide-postgres.ts';
 import { type PostgresTarget, readPostgres } from './read-postgres.ts';
+import { type Need, readSubscription, readTopic } from './read-pubsub.ts';
 import type { soundSettings } from './sound-settings.ts';
 
 export type Asked = {
@@ -45,7 +45,9 @@ export async function gatherFacts({ sound, scope, subscriptions: named, postgres
   const { without } = scope;
   const where = placeOf(settings, environment, own.folder, target?.place);
   const place = { ...where, timeoutMs: Number(settings.PROBE_TIMEOUT_MS) };
-  const runtime = openRuntime(configOf('doctor', environment, { postgres: target?.address }), { log: { debug() {}, info() {}, warn() {}, error() {} } });
+  const runtime = openRuntime(configOf('doctor', environment, { postgres: target?.address }), {
+    log: { debug() {}, info() {}, warn() {}, error() {} },
+  });
   try {
     const [pubsub, firestore] = await Promise.all([runtime.pubsub(), target ? undefined : runtime.store()]);
     say(`asking whether Pub/Sub and ${target ? 'Postgres' : 'Firestore'} answer`);

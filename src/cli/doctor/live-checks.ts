@@ -10,11 +10,11 @@ import { checkedIndexes, soundQueue } from './decide-checked.ts';
 import { decideFields } from './decide-fields.ts';
 import { decideForwarding, decideGrants, decidePush, needsNoGrants, type Permission } from './decide-live.ts';
 import { decidePostgres } from './decide-postgres.ts';
-import { readPostgres } from './read-postgres.ts';
 import type { Fields, Finding, Index, Outcome, PostgresPlace, Subscription } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import type { Live } from './live-context.ts';
 import { merged } from './live-steps.ts';
+import { readPostgres } from './read-postgres.ts';
 import { type Need, readTopic } from './read-pubsub.ts';
 
 // The steps of `doctor --live` that only read.
@@ -49,7 +49,10 @@ export const checkPostgres = async ({ place, runtime }: Live, postgres: Postgres
 export async function isPermissiveEmulator(place: Asking): Promise<boolean> {
   const { pubsub } = place.emulators;
   if (pubsub === undefined) return false;
-  const isStrict = await told(place, async () => (await fetch(`http://${pubsub}/accounts`, { signal: AbortSignal.timeout(place.timeoutMs) })).ok);
+  const isStrict = await told(
+    place,
+    async () => (await fetch(`http://${pubsub}/accounts`, { signal: AbortSignal.timeout(place.timeoutMs) })).ok,
+  );
   return !('value' in isStrict && isStrict.value);
 }
 

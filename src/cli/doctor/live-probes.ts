@@ -30,7 +30,10 @@ export type Probes = ReturnType<typeof createProbes>;
 export function createProbes(live: Live, run: ProbeRun, topic: string, clients: Pick<Given, 'authClient'>) {
   const { place, environment, settings, admin } = live;
   const names = namesOf(run);
-  const { postgres, delays: { storesTasks } } = live.runtime.config;
+  const {
+    postgres,
+    delays: { storesTasks },
+  } = live.runtime.config;
   // An emulator has no App Engine of its own, so there `connect` releases its messages itself.
   const standsIn = !storesTasks && place.emulators.tasks !== undefined && settings.RELEASE_URL === '' && settings.RELEASE_SERVICE === '';
   const given = configOf(
@@ -208,7 +211,8 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
       if (outcome !== 'cancelled' || record.state !== 'cancelled')
         throw new Error(`cancel answered ${outcome}, and the message is ${record.state}`);
       const { scheduler } = await runtime.delays.services();
-      if (storesTasks ? await scheduler.exists(name) : 'value' in (await told(place, () => admin.task(task)))) throw new Error('the task of the cancelled message still exists');
+      if (storesTasks ? await scheduler.exists(name) : 'value' in (await told(place, () => admin.task(task))))
+        throw new Error('the task of the cancelled message still exists');
       return ok('cancel', 'a delayed message was cancelled, and its task deleted');
     },
 

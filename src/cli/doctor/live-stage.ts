@@ -42,7 +42,8 @@ export async function createStage(live: Live, clients: Pick<Given, 'authClient'>
     topic: fullTopicName(topic, place.projectId),
     startedMs: system.clock.nowMs(),
     hasOwnTopic: settings.PROBE_TOPIC === '',
-    ownQueue: place.emulators.tasks && settings.TASK_QUEUES === '' && !storesTasks && !live.scope.without.release ? `${parent}/queues/${name}` : '',
+    ownQueue:
+      place.emulators.tasks && settings.TASK_QUEUES === '' && !storesTasks && !live.scope.without.release ? `${parent}/queues/${name}` : '',
   };
   const subscription = shortName(topic);
   const lock = createLock(store, run, onLost);
@@ -158,7 +159,10 @@ export async function createStage(live: Live, clients: Pick<Given, 'authClient'>
       const earlier = runs.length > 1 ? `, also those of ${runs.length - 1} earlier run(s)` : '';
       return {
         ...outcome,
-        checked: left.length > 0 ? [] : [{ what: 'cleanup', found: `${place.postgres ? 'rows' : 'documents'}, tasks and messages are removed${earlier}` }],
+        checked:
+          left.length > 0
+            ? []
+            : [{ what: 'cleanup', found: `${place.postgres ? 'rows' : 'documents'}, tasks and messages are removed${earlier}` }],
       };
     },
   };

@@ -14,7 +14,6 @@ import { redisOf, servicesOf, settingsOf } from './decide.ts';
 import { unenforced } from './decide-fields.ts';
 import { decideFailure } from './decide-live.ts';
 import { withDatabaseFlags } from './decide-postgres.ts';
-import type { PostgresTarget } from './read-postgres.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Index, Outcome, Subscription } from './facts.ts';
 import { exitCodeOf, summaryLines } from './lines.ts';
@@ -23,6 +22,7 @@ import type { Live } from './live-context.ts';
 import { createStage } from './live-stage.ts';
 import { createSteps, merged, stepLines } from './live-steps.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
+import type { PostgresTarget } from './read-postgres.ts';
 import { readSubscription } from './read-pubsub.ts';
 import { soundSettings } from './sound-settings.ts';
 
@@ -146,13 +146,16 @@ async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run):
     const [ofPubsub, firestore, tasks] = await Promise.all([
       reachOf('pubsub', place, () => pubsub.getTopics({ autoPaginate: false, pageSize: 1 })),
       scope.without.database || !store ? ({ value: 'answers' } as const) : reachOf('firestore', place, () => store.ready()),
-      queue === undefined ? undefined : reachOf('tasks', place, () => runtime.tasks.schedulerFor(runtime.config.delays.release).stateOf(queue)),
+      queue === undefined
+        ? undefined
+        : reachOf('tasks', place, () => runtime.tasks.schedulerFor(runtime.config.delays.release).stateOf(queue)),
     ]);
     const outcome = servicesOf({ services: { pubsub: ofPubsub, firestore, ...(tasks && { tasks }) }, place });
     unknown = outcome.notChecked;
-    const found = scope.without.database || !store
-      ? `Pub/Sub ${tasks ? 'and Cloud Tasks answer' : 'answers'}`
-      : `${tasks ? 'Pub/Sub, Firestore and Cloud Tasks' : 'Pub/Sub and Firestore'} answer`;
+    const found =
+      scope.without.database || !store
+        ? `Pub/Sub ${tasks ? 'and Cloud Tasks answer' : 'answers'}`
+        : `${tasks ? 'Pub/Sub, Firestore and Cloud Tasks' : 'Pub/Sub and Firestore'} answer`;
     return outcome.findings?.length || unknown?.length ? outcome : { checked: [{ what: 'services', found }] };
   });
   if (isReached && unknown.length > 0)
@@ -171,7 +174,9 @@ async function check(given: Live, run: Run, topics: readonly string[], names: re
   const { place, scope, runtime, pubsub, admin } = given;
   let live = given;
   const unless = runUnless(run);
-  const isReadable = await unless(scope.without.database, 'database', () => (place.postgres ? checks.checkPostgres(live, place.postgres) : checks.checkDatabase(live)));
+  const isReadable = await unless(scope.without.database, 'database', () =>
+    place.postgres ? checks.checkPostgres(live, place.postgres) : checks.checkDatabase(live),
+  );
   const noDatabase = scope.without.database || (!isReadable && 'the step "database" failed');
   const onDatabase = (name: string, work: () => Promise<Outcome>) => unless(noDatabase, name, work);
   // A migration creates the indexes of Postgres.
@@ -197,7 +202,7 @@ async function check(given: Live, run: Run, topics: readonly string[], names: re
   await run('push', () => checks.checkPushes(live, subscriptions));
   const { storesTasks } = runtime.config.delays;
   const hasQueues = storesTasks || (await run('queues', () => checks.checkQueues(live)));
-  const hasRelease = storesTasks || await onDatabase('release database', () => checks.checkReleaseDatabase(live));
+  const hasRelease = storesTasks || (await onDatabase('release database', () => checks.checkReleaseDatabase(live)));
   return {
     all: noDatabase,
     queries: !(hasIndexes && hasFieldIndexes) && 'an index is missing',
