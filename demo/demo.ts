@@ -155,9 +155,14 @@ const faultsOf = (chaos: number): FaultRule[] =>
         { kind: 'abort-transaction', probability: 0.05 * chaos },
       ];
 
+/** As in Cloud Scheduler, a run is skipped while the one before it has not ended. */
 function everyMs(ms: number, call: () => Promise<unknown>): () => void {
-  const timer = setInterval(() => {
-    call().catch(() => {});
+  let isRunning = false;
+  const timer = setInterval(async () => {
+    if (isRunning) return;
+    isRunning = true;
+    await call().catch(() => {});
+    isRunning = false;
   }, ms);
   return () => clearInterval(timer);
 }

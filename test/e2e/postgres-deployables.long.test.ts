@@ -23,7 +23,7 @@ const common = {
   SINK: 'topic:final',
   DATABASE_URL: inject('postgresUrl'),
 };
-const dedupIds = async (schema: string) => (await testPool().query(`select id from ${schema}.dedup`)).rows.map(({ id }) => id);
+const dedupIds = async (schema: string) => (await testPool().query(`select id from ${schema}.dedup where id not like 'ptk-check~%'`)).rows.map(({ id }) => id);
 
 async function pushedTwice(env: Readonly<Record<string, string>>, key: string) {
   const { url, log, kill } = await startFunction('dedup', { ...common, ...env });
@@ -39,7 +39,7 @@ test('with STORE=postgres a function keeps its keys there, and deletes expired r
     select 'expired ' || n, gen_random_uuid(), now(), now(), now() - interval '1 day' from generate_series(1, 700) n`);
   const before = emulator.firestore.usage();
   await pushedTwice({ STORE: 'postgres', DATABASE_SCHEMA: schema }, 'a');
-  expect(await dedupIds(schema)).toEqual([expect.not.stringContaining('expired')]);
+  expect(await dedupIds(schema)).toEqual([expect.stringMatching(/^c~/)]);
   expect(emulator.firestore.usage()).toEqual(before);
 });
 
