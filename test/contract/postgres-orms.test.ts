@@ -233,7 +233,7 @@ describe('a handler with transaction: true', () => {
 
   test('writes with Drizzle on the transaction of PGlite', async () =>
     insertsOnce(await shop(pglite, (schema) => postgres(pglite, { schema })), (tx, schema, id) =>
-      drizzleOnPGlite({ client: tx as PGlite })
+      drizzleOnPGlite({ client: tx as unknown as PGlite })
         .insert(ordersIn(schema))
         .values({ id }),
     ));

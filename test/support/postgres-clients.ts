@@ -16,7 +16,7 @@ export function clientConnections() {
   afterAll(() => emulator.close());
   return async <Transaction>(database: Database<Transaction>, options: ConnectOptions<Transaction> = {}): Promise<Toolkit<Transaction>> => {
     stretchSystemTimeouts(6_000);
-    const ptk = await connect({ projectId: newProjectId(), emulator, database, log: silentLog, ...options });
+    const ptk = await connect({ projectId: newProjectId(), emulator, log: silentLog, ...options, database });
     onTestFinished(() => ptk.close());
     return ptk;
   };
