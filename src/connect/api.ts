@@ -314,3 +314,5 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
   /** Ends the subscriptions, flushes (it gives up after 8 s without progress), and closes the clients that it made. What an embedded emulator holds is gone. */
   close(): Promise<void>;
 };
+
+export type { FirestoreTransaction };

@@ -1,6 +1,5 @@
-import type { Transaction as FirestoreTransaction } from '@google-cloud/firestore';
 import type { Database } from '../shared/store/database.ts';
-import type { ConnectOptions, Toolkit } from './api.ts';
+import type { ConnectOptions, FirestoreTransaction, Toolkit } from './api.ts';
 
 /**
  * Connects to Google Cloud or to an emulator, to publish and subscribe once, later and in order.

@@ -1,6 +1,5 @@
 import { clearInterval, setInterval } from 'node:timers';
-import type { Transaction as FirestoreTransaction } from '@google-cloud/firestore';
-import type { ConnectOptions, Toolkit } from '../connect/api.ts';
+import type { ConnectOptions, FirestoreTransaction, Toolkit } from '../connect/api.ts';
 import type { Handling } from '../connect/open.ts';
 import { startEmulator } from '../console/emulator.ts';
 import type { FaultRule } from '../emulator/core/faults.ts';

@@ -1,5 +1,4 @@
-import type { Transaction as FirestoreTransaction } from '@google-cloud/firestore';
-import type { ConnectOptions, Toolkit } from '../connect/api.ts';
+import type { ConnectOptions, FirestoreTransaction, Toolkit } from '../connect/api.ts';
 import { checkedConnect, ofConnect } from '../connect/options.ts';
 import { startEmulator } from '../console/emulator.ts';
 import type { Time } from '../emulator/core/time.ts';

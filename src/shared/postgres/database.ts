@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto';
 import type { Pool, PoolClient } from 'pg';
 import { checkValue, is } from '../core/option-checks.ts';
 import type { Database, DatabaseParts, OpenedStore } from '../store/database.ts';
@@ -7,6 +6,7 @@ import { type PostgresOptions, type PostgresSettings, settingsOf } from './optio
 import { type PGliteInstance, type PGliteTransaction, pgliteDriver, pgliteStore } from './pglite.ts';
 import { poolDriver } from './pool.ts';
 import { postgresStore } from './store.ts';
+import { newVersion } from './table.ts';
 
 const poolRule = is.having('a Pool of the package pg, such as new pg.Pool({ connectionString })', 'connect', 'options', 'totalCount');
 const pgliteRule = is.having('a PGlite', 'transaction', 'runExclusive', 'execProtocol', 'isInTransaction');
@@ -53,7 +53,7 @@ function databaseOf(settings: PostgresSettings, openDriver: Open<Driver>, openSt
   return {
     openStore: (parts) => openStore(settings, parts),
     temporary() {
-      const own = { ...settings, schema: `${settings.schema.slice(0, 40)}_test_${randomUUID().replaceAll('-', '').slice(0, 12)}` };
+      const own = { ...settings, schema: `${settings.schema.slice(0, 40)}_test_${newVersion().replaceAll('-', '').slice(0, 12)}` };
       return {
         openStore: (parts) => openStore(own, parts),
         async drop(parts) {
