@@ -1,15 +1,14 @@
 import { PubSub } from '@google-cloud/pubsub';
-import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { firestoreClient } from '../../src/shared/firestore/client.ts';
-import { redisClientOptions } from '../../src/shared/redis/client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { databaseOptions, onFirestore, onPostgres } from '../support/database-under-test.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
 import { migrateSchemaOf } from '../support/postgres-schemas.ts';
 import { failQueries } from '../support/store-faults.ts';
+import { connectedRedis } from '../support/redis-client.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 import { userData } from '../support/user-data.ts';
@@ -36,7 +35,7 @@ describe('parts that are given', () => {
   });
 
   test.each(['redis', 'two-tier'] as const)('with Redis dedup keys are kept there: %s', async (store) => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connectedAnew({ redis, store });
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);
@@ -94,7 +93,7 @@ describe('parts that are given', () => {
     await userData(publisher).transaction((transaction) =>
       publisher.publish('orders', { key: 'left', text: 'left', stream: 's' }, { transaction }),
     );
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connected({ redis });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
     const { got, handle, until } = recorder();
