@@ -162,7 +162,7 @@ function refuseOtherLedger(ofTask: string | undefined, own: string | undefined):
   if (ofTask === undefined || own === undefined || ofTask === own) return;
   throw invalid(
     `the task's entry is in ${JSON.stringify(ofTask)} (project/database/prefix), and this release reads ${JSON.stringify(own)}: ` +
-      'give the publisher and the release the same FIRESTORE_DATABASE and COLLECTION_PREFIX',
+      'give the publisher and the release the same FIRESTORE_DATABASE and COLLECTION_PREFIX, or on Postgres the same schema',
   );
 }
 
