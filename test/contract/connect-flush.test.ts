@@ -10,10 +10,13 @@ import type { ReleaseTarget } from '../../src/shared/delay/tasks.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import type { Entry } from '../../src/shared/outbox/decide.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
+import { databaseOptions, numberings, onFirestore } from '../support/database-under-test.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { gate } from '../support/manual-system.ts';
 import { patientSystem } from '../support/patient-system.ts';
 import { recordingPublisher } from '../support/recording-publisher.ts';
+import { storedIn } from '../support/stored-rows.ts';
+import { userData } from '../support/user-data.ts';
 
 const databases = await firestoreDatabases();
 
@@ -24,7 +27,8 @@ const later = { delayMs: 3_600_000, text: 'later' };
 /** A database, and processes on it. None runs timers. */
 function setUp() {
   const { projectId, client } = databases.open();
-  const db = client();
+  const project = { projectId, firestore: client() };
+  const db = userData(project);
   const queue = `projects/${projectId}/locations/here/queues/shop`;
   const start = (program: Program, overrides: Overrides = {}, variables = {}) => {
     const publisher = recordingPublisher();
@@ -37,8 +41,12 @@ function setUp() {
       },
     });
     const log = { ...silentLog, warn: vi.fn(), error: vi.fn() };
-    const runtime = createRuntime(configOf(program, { GOOGLE_CLOUD_PROJECT: projectId, ...variables }, { relay: false, ...overrides }), {
-      store: async () => firestoreStore(db, patientSystem.clock),
+    const { database } = databaseOptions(projectId);
+    const opened = database?.openStore({ system: patientSystem, log });
+    onTestFinished(() => opened?.close());
+    const config = configOf(program, { GOOGLE_CLOUD_PROJECT: projectId, ...variables }, { relay: false, database, ...overrides });
+    const runtime = createRuntime(config, {
+      store: async () => opened?.migrate?.().then(() => opened) ?? firestoreStore(project.firestore, patientSystem.clock),
       broker: { publisher, getTopic: async () => ({}) } as never,
       tasks: { schedulerFor, getQueue: async () => ({}), load: async () => {} } as never,
       system: patientSystem,
@@ -51,10 +59,10 @@ function setUp() {
       cloudTasks,
       log,
       keys: () => publisher.published.map(({ message }) => message.attributes['ptk-key']).sort(),
-      commit: (topic: string, ...messages: Outgoing[]) => db.runTransaction((transaction) => runtime.publish(topic, messages, transaction)),
+      commit: (topic: string, ...messages: Outgoing[]) => db.transaction((transaction) => runtime.publish(topic, messages, transaction)),
     };
   };
-  const fieldsIn = async (collection: string) => (await db.collection(collection).get()).docs.map((document) => document.data());
+  const fieldsIn = (name: 'outbox' | 'relays' | 'untasked') => storedIn(project, name).records();
   const shop = (overrides?: Overrides) => start('connect', { queues: [queue], release: { service: 'shop' }, ...overrides });
   return { db, queue, start, shop, fieldsIn };
 }
@@ -77,14 +85,14 @@ describe('flush', () => {
     await own.commit('orders', { key: 'a', text: 'a' }, { key: 'b', text: 'b', stream: 's' }, { key: 'c', ...later });
     await (call === 'close' ? relaying(own.runtime).close() : own.runtime.flush());
     expect([own.keys(), own.cloudTasks.created]).toEqual([['a', 'b'], [{ service: 'shop' }]]);
-    expect(await fieldsIn('ptk-untasked')).toHaveLength(1);
+    expect(await fieldsIn('untasked')).toHaveLength(1);
   });
 
   test('finishes a transaction that was still open during an earlier flush', async () => {
     const { db, shop } = setUp();
     const { runtime, keys } = shop();
     const [written, commit] = [gate(), gate()];
-    const committed = db.runTransaction(async (transaction) => {
+    const committed = db.transaction(async (transaction) => {
       await runtime.publish('orders', [{ key: 'a', text: 'a' }], transaction);
       written.open();
       await commit.opened;
@@ -97,7 +105,7 @@ describe('flush', () => {
     expect(keys()).toEqual(['a']);
   });
 
-  test.each(['outbox', 'compact'] as const)('publishes what a failed publish left to the relay, with numbering %s', async (numbering) => {
+  test.each(numberings)('publishes what a failed publish left to the relay, with numbering %s', async (numbering) => {
     const { runtime, publisher, keys } = setUp().shop({ numbering });
     publisher.refusal = down;
     await runtime.publish('orders', [{ key: 'a', text: 'a', stream: 's' }], undefined);
@@ -136,7 +144,7 @@ describe('a task that its publisher did not create', () => {
     await shop().commit('orders', { key: 'a', ...later });
     const { runtime, cloudTasks } = start('relay');
     expect(await (await runtime.relayOnce())()).toMatchObject({ tasks: { created: 1, failed: 0 } });
-    expect([cloudTasks.created, await fieldsIn('ptk-untasked')]).toEqual([[{ service: 'shop' }], []]);
+    expect([cloudTasks.created, await fieldsIn('untasked')]).toEqual([[{ service: 'shop' }], []]);
   });
 
   test('is created by a running relay', async () => {
@@ -155,24 +163,26 @@ describe('a task that its publisher did not create', () => {
     expect(await commands?.['/relay']?.()).toEqual({ tasks: { created: 1, failed: 0 } });
   });
 
-  test('is not created on Google Cloud from an emulator’s data', async () => {
-    const { shop, start } = setUp();
-    await shop().commit('orders', { key: 'a', ...later });
-    const { runtime, cloudTasks } = start('relay', {}, { FIRESTORE_EMULATOR_HOST: '127.0.0.1:9' });
-    expect([await runtime.createMissingTasks(), cloudTasks.created]).toEqual([{ created: 0, failed: 1 }, []]);
-  });
+  // Nothing tells a Postgres for tests from a real one.
+  if (onFirestore)
+    test('is not created on Google Cloud from an emulator’s data', async () => {
+      const { shop, start } = setUp();
+      await shop().commit('orders', { key: 'a', ...later });
+      const { runtime, cloudTasks } = start('relay', {}, { FIRESTORE_EMULATOR_HOST: '127.0.0.1:9' });
+      expect([await runtime.createMissingTasks(), cloudTasks.created]).toEqual([{ created: 0, failed: 1 }, []]);
+    });
 });
 
 describe('a process of another service', () => {
   test('that is denied a queue leaves its marks as they are, and warns once', async () => {
     const { shop, start, fieldsIn } = setUp();
     await shop().commit('orders', { key: 'a', ...later }, { key: 'b', ...later });
-    const before = await fieldsIn('ptk-untasked');
+    const before = await fieldsIn('untasked');
     const { runtime, cloudTasks, log } = start('relay');
     cloudTasks.refusal = denied();
     await runtime.createMissingTasks();
     await runtime.createMissingTasks();
-    expect(await fieldsIn('ptk-untasked')).toEqual(before);
+    expect(await fieldsIn('untasked')).toEqual(before);
     expect(log.warn).toHaveBeenCalledOnce();
   });
 
@@ -180,21 +190,21 @@ describe('a process of another service', () => {
     const { shop, start, fieldsIn } = setUp();
     const owner = shop();
     await owner.commit('orders', { key: 'a', text: 'a' }, { key: 'b', text: 'b', stream: 's' });
-    const before = await fieldsIn('ptk-outbox');
+    const before = await fieldsIn('outbox');
     const { runtime, publisher, log, keys } = start('relay');
     let tries = 0;
     publisher.refusal = (topic) => (topic.endsWith('/orders') && ++tries ? denied() : undefined);
     const relay = await runtime.relayOnce();
     await relay();
-    const [leases, firstTries] = [await fieldsIn('ptk-relays'), tries];
-    expect(await fieldsIn('ptk-outbox')).toEqual(before);
+    const [leases, firstTries] = [await fieldsIn('relays'), tries];
+    expect(await fieldsIn('outbox')).toEqual(before);
     expect(leases.filter(({ runId, restMs }) => runId || restMs)).toEqual([]);
 
     // More than one page of denied entries is due before this one.
     await owner.commit('orders', ...Array.from({ length: 100 }, (_, index) => ({ key: `k${index}`, text: 'k' })));
     await owner.commit('mails', { key: 'm', text: 'm' });
     await relay();
-    expect([keys(), tries, await fieldsIn('ptk-relays')]).toEqual([['m'], firstTries, leases]);
+    expect([keys(), tries, await fieldsIn('relays')]).toEqual([['m'], firstTries, leases]);
     expect([log.warn.mock.calls.length, log.error.mock.calls]).toEqual([1, []]);
   });
 });

@@ -9,13 +9,21 @@ import { manualTime } from '../../src/emulator/core/time.ts';
 import type { Environment } from '../../src/shared/core/options.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
-import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { connections, createSubscription, queueOf, recorder } from '../support/connected.ts';
+import { databaseOptions, onFirestore, onPostgres } from '../support/database-under-test.ts';
 import { storedIn } from '../support/stored-rows.ts';
+import { newProjectId } from '../support/unique-names.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
-const { emulator, backlog, tasks, connected, connectedAnew, waitingKeys } = connections({ time });
+const { emulator, backlog, tasks, connected, connectedAnew, waitingKeys, withQueue } = connections({ time });
 
-describe('a delayed message', () => {
+const releases = [
+  { by: 'a task', ...withQueue },
+  // On Firestore a connection to an emulator always has a queue.
+  ...(onPostgres ? [{ by: 'a timer', connected, connectedAnew }] : []),
+];
+
+describe.each(releases)('a delayed message that $by releases', ({ connected, connectedAnew }) => {
   test('comes at its time by the clock of the emulator, and not before', async () => {
     const ptk = await connectedAnew();
     const { got, handle, until } = recorder();
@@ -96,19 +104,6 @@ describe('a delayed message', () => {
     expect(got).toEqual(['a']);
   });
 
-  test('is released by a successor that only connects', async () => {
-    const job = await connectedAnew();
-    await createSubscription(job, 'calls');
-    await job.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
-    await job.close();
-    const served = vi.spyOn(emulator().tasks, 'serveAppEngine');
-    onTestFinished(() => served.mockRestore());
-    await connected();
-    await expect.poll(() => served).toHaveBeenCalled();
-    await time.advance(1_000);
-    await expect.poll(() => waitingKeys('calls')).toEqual(['a']);
-  });
-
   test('is released by a subscriber that starts after its publisher has closed', async () => {
     const before = await connectedAnew();
     await createSubscription(before, 'calls');
@@ -132,32 +127,6 @@ describe('a delayed message', () => {
     await until(2);
     expect(got.sort()).toEqual(['mail', 'shop']);
   });
-
-  test.each([{ COLLECTION_PREFIX: 'other-' }, { FIRESTORE_DATABASE: 'other' }])(
-    'is released by a subscriber that has its ledger, whoever subscribed last: %j',
-    async (ofOther) => {
-      const { projectId } = await connectedAnew();
-      const { got, handle, until } = recorder();
-      const open = (environment: Environment) => openToolkit({ projectId, emulator: emulator(), log: silentLog }, environment);
-      const services = [
-        ['shop', {}],
-        ['other', ofOther],
-      ] as const;
-      for (const [name, environment] of services) {
-        const subscriber = await open(environment);
-        onTestFinished(() => subscriber.close());
-        await subscriber.subscribe(name, handle);
-      }
-      for (const [name, environment] of services) {
-        const job = await open(environment);
-        await job.publish(name, { key: name, text: name, delayMs: 1_000 });
-        await job.close();
-      }
-      await time.advance(1_000);
-      await until(2);
-      expect(got.sort()).toEqual(['other', 'shop']);
-    },
-  );
 
   test('is rescheduled to the Date as it was at the call', async () => {
     const ptk = await connectedAnew();
@@ -192,6 +161,51 @@ describe('a delayed message', () => {
     await expect.poll(tasks).toEqual([]);
     expect(waitingKeys('dead-letters')).toHaveLength(1);
   });
+
+);
+
+describe('a delayed message with a task', () => {
+  const { connected, connectedAnew } = withQueue;
+
+  test('is released by a successor that only connects', async () => {
+    const job = await connectedAnew();
+    await createSubscription(job, 'calls');
+    await job.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
+    await job.close();
+    const served = vi.spyOn(emulator().tasks, 'serveAppEngine');
+    onTestFinished(() => served.mockRestore());
+    await connected();
+    await expect.poll(() => served).toHaveBeenCalled();
+    await time.advance(1_000);
+    await expect.poll(() => waitingKeys('calls')).toEqual(['a']);
+  });
+
+  test.each<Environment>(onPostgres ? [{ schema: 'other' }] : [{ COLLECTION_PREFIX: 'other-' }, { FIRESTORE_DATABASE: 'other' }])(
+    'is released by a subscriber that has its ledger, whoever subscribed last: %j',
+    async (ofOther) => {
+      const { projectId } = await connectedAnew();
+      const { got, handle, until } = recorder();
+      const options = { projectId, emulator: emulator(), log: silentLog, queues: [queueOf(projectId)] };
+      const open = ({ schema = '', ...environment }: Environment) => openToolkit({ ...options, ...databaseOptions(projectId + schema) }, environment);
+      const services = [
+        ['shop', {}],
+        ['other', ofOther],
+      ] as const;
+      for (const [name, environment] of services) {
+        const subscriber = await open(environment);
+        onTestFinished(() => subscriber.close());
+        await subscriber.subscribe(name, handle);
+      }
+      for (const [name, environment] of services) {
+        const job = await open(environment);
+        await job.publish(name, { key: name, text: name, delayMs: 1_000 });
+        await job.close();
+      }
+      await time.advance(1_000);
+      await until(2);
+      expect(got.sort()).toEqual(['other', 'shop']);
+    },
+  );
 
   test('that can never be published keeps its task where there is no place for dead letters', async () => {
     const creating = await connectedAnew();
@@ -256,7 +270,8 @@ describe('emulators that the variables of Google’s clients name', () => {
     // Firestore's client reads its variable from process.env itself.
     for (const [name, value] of Object.entries(emulator().env)) vi.stubEnv(name, value);
     onTestFinished(() => void vi.unstubAllEnvs());
-    const ptk = await connect({ projectId: 'by-variables', log: silentLog });
+    const projectId = newProjectId();
+    const ptk = await connect({ projectId, log: silentLog, ...(onPostgres && { queues: [queueOf(projectId)] }), ...databaseOptions(projectId) });
     const { handle, until } = recorder();
     await ptk.subscribe('calls', handle);
     await ptk.publish('calls', { key: 'a', text: 'a', deliverAt: new Date(time.nowMs() + 10) });
@@ -272,9 +287,11 @@ describe('emulators that the variables of Google’s clients name', () => {
     const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(new AbortController().signal);
     onTestFinished(() => timeout.mockRestore());
     await once(silent, 'listening');
-    const { firestore, projectId } = await connectedAnew();
+    const first = await connectedAnew();
+    const { projectId } = first;
+    const database = onPostgres ? { ...databaseOptions(projectId), queues: [queueOf(projectId)] } : { firestore: first.firestore };
     const environment = { ...emulator().env, CLOUD_TASKS_EMULATOR_HOST: `127.0.0.1:${(silent.address() as AddressInfo).port}` };
-    const ptk = await openToolkit({ projectId, firestore, log: silentLog }, environment);
+    const ptk = await openToolkit({ projectId, ...database, log: silentLog }, environment);
     await expect(ptk.subscribe('calls', recorder().handle)).resolves.toHaveProperty('close');
     await asked;
     silent.close();
@@ -282,6 +299,8 @@ describe('emulators that the variables of Google’s clients name', () => {
     await ptk.close();
   });
 
+  // A Postgres has no emulator that would tell a test's database from a real one.
+  if (onFirestore)
   test('are not mixed with Google Cloud: records of a test would stand among those of users', async () => {
     const environment = { ...emulator().env, FIRESTORE_EMULATOR_HOST: '' };
     await expect(openToolkit({ projectId: 'mixed', log: silentLog }, environment)).rejects.toThrow(

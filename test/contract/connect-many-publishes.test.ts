@@ -99,7 +99,7 @@ describe('several publish calls in one transaction', () => {
           await receipt('discarded');
           throw new Error('once');
         }
-        transaction.create(ptk.firestore.doc(`bookings/${message.text()}`), {});
+        await userData(ptk).create(`bookings/${message.text()}`, {}, transaction);
         await receipt(`${message.text()}a`);
         void receipt(`${message.text()}b`);
       },

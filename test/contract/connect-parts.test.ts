@@ -7,8 +7,8 @@ import { connections, createSubscription, recorder } from '../support/connected.
 import { databaseOptions, onFirestore, onPostgres } from '../support/database-under-test.ts';
 import { keptMeter } from '../support/memory-dedup-workers.ts';
 import { migrateSchemaOf } from '../support/postgres-schemas.ts';
-import { failQueries } from '../support/store-faults.ts';
 import { connectedRedis } from '../support/redis-client.ts';
+import { failQueries } from '../support/store-faults.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 import { userData } from '../support/user-data.ts';

@@ -23,7 +23,9 @@ const codeOf = (call: Promise<unknown>) =>
   );
 const quotaExceeded = () => Object.assign(new Error('8 RESOURCE_EXHAUSTED: Quota exceeded.'), { code: 8 });
 const failNextTransaction = (ptk: Toolkit) =>
-  onPostgres ? failStatements(/\.delays\b/, { times: 1 }) : vi.spyOn(ptk.firestore, 'runTransaction').mockRejectedValueOnce(quotaExceeded());
+  onPostgres
+    ? failStatements(/\.delays\b/, { times: 1 })
+    : vi.spyOn(ptk.firestore, 'runTransaction').mockRejectedValueOnce(quotaExceeded());
 const failNextCounterRead = (ptk: Toolkit) =>
   onPostgres
     ? failStatements(/^SELECT.*\.streams\b/s, { times: 1 })

@@ -4,8 +4,8 @@ import type { Receiver, Toolkit } from '../../src/connect/api.ts';
 import { connect } from '../../src/connect/connect.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { deadLetter, retry } from '../../src/entry/index.ts';
-import { connections, recorder } from '../support/connected.ts';
-import { databaseOptions, onFirestore } from '../support/database-under-test.ts';
+import { connections, queueOf, recorder } from '../support/connected.ts';
+import { databaseOptions, onFirestore, onPostgres } from '../support/database-under-test.ts';
 import { envelope, lines, numbered, post, push, served } from '../support/pushes.ts';
 import { newProjectId } from '../support/unique-names.ts';
 import { hangMs } from '../support/until.ts';
@@ -289,7 +289,8 @@ describe('what is due later', () => {
     const { startEmulator } = await import('../../src/entry/emulator.ts');
     const own = await startEmulator({ time: manualTime() });
     const projectId = newProjectId();
-    const ptk = await connect({ projectId, emulator: own, log: lines().log, ...databaseOptions(projectId) });
+    const queues = [queueOf(projectId)];
+    const ptk = await connect({ projectId, emulator: own, queues, log: lines().log, ...databaseOptions(projectId) });
     onTestFinished(() => ptk.close().then(own.close));
     let runs = 0;
     await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 40 * 86_400_000 }), { topic: 'orders', token });
@@ -316,7 +317,14 @@ describe('what a transaction publishes, without timers', () => {
 
   test.each([
     ['ptk.transaction', (ptk: Toolkit) => ptk.transaction((transaction) => three(ptk, transaction as never))],
-    ["the application's own transaction", (ptk: Toolkit) => userData(ptk).transaction((transaction) => three(ptk, transaction as never))],
+    [
+      onPostgres ? "a flush after the application's own COMMIT" : 'runTransaction',
+      // The toolkit cannot observe a COMMIT that the application sends to Postgres itself.
+      (ptk: Toolkit) =>
+        userData(ptk)
+          .transaction((transaction) => three(ptk, transaction as never))
+          .finally(() => onPostgres && ptk.flush()),
+    ],
   ])('is published when %s resolves', async (_, run) => {
     const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
     const keys = await watched(ptk, 'orders');
@@ -324,6 +332,17 @@ describe('what a transaction publishes, without timers', () => {
     expect(keys().sort()).toEqual(['a', 'b']);
     expect(tasks()).toHaveLength(1);
   });
+
+  // On Firestore the toolkit observes the commit of any transaction.
+  if (onPostgres)
+    test("waits for a tick after the application's own COMMIT, and a warning names the fix", async () => {
+      const { log, logged } = lines();
+      const ptk = await withQueue.connectedAnew({ cpu: 'requests', log });
+      const keys = await watched(ptk, 'orders');
+      await userData(ptk).transaction((transaction) => three(ptk, transaction as never));
+      expect([keys(), logged]).toEqual([[], [expect.stringContaining('use ptk.transaction, or await ptk.flush()')]]);
+      expect(await ptk.tick()).toMatchObject({ published: 2, tasksCreated: 1 });
+    });
 
   test('also if a process that died had committed it under the same key', async () => {
     const dead = await connectedAnew({ relay: false });

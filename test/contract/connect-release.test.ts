@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
-import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { connections, createSubscription, queueOf, recorder } from '../support/connected.ts';
 import { databaseOptions, onPostgres } from '../support/database-under-test.ts';
 
 const { withQueue, tasks, emulator, waitingKeys } = connections();
@@ -105,7 +105,7 @@ describe('ptk.release', () => {
     const publisher = await connectedAnew({ release: { url, account } });
     const warn = vi.fn();
     const options = { projectId: publisher.projectId, emulator: emulator(), release: { url, account }, log: { ...silentLog, warn } };
-    const queues = [`projects/${publisher.projectId}/locations/local/queues/ptk`];
+    const queues = [queueOf(publisher.projectId)];
     const elsewhere = { ...options, queues, ...databaseOptions(`${publisher.projectId}-other`) };
     const other: Toolkit = await openToolkit(elsewhere, onPostgres ? {} : { FIRESTORE_DATABASE: 'other' });
     onTestFinished(other.close);

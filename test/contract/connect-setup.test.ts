@@ -8,12 +8,14 @@ import { firestoreClient } from '../../src/shared/firestore/client.ts';
 import { neededIndexes } from '../../src/shared/firestore/setup.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
+import { databaseOptions, onFirestore, onPostgres } from '../support/database-under-test.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { connectedRedis } from '../support/redis-client.ts';
+import { storedIn } from '../support/stored-rows.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 import { userData } from '../support/user-data.ts';
 
-const { emulator, backlog, connected, connectedAnew, waitingKeys } = connections();
+const { emulator, backlog, connected, connectedAnew, waitingKeys, withQueue } = connections();
 
 function warnings() {
   const texts: string[] = [];
@@ -22,7 +24,7 @@ function warnings() {
 }
 
 test('what connect creates does not expire and drops nothing', async () => {
-  const ptk = await connectedAnew({ deadLetterTopic: 'letters' });
+  const ptk = await withQueue.connectedAnew({ deadLetterTopic: 'letters' });
   await Promise.all(['billing', 'letters'].map((name) => ptk.subscribe(name, () => {})));
   await ptk.publish('billing', { text: 'a', delayMs: 3_600_000 });
   const [[billing], [letters]] = await Promise.all([
@@ -90,18 +92,18 @@ describe('without the variables of emulators', () => {
     stretchSystemTimeouts();
     const projectId = newProjectId();
     const pubsub = new PubSub({ projectId, apiEndpoint: broker.address });
-    const firestore = firestoreClient({ projectId, host: database.address, ssl: false });
-    onTestFinished(async () => void (await Promise.all([pubsub.close(), firestore.terminate()])));
-    return { projectId, pubsub, firestore, relay: false, create: true };
+    const firestore = onFirestore ? firestoreClient({ projectId, host: database.address, ssl: false }) : undefined;
+    onTestFinished(async () => void (await Promise.all([pubsub.close(), firestore?.terminate()])));
+    return { projectId, pubsub, firestore, relay: false, create: true, ...databaseOptions(projectId) };
   }
 
-  test('connect refuses missing credentials, and a Firestore emulator beside a real Pub/Sub', async () => {
+  test('connect refuses missing credentials, and a Firestore emulator beside a real Pub/Sub if it uses Firestore', async () => {
     const clients = clientsOf();
     clients.pubsub.isEmulator = false;
     vi.spyOn(clients.pubsub.auth, 'getClient').mockRejectedValue(new Error('no default credentials'));
     await expect(openToolkit(clients, {})).rejects.toThrow('run gcloud auth application-default login');
     await expect(openToolkit(clients, { FIRESTORE_EMULATOR_HOST: emulator().firestore.address })).rejects.toThrow(
-      'Firestore is an emulator and Pub/Sub is not',
+      onPostgres ? 'run gcloud auth application-default login' : 'Firestore is an emulator and Pub/Sub is not',
     );
   });
 
@@ -115,16 +117,18 @@ describe('without the variables of emulators', () => {
     });
   });
 
-  test('missing indexes are one warning with the commands, and publish in a transaction fails', async () => {
-    const bare = await startEmulator({ firestore: { indexes: { indexes: [], fieldOverrides: [] } } });
-    onTestFinished(() => bare.close());
-    const { log, matching } = warnings();
-    const ptk = await openToolkit({ ...clientsOf(bare), log }, {});
-    onTestFinished(ptk.close);
-    expect(matching(/gcloud firestore indexes composite create .*--collection-group=ptk-parked/)).toHaveLength(1);
-    const work = userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
-    await expect(work).rejects.toMatchObject({ code: 'NOT_FOUND', message: expect.stringContaining('--collection-group=ptk-outbox') });
-  });
+  // Postgres gets its indexes with its schema.
+  if (onFirestore)
+    test('missing indexes are one warning with the commands, and publish in a transaction fails', async () => {
+      const bare = await startEmulator({ firestore: { indexes: { indexes: [], fieldOverrides: [] } } });
+      onTestFinished(() => bare.close());
+      const { log, matching } = warnings();
+      const ptk = await openToolkit({ ...clientsOf(bare), log }, {});
+      onTestFinished(ptk.close);
+      expect(matching(/gcloud firestore indexes composite create .*--collection-group=ptk-parked/)).toHaveLength(1);
+      const work = userData(ptk).transaction((transaction) => ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }));
+      await expect(work).rejects.toMatchObject({ code: 'NOT_FOUND', message: expect.stringContaining('--collection-group=ptk-outbox') });
+    });
 
   test('an account that may not read subscriptions is warned once, and keeps keys for 31 days', async () => {
     const { log, matching } = warnings();
@@ -141,17 +145,18 @@ describe('without the variables of emulators', () => {
     await until(1);
     await ptk.close();
     expect(matching(/--role=roles\/pubsub.viewer/)).toHaveLength(1);
-    const [record] = (await clients.firestore.collection('ptk-dedup').get()).docs;
-    expect(Math.round((record?.get('expireAt').toMillis() - Date.now()) / 86_400_000)).toBe(31);
+    const [record] = await storedIn(ptk, 'dedup').records();
+    expect(Math.round((Number(record?.expireAtMs) - Date.now()) / 86_400_000)).toBe(31);
   });
 });
 
-test('the indexes that connect checks are those that Terraform creates', () => {
-  const file = new URL('../../terraform/firestore.indexes.json', import.meta.url);
-  const indexes: { collectionGroup: string; fields: { fieldPath: string }[] }[] = JSON.parse(readFileSync(file, 'utf8')).indexes;
-  const created = indexes.map(({ collectionGroup, fields }) => ({
-    table: collectionGroup,
-    fields: fields.map(({ fieldPath }) => fieldPath),
-  }));
-  expect(created).toEqual(expect.arrayContaining([...neededIndexes]));
-});
+if (onFirestore)
+  test('the indexes that connect checks are those that Terraform creates', () => {
+    const file = new URL('../../terraform/firestore.indexes.json', import.meta.url);
+    const indexes: { collectionGroup: string; fields: { fieldPath: string }[] }[] = JSON.parse(readFileSync(file, 'utf8')).indexes;
+    const created = indexes.map(({ collectionGroup, fields }) => ({
+      table: collectionGroup,
+      fields: fields.map(({ fieldPath }) => fieldPath),
+    }));
+    expect(created).toEqual(expect.arrayContaining([...neededIndexes]));
+  });

@@ -4,7 +4,7 @@ import { connections, createSubscription } from '../support/connected.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
-const { connected, connectedAnew, emulator, tasks, waitingKeys, withQueue } = connections({ time: manualTime() });
+const { connectedAnew, emulator, tasks, waitingKeys, withQueue } = connections({ time: manualTime() });
 const minute = 60_000;
 const advance = (ms: number) => emulator().time.advance(ms);
 
@@ -45,9 +45,9 @@ describe('delayed messages without a queue', () => {
     removeFault();
     expect(await tickAfter(2 * minute)).toBe(1);
     await advance(10 * minute);
-    const withQueue = await connected({ relay: false });
-    await withQueue.delays.get('opens the queue');
-    expect((await withQueue.tick()).published).toBe(1);
+    const queued = await withQueue.connected({ relay: false });
+    await queued.delays.get('opens the queue');
+    expect((await queued.tick()).published).toBe(1);
     expect([keys().length, tasks().length]).toEqual([2, 1]);
   });
 

@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { openToolkit } from '../../src/connect/open.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
-import { onFirestore } from '../support/database-under-test.ts';
+import { databaseOptions, onFirestore, onPostgres } from '../support/database-under-test.ts';
 import { userData } from '../support/user-data.ts';
 
 const { connected, connectedAnew, tasks, withQueue } = connections();
@@ -105,24 +105,23 @@ describe('what is published in a transaction', () => {
       .toMatchObject([{ name: expect.stringContaining('/queues/ptk/'), url: 'http://127.0.0.1:9/shop/tasks/release' }]);
   });
 
-  // On Postgres a process without a queue releases from the table.
-  if (onFirestore)
-    test('is reported, with the fix, by a process that has no queue to create its task', async () => {
-      const dying = await withQueue.connectedAnew({ relay: false });
-      const { projectId, pubsub, firestore } = dying;
-      await userData(dying).transaction((transaction) =>
-        dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
-      );
-      const warn = vi.fn();
-      // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
-      const other = await openToolkit({ projectId, pubsub, firestore, log: { ...silentLog, warn } }, {});
-      try {
-        await expect.poll(() => warn.mock.calls).toContainEqual([{}, expect.stringContaining('give connect queues, or set TASK_QUEUES')]);
-      } finally {
-        await other.close();
-      }
-      expect(tasks()).toEqual([]);
-    });
+  test('is reported, with the fix, by a process that has no queue to create its task', async () => {
+    const dying = await withQueue.connectedAnew({ relay: false });
+    const { projectId, pubsub } = dying;
+    const database = onPostgres ? databaseOptions(projectId) : { firestore: dying.firestore };
+    await userData(dying).transaction((transaction) =>
+      dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
+    );
+    const warn = vi.fn();
+    // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
+    const other = await openToolkit({ projectId, pubsub, ...database, log: { ...silentLog, warn } }, {});
+    try {
+      await expect.poll(() => warn.mock.calls).toContainEqual([{}, expect.stringContaining('give connect queues, or set TASK_QUEUES')]);
+    } finally {
+      await other.close();
+    }
+    expect(tasks()).toEqual([]);
+  });
 
   // 0.2.0 had no Postgres store.
   if (onFirestore)

@@ -45,8 +45,7 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
       projectId = newProjectId();
       return connectOne(given);
     };
-  const queued: typeof connected = (given) =>
-    connected({ ...(onPostgres && { queues: [`projects/${projectId}/locations/local/queues/ptk`] }), ...given });
+  const queued: typeof connected = (given) => connected({ ...(onPostgres && { queues: [queueOf(projectId)] }), ...given });
   return {
     emulator: () => emulator,
     /** The variables of a command or a console for this test's project. */
@@ -66,6 +65,9 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
     withQueue: { connected: queued, connectedAnew: anew(queued) },
   };
 }
+
+/** The default queue of a project on an emulator. */
+export const queueOf = (projectId: string): string => `projects/${projectId}/locations/local/queues/ptk`;
 
 /** Creates a subscription and its topic. Subscribing and closing would do so too, but a stream that is still closing may take the next message. */
 export async function createSubscription({ pubsub }: Toolkit, name: string, topic = name): Promise<void> {

@@ -4,7 +4,7 @@
  * `if (onPostgres)`, with the reason.
  */
 import { inject } from 'vitest';
-import type { ConnectOptions } from '../../src/connect/api.ts';
+import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
 import { postgres } from '../../src/entry/postgres.ts';
 import { newPool, schemaOf } from './postgres-schemas.ts';
 
@@ -13,6 +13,9 @@ declare module 'vitest' {
     database: 'postgres' | undefined;
   }
 }
+
+/** What says where the data of a test is. On Postgres `firestore` is not read. */
+export type Project = Pick<Toolkit, 'projectId' | 'firestore'>;
 
 export const onPostgres = inject('database') === 'postgres';
 export const onFirestore = !onPostgres;

@@ -1,6 +1,5 @@
 import { Timestamp } from '@google-cloud/firestore';
-import type { Toolkit } from '../../src/connect/api.ts';
-import { onPostgres } from './database-under-test.ts';
+import { onPostgres, type Project } from './database-under-test.ts';
 import { schemaOf, testPool } from './postgres-schemas.ts';
 
 type Fields = Record<string, unknown>;
@@ -16,15 +15,15 @@ export type StoredRows = {
   clear(): Promise<void>;
 };
 
-type Name = 'dead-letters' | 'dedup' | 'delays' | 'outbox' | 'parked' | 'retries' | 'streams' | 'untasked';
+type Name = 'dead-letters' | 'dedup' | 'delays' | 'outbox' | 'parked' | 'relays' | 'retries' | 'streams' | 'untasked';
 
 /** @param name of the Firestore collection, without `ptk-` */
-export function storedIn(ptk: Toolkit, name: Name): StoredRows {
+export function storedIn(ptk: Project, name: Name): StoredRows {
   const rows = onPostgres ? inPostgres(ptk, name) : inFirestore(ptk, name);
   return { ...rows, count: async () => (await rows.records()).length };
 }
 
-function inFirestore({ firestore: db }: Toolkit, name: Name): Omit<StoredRows, 'count'> {
+function inFirestore({ firestore: db }: Project, name: Name): Omit<StoredRows, 'count'> {
   const collection = db.collection(`ptk-${name}`);
   const documents = async () => (await collection.get()).docs;
   const read = ([field, value]: [string, unknown]) => (value instanceof Timestamp ? [`${field}Ms`, value.toMillis()] : [field, value]);
@@ -45,13 +44,15 @@ function inFirestore({ firestore: db }: Toolkit, name: Name): Omit<StoredRows, '
   };
 }
 
-function inPostgres({ projectId }: Toolkit, name: Name): Omit<StoredRows, 'count'> {
+function inPostgres({ projectId }: Project, name: Name): Omit<StoredRows, 'count'> {
   const table = `${schemaOf(projectId)}.${name === 'untasked' ? 'task_marks' : name.replace('-', '_')}`;
   const query = async (text: string, ...values: unknown[]) => (await testPool().query(text, values)).rows;
   return {
     // A row without a record is only a lock.
     records: async () =>
-      (await query(`select id, record from ${table} where record is not null`)).map(({ id, record }) => ({ ...JSON.parse(record), id })),
+      (await query(`select id, record, expires_at from ${table} where record is not null order by id`)).map(
+        ({ id, record, expires_at: expiry }) => ({ ...JSON.parse(record), id, expireAtMs: expiry?.getTime() }),
+      ),
     async update(fields) {
       await query(`update ${table} set record = (record::jsonb || $1)::text, version = gen_random_uuid()`, fields);
       if ('nextAttemptAtMs' in fields) await query(`update ${table} set due_at = $1`, new Date(Number(fields.nextAttemptAtMs)));

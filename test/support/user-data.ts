@@ -1,7 +1,6 @@
 import type { Transaction } from '@google-cloud/firestore';
 import type { PoolClient } from 'pg';
-import type { Toolkit } from '../../src/connect/api.ts';
-import { onPostgres } from './database-under-test.ts';
+import { onPostgres, type Project } from './database-under-test.ts';
 import { schemaOf, testPool } from './postgres-schemas.ts';
 
 type Data = Record<string, unknown>;
@@ -22,9 +21,9 @@ export type UserData = {
 
 export const alreadyExists = onPostgres ? '23505' : 6;
 
-export const userData = (ptk: Toolkit): UserData => (onPostgres ? inPostgres(ptk) : inFirestore(ptk));
+export const userData = (ptk: Project): UserData => (onPostgres ? inPostgres(ptk) : inFirestore(ptk));
 
-function inFirestore({ firestore: db }: Toolkit): UserData {
+function inFirestore({ firestore: db }: Project): UserData {
   return {
     transaction: (work) => db.runTransaction(work),
     get: async (path, transaction) => (await (transaction ? transaction.get(db.doc(path)) : db.doc(path).get())).data(),
@@ -35,7 +34,7 @@ function inFirestore({ firestore: db }: Toolkit): UserData {
 
 const tables = new Map<string, Promise<unknown>>();
 
-function inPostgres({ projectId }: Toolkit): UserData {
+function inPostgres({ projectId }: Project): UserData {
   const schema = schemaOf(`${projectId}-user`);
   const table = `${schema}.data`;
   const query = async (transaction: Transaction | undefined, text: string, values: unknown[]) => {
