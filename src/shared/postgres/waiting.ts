@@ -17,7 +17,11 @@ export function postgresRetryStore(server: Server, { retries }: Tables): RetrySt
     ...notifyingRecordStore(server, retries, ({ runId }) => runId === ''),
     ...{ nextDueAtMs, watch, nowMs: server.clock.nowMs },
     due: (owner, limit) => due(owner, server.clock.start(), limit),
-    remove: async (id, version) => (await server.run(retries.remove([id], sql`t.version::text = ${version}`))).length > 0,
+    async remove(id, version) {
+      const deleting = () => server.run(retries.remove([id], sql`t.version::text = ${version}`));
+      // Once the row is gone, nothing makes a process come back for it. So after a lost response the caller must get an answer, to do what follows.
+      return (await deleting().catch(deleting)).length > 0;
+    },
     async endOf(queue, end) {
       const order = raw(end === 'first' ? 'ASC' : 'DESC');
       return (await retries.select(sql`t.queue = ${storedName(queue)} ORDER BY t.position ${order} LIMIT 1`)).map(listed)[0];
