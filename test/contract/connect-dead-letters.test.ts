@@ -164,7 +164,7 @@ describe('a dead letter', () => {
     await ptk.publish('orders', { text: 'no json' });
     await expect.poll(() => backlog('payments')).toBe(0);
     for (const left of [1, 0]) {
-      await time.advance(day);
+      await time.advance(day + 1);
       // On Postgres the toolkit deletes expired rows itself.
       await (onPostgres ? ptk.tick() : emulator().firestore.sweep());
       expect(await ptk.deadLetters.count()).toBe(left);

@@ -161,8 +161,7 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     await expect.poll(tasks).toEqual([]);
     expect(waitingKeys('dead-letters')).toHaveLength(1);
   });
-
-);
+});
 
 describe('a delayed message with a task', () => {
   const { connected, connectedAnew } = withQueue;
@@ -186,7 +185,8 @@ describe('a delayed message with a task', () => {
       const { projectId } = await connectedAnew();
       const { got, handle, until } = recorder();
       const options = { projectId, emulator: emulator(), log: silentLog, queues: [queueOf(projectId)] };
-      const open = ({ schema = '', ...environment }: Environment) => openToolkit({ ...options, ...databaseOptions(projectId + schema) }, environment);
+      const open = ({ schema = '', ...environment }: Environment) =>
+        openToolkit({ ...options, ...databaseOptions(projectId + schema) }, environment);
       const services = [
         ['shop', {}],
         ['other', ofOther],
@@ -271,7 +271,12 @@ describe('emulators that the variables of Google’s clients name', () => {
     for (const [name, value] of Object.entries(emulator().env)) vi.stubEnv(name, value);
     onTestFinished(() => void vi.unstubAllEnvs());
     const projectId = newProjectId();
-    const ptk = await connect({ projectId, log: silentLog, ...(onPostgres && { queues: [queueOf(projectId)] }), ...databaseOptions(projectId) });
+    const ptk = await connect({
+      projectId,
+      log: silentLog,
+      ...(onPostgres && { queues: [queueOf(projectId)] }),
+      ...databaseOptions(projectId),
+    });
     const { handle, until } = recorder();
     await ptk.subscribe('calls', handle);
     await ptk.publish('calls', { key: 'a', text: 'a', deliverAt: new Date(time.nowMs() + 10) });
@@ -301,10 +306,10 @@ describe('emulators that the variables of Google’s clients name', () => {
 
   // A Postgres has no emulator that would tell a test's database from a real one.
   if (onFirestore)
-  test('are not mixed with Google Cloud: records of a test would stand among those of users', async () => {
-    const environment = { ...emulator().env, FIRESTORE_EMULATOR_HOST: '' };
-    await expect(openToolkit({ projectId: 'mixed', log: silentLog }, environment)).rejects.toThrow(
-      'Pub/Sub is an emulator and Firestore is not',
-    );
-  });
+    test('are not mixed with Google Cloud: records of a test would stand among those of users', async () => {
+      const environment = { ...emulator().env, FIRESTORE_EMULATOR_HOST: '' };
+      await expect(openToolkit({ projectId: 'mixed', log: silentLog }, environment)).rejects.toThrow(
+        'Pub/Sub is an emulator and Firestore is not',
+      );
+    });
 });

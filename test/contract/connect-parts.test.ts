@@ -53,7 +53,7 @@ describe('parts that are given', () => {
   // No database is used, so one run is enough.
   if (onFirestore)
     test('with Redis alone and no Firestore, messages are handled once and nothing is logged', async () => {
-      const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+      const redis = await connectedRedis(inject('redisUrl'));
       const log = { debug: vi.fn(), info() {}, warn: vi.fn(), error: vi.fn() };
       const ptk = await openToolkit({ projectId: newProjectId(), redis, log }, { PUBSUB_EMULATOR_HOST: emulator().pubsub.address });
       onTestFinished(() => ptk.close().then(() => redis.destroy()));
@@ -74,7 +74,7 @@ describe('parts that are given', () => {
     });
 
   test('with Redis alone, messages with an ordering key do not depend on the database', async () => {
-    const redis = await createClient(redisClientOptions({ url: inject('redisUrl') })).connect();
+    const redis = await connectedRedis(inject('redisUrl'));
     const ptk = await connectedAnew({ redis, relay: false });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
     await ptk.pubsub.createTopic('orders');

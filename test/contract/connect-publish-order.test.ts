@@ -24,7 +24,7 @@ const codeOf = (call: Promise<unknown>) =>
 const quotaExceeded = () => Object.assign(new Error('8 RESOURCE_EXHAUSTED: Quota exceeded.'), { code: 8 });
 const failNextTransaction = (ptk: Toolkit) =>
   onPostgres
-    ? failStatements(/\.delays\b/, { times: 1 })
+    ? failStatements(/^INSERT INTO \S+\.delays\b/, { times: 1 })
     : vi.spyOn(ptk.firestore, 'runTransaction').mockRejectedValueOnce(quotaExceeded());
 const failNextCounterRead = (ptk: Toolkit) =>
   onPostgres
