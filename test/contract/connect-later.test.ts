@@ -279,7 +279,8 @@ describe('emulators that the variables of Google’s clients name', () => {
     });
     const { handle, until } = recorder();
     await ptk.subscribe('calls', handle);
-    await ptk.publish('calls', { key: 'a', text: 'a', deliverAt: new Date(time.nowMs() + 10) });
+    // Postgres follows manual time only if connect is given the emulator.
+    await ptk.publish('calls', { key: 'a', text: 'a', deliverAt: new Date(onPostgres ? Date.now() : time.nowMs() + 10) });
     await time.advance(5_000);
     await until(1);
     await ptk.close();

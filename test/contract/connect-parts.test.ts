@@ -8,7 +8,6 @@ import { databaseOptions, onFirestore, onPostgres } from '../support/database-un
 import { keptMeter } from '../support/memory-dedup-workers.ts';
 import { migrateSchemaOf } from '../support/postgres-schemas.ts';
 import { connectedRedis } from '../support/redis-client.ts';
-import { failQueries } from '../support/store-faults.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { newKeyPrefix, newProjectId } from '../support/unique-names.ts';
 import { userData } from '../support/user-data.ts';
@@ -73,19 +72,23 @@ describe('parts that are given', () => {
       expect([got, log.warn.mock.calls, log.error.mock.calls]).toEqual([['once', 'next'], [], []]);
     });
 
-  test('with Redis alone, messages with an ordering key do not depend on the database', async () => {
-    const redis = await connectedRedis(inject('redisUrl'));
-    const ptk = await connectedAnew({ redis, relay: false });
-    onTestFinished(() => ptk.close().then(() => redis.destroy()));
-    await ptk.pubsub.createTopic('orders');
-    await ptk.pubsub.createSubscription('orders', 'orders', { enableMessageOrdering: true });
-    const { got, handle, until } = recorder();
-    await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
-    failQueries();
-    await ptk.publish('orders', { text: 'a', orderingKey: 'k' });
-    await until(1);
-    expect(got).toEqual(['a']);
-  });
+  // With the option database, Redis is not alone: retries are stored in Postgres.
+  if (onFirestore)
+    test('with Redis alone, messages with an ordering key do not depend on Firestore', async () => {
+      const redis = await connectedRedis(inject('redisUrl'));
+      const ptk = await connectedAnew({ redis, relay: false });
+      onTestFinished(() => ptk.close().then(() => redis.destroy()));
+      await ptk.pubsub.createTopic('orders');
+      await ptk.pubsub.createSubscription('orders', 'orders', { enableMessageOrdering: true });
+      const { got, handle, until } = recorder();
+      await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
+      const queries = vi.spyOn(Object.getPrototypeOf(ptk.firestore.collection('any').limit(1)), 'get');
+      onTestFinished(() => queries.mockRestore());
+      queries.mockRejectedValue(Object.assign(new Error('unreachable'), { code: 14 }));
+      await ptk.publish('orders', { text: 'a', orderingKey: 'k' });
+      await until(1);
+      expect(got).toEqual(['a']);
+    });
 
   test('with Redis alone, a subscriber finishes what was left in a database that exists', async () => {
     const publisher = await connectedAnew({ relay: false });

@@ -40,12 +40,7 @@ describe('delayed messages without a queue', () => {
   test('recur, are tried again after a failure, and are still released once there is a queue', async () => {
     const { ptk, tickAfter, keys } = await started();
     await ptk.delays.schedule('calls', { key: 'often', text: 'a' }, { everyMs: 10 * minute });
-    const removeFault = emulator().faults.add({
-      kind: 'fail-before',
-      rpc: 'Publisher.Publish',
-      code: 'PERMISSION_DENIED',
-      resource: ptk.projectId,
-    });
+    const removeFault = emulator().faults.add({ kind: 'fail-before', rpc: 'Publisher.Publish', resource: ptk.projectId });
     expect(await tickAfter(10 * minute)).toBe(0);
     removeFault();
     expect(await tickAfter(2 * minute)).toBe(1);

@@ -24,7 +24,7 @@ export const onFirestore = !onPostgres;
 export const numberings: readonly ('outbox' | 'compact')[] = onPostgres ? ['outbox'] : ['outbox', 'compact'];
 
 /** The options that make `connect` use a project's database. On Postgres each call has a new pool, as another process would. */
-export const databaseOptions = (projectId: string): ConnectOptions =>
+export const databaseOptions = (projectId: string): Pick<ConnectOptions, 'database'> =>
   onPostgres ? { database: postgres(newPool(), { schema: schemaOf(projectId) }) as never } : {};
 
 /** The variables that make a command or a console use a project's database, beside those of the emulator. */

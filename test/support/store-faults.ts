@@ -1,4 +1,3 @@
-import { Query } from '@google-cloud/firestore';
 import pg from 'pg';
 import { onTestFinished, vi } from 'vitest';
 import type { Emulator } from '../../src/entry/emulator.ts';
@@ -32,12 +31,3 @@ export function failStatements(pattern: RegExp, { times = Number.POSITIVE_INFINI
 /** Every write to the database fails. @returns ends the fault */
 export const failWrites = ({ faults }: Emulator): (() => void) =>
   onPostgres ? failStatements(/\b(INSERT|UPDATE|DELETE)\b/).mend : faults.add({ kind: 'fail-before', rpc: 'Firestore.Commit' });
-
-/** Every query of the database fails, until the test ends. */
-export function failQueries(): void {
-  if (onPostgres) failStatements(/^SELECT/);
-  else {
-    const queries = vi.spyOn(Query.prototype, 'get').mockRejectedValue(Object.assign(new Error('unreachable'), { code: 14 }));
-    onTestFinished(() => queries.mockRestore());
-  }
-}
