@@ -51,7 +51,7 @@ const onBothDatabases = (name: string, include: readonly string[], globalSetup: 
 /** With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of `test/e2e` are about our own command. */
 function officialProjects() {
   const portable = /^test\/e2e\/(bad-input|crash|delay|examples|functions|sigterm)\.(long\.)?test\.ts$/;
-  const filesOf = (folder: string) => testFiles(folder).filter((file) => tierOf(file) !== 'nightly');
+  const filesOf = (folder: string) => testFiles(folder).filter((file) => tierOf(file) !== 'nightly' && runsOnFirestore(file));
   return [
     project('contract', filesOf('contract'), { globalSetup: [redis, postgres, google] }),
     project('emulator', filesOf('emulator'), { globalSetup: [postgres, google] }),

@@ -10,8 +10,10 @@ type Setup = { readonly pool?: pg.PoolConfig; readonly options?: PostgresOptions
 /** Connections with options of their own, for the tests that are about Postgres alone. */
 export function postgresConnections() {
   const { connected, connectedAnew, emulator, backlog } = connections();
-  const optionsOf = (pool: pg.Pool, schema: string, { options, connect }: Setup) =>
-    ({ ...connect, database: postgres(pool, { schema, pollMs: 50, ...options }) }) as ConnectOptions;
+  const optionsOf = (pool: pg.Pool, schema: string, { options, connect }: Setup) => ({
+    ...connect,
+    database: postgres(pool, { schema, pollMs: 50, ...options }) as never,
+  });
   return {
     emulator,
     backlog,
