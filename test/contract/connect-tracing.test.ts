@@ -114,7 +114,9 @@ describe('one trace', () => {
     ]);
     expect(JSON.stringify(all.map(({ attributes, events, status }) => [attributes, events, status]))).not.toContain('secret');
     const about = { traceId: all[0]?.spanContext().traceId };
-    expect(lines.filter(([fields]) => 'messageId' in fields)).toMatchObject([
+    // A dead letter is logged after its copy is on the topic, so its retry may end first.
+    const ofMessages = () => lines.filter(([fields]) => 'messageId' in fields);
+    await expect.poll(ofMessages).toMatchObject([
       [about, 'handler failed'],
       [about, 'dead letter'],
     ]);
