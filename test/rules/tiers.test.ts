@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { relative } from 'node:path';
 import { expect, test } from 'vitest';
-import { firestoreOnly, runsOnPostgres } from '../support/both-databases.ts';
+import { firestoreOnly, runsOnFirestore, runsOnPostgres } from '../support/both-databases.ts';
 import { imports, isSeeded, tierOf } from '../support/tiers.ts';
 import { nonEmpty, ourFiles, root, textOf } from './source.ts';
 
@@ -20,7 +20,8 @@ const all = nonEmpty(ourFiles('test').filter((path) => /\.test\.[cm]?[jt]s$/.tes
 
 test('.ci/run runs each test file once for each of its databases, except those named *.nightly.test.ts', () => {
   const files = all.filter((path) => tierOf(path) !== 'nightly');
-  expect(['test', 'rules', 'test:long'].flatMap(filesOf).sort()).toEqual([...files, ...nonEmpty(files.filter(runsOnPostgres))].sort());
+  const runs = [...files.filter(runsOnFirestore), ...nonEmpty(files.filter(runsOnPostgres))];
+  expect(['test', 'rules', 'test:long'].flatMap(filesOf).sort()).toEqual(runs.sort());
   expect(textOf('.ci/run').match(/^run npm .*/gm)).toEqual(['run npm test', 'run npm run check', 'run npm run test:long']);
   expect(scripts.check).toContain('npm run rules');
 });
