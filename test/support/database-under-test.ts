@@ -4,7 +4,7 @@
  * `if (onPostgres)`, with the reason.
  */
 import { inject } from 'vitest';
-import type { ConnectOptions } from '../../src/connect/api.ts';
+import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
 import { postgres } from '../../src/entry/postgres.ts';
 import { newPool, schemaOf } from './postgres-schemas.ts';
 
@@ -14,6 +14,9 @@ declare module 'vitest' {
   }
 }
 
+/** What says where the data of a test is. On Postgres `firestore` is not read. */
+export type Project = Pick<Toolkit, 'projectId' | 'firestore'>;
+
 export const onPostgres = inject('database') === 'postgres';
 export const onFirestore = !onPostgres;
 
@@ -21,7 +24,7 @@ export const onFirestore = !onPostgres;
 export const numberings: readonly ('outbox' | 'compact')[] = onPostgres ? ['outbox'] : ['outbox', 'compact'];
 
 /** The options that make `connect` use a project's database. On Postgres each call has a new pool, as another process would. */
-export const databaseOptions = (projectId: string): ConnectOptions =>
+export const databaseOptions = (projectId: string): Pick<ConnectOptions, 'database'> =>
   onPostgres ? { database: postgres(newPool(), { schema: schemaOf(projectId) }) as never } : {};
 
 /** The variables that make a command or a console use a project's database, beside those of the emulator. */
