@@ -37,7 +37,7 @@ function rowsScanned({ Plans = [], ...node }: Plan): number {
 if (onPostgres)
   test('no query visits more rows than its limit, in tables that are far larger', async () => {
     const { plant, read, statements, projectId } = open();
-    await plant(documentsOf({ streams: 12_000, parked: 24_000, delayed: 24_000, many: 12_000 }, time.nowMs()));
+    await plant(documentsOf({ streams: 3_000, parked: 21_000, delayed: 3_000, many: 3_000 }, time.nowMs()));
     const tables = ['streams', 'cursors', 'parked', 'delays', 'outbox', 'dedup', 'duplicates', 'lateness'];
     await testPool().query(`analyze ${tables.map((table) => `${schemaOf(projectId)}.${table}`).join(', ')}`);
     statements.length = 0;

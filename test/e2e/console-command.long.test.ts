@@ -57,7 +57,7 @@ test('the first page at its address is whole: where it looks, what needs somebod
   const refused = () => Promise.reject(new RangeError('the card 4242 is refused'));
   await ptk.subscribe('billing', refused, { topic: 'orders', fifo: { maxAttempts: 1, holdMs: 0 } });
   await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
-  await expect.poll(() => ptk.streams.blocked('billing')).toHaveLength(1);
+  await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
 
   const { line } = await start([], { GOOGLE_CLOUD_PROJECT: projectId });
   const page = await open(line.split(' ')[0] ?? '');

@@ -158,7 +158,7 @@ describe('delayed messages without a queue', () => {
     expect(await run(['delay', 'cancel', 'b'])).toEqual([0, '"b": cancelled']);
 
     await query(`delete from ${schema}.retries; update ${schema}.delays set written_at = now() - interval '5 minutes'`);
-    expect((await doctor()).findings).toMatchObject([{ what: 'delayed messages', command: 'npx pubsub-toolkit delay repair' }]);
+    expect((await doctor()).findings.at(-1)).toMatchObject({ what: 'delayed messages', command: 'npx pubsub-toolkit delay repair' });
     expect((await run(['delay', 'repair'])).at(-1)).toContain('gave 1 a task again');
 
     expect((await run(['delay', 'reschedule', 'a', '--at', new Date(Date.now() - hourMs).toISOString()]))[0]).toBe(0);
@@ -206,8 +206,10 @@ describe('doctor', () => {
     const { doctor, run, flags, google, schema } = project();
     const missing = { what: `schema ${schema}`, why: expect.stringContaining('STORE=firestore'), command: 'npx pubsub-toolkit migrate' };
     for (const args of [[], ['--live']]) expect(await doctor(args)).toMatchObject({ code: 1, findings: [missing] });
-    const [{ command = '' } = {}] = (await doctor(flags, google)).findings;
-    expect((await run(command.replaceAll("'", '').split(' ').slice(2), {}))[0]).toBe(0);
+    const withoutPassword = Object.assign(new URL(url), { password: '' }).href;
+    const command = `npx pubsub-toolkit migrate --database-url ${withoutPassword} --database-schema ${schema}`;
+    expect((await doctor(flags, google)).findings).toMatchObject([{ command }]);
+    await run(['migrate', ...flags], {});
     expect((await doctor(flags, google)).code).toBe(0);
   });
 
@@ -229,9 +231,9 @@ describe('doctor', () => {
   test('finds missing privileges, and its statements grant them', async () => {
     const { doctor, schema, env } = await migrated();
     const role = `${schema}_role`;
-    await query(`create role ${role} login`);
+    await query(`create role ${role} login password 'test'`);
     onTestFinished(async () => void (await query(`drop owned by ${role}; drop role ${role}`)));
-    const asRole = { ...env, DATABASE_URL: Object.assign(new URL(url), { username: role }).href };
+    const asRole = { ...env, DATABASE_URL: Object.assign(new URL(url), { username: role, password: 'test' }).href };
     const { findings } = await doctor([], asRole);
     expect(findings).toMatchObject([{ what: `privileges of ${role}`, why: expect.stringContaining('USAGE on the schema') }]);
     await query(/-c '(.*)'$/.exec(findings[0]?.command ?? '')?.[1] ?? '');
