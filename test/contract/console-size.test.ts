@@ -3,7 +3,7 @@ import { mostCounted } from '../../src/console/reads/sources.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { consoleWorlds } from '../support/emulator-console.ts';
 import { documentsOf, pages, type Size } from '../support/full-console.ts';
-import { schemaOf, testPool } from '../support/postgres-schemas.ts';
+import { newPool, schemaOf, testPool } from '../support/postgres-schemas.ts';
 
 const { open, time } = await consoleWorlds();
 
@@ -43,11 +43,14 @@ if (onPostgres)
     statements.length = 0;
     for (const page of Object.values(pages)) await read(page);
     expect(statements.length).toBeGreaterThan(50);
+    // A count's limit is near the size of these tables, where the planner may prefer a sort. It must have an index for larger ones.
+    const withoutSort = newPool({ options: '-c enable_sort=off' });
     const beyondLimit: [string, number][] = [];
     for (const { text, values } of statements) {
-      const { rows } = await testPool().query(`explain (analyze, format json) ${text}`, values);
+      const isCount = text.includes('count(*)');
+      const { rows } = await (isCount ? withoutSort : testPool()).query(`explain (analyze, format json) ${text}`, values);
       const scanned = rowsScanned(rows[0]['QUERY PLAN'][0].Plan);
-      if (scanned > (text.includes('count(*)') ? mostCounted + 1 : 300)) beyondLimit.push([text, scanned]);
+      if (scanned > (isCount ? mostCounted + 1 : 300)) beyondLimit.push([text, scanned]);
     }
     expect(beyondLimit).toEqual([]);
   });

@@ -38,7 +38,7 @@ const page: Page = async (view, query) => {
   return html`
 <h1>Delayed</h1>
 <div id="delayed" data-live>
-${timeOf(view)}
+${await timeOf(view)}
 ${rows.length === 0 ? html`<p class="hint">No message waits for its time.</p>` : times}
 ${
   rows.length > 0 &&

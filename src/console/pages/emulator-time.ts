@@ -1,6 +1,7 @@
 import type { ManualTime } from '../../emulator/core/time.ts';
 import type { Emulator } from '../../emulator/server.ts';
 import { readTask } from '../../shared/delay/tasks.ts';
+import { readDelayed } from '../reads/delayed.ts';
 import { type Html, html } from '../view/html.ts';
 import { button, distance, instant, lengthOf } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
@@ -32,13 +33,16 @@ function nextDueMs({ tasks, time }: Pick<Emulator, 'tasks' | 'time'>): number | 
 }
 
 /** What time it is in the emulator, and how to move it. */
-export function timeOf(view: View): Html | undefined {
+export async function timeOf(view: View): Promise<Html | undefined> {
   const { emulator } = view;
   if (!emulator) return undefined;
   const nowMs = emulator.time.nowMs();
   if (!isManual(emulator))
     return html`<p>It is ${instant(nowMs)}, by the clock of this machine. With <code>--time manual</code> you move it here.</p>`;
-  const next = nextDueMs(emulator);
+  // Without a queue, the tasks are in the database and not in the emulator.
+  const stored = view.runtime.config.delays.storesTasks ? (await view.read(readDelayed)).rows : [];
+  const due = [nextDueMs(emulator), stored.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs].flatMap((atMs) => atMs ?? []);
+  const next = due.length > 0 ? Math.min(...due) : undefined;
   const go = (label: string, untilMs: number, kind?: string) =>
     button(view, { action: 'emulator.time', label, fields: { until: untilMs } }, kind);
   return html`<p>It is ${instant(nowMs)}, and stays so until you move it.

@@ -24,7 +24,7 @@ const page: Page = async (view) => {
   const alone = topics.filter((name) => !pubsub.subscriptions().some(({ topic }) => topic === name));
   return html`
 <h1>Emulator</h1>
-<div id="time" data-live>${timeOf(view)}</div>
+<div id="time" data-live>${await timeOf(view)}</div>
 <h2>Topics and subscriptions</h2>
 <div id="subscriptions" data-live>
 ${subscriptions.length > 0 ? table(['Topic', 'Subscription', 'Without an ack', 'Taken by'], subscriptions) : html`<p class="hint">There is none yet. Programs make them.</p>`}
