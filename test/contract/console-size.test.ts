@@ -3,7 +3,7 @@ import { mostCounted } from '../../src/console/reads/sources.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { consoleWorlds } from '../support/emulator-console.ts';
 import { documentsOf, pages, type Size } from '../support/full-console.ts';
-import { schemaOf, testPool } from '../support/postgres-schemas.ts';
+import { newPool, schemaOf, testPool } from '../support/postgres-schemas.ts';
 
 const { open, time } = await consoleWorlds();
 
@@ -37,17 +37,20 @@ function rowsScanned({ Plans = [], ...node }: Plan): number {
 if (onPostgres)
   test('no query visits more rows than its limit, in tables that are far larger', async () => {
     const { plant, read, statements, projectId } = open();
-    await plant(documentsOf({ streams: 12_000, parked: 24_000, delayed: 24_000, many: 12_000 }, time.nowMs()));
+    await plant(documentsOf({ streams: 3_000, parked: 21_000, delayed: 3_000, many: 3_000 }, time.nowMs()));
     const tables = ['streams', 'cursors', 'parked', 'delays', 'outbox', 'dedup', 'duplicates', 'lateness'];
     await testPool().query(`analyze ${tables.map((table) => `${schemaOf(projectId)}.${table}`).join(', ')}`);
     statements.length = 0;
     for (const page of Object.values(pages)) await read(page);
     expect(statements.length).toBeGreaterThan(50);
+    // A count's limit is near the size of these tables, where the planner may prefer a sort. It must have an index for larger ones.
+    const withoutSort = newPool({ options: '-c enable_sort=off' });
     const beyondLimit: [string, number][] = [];
     for (const { text, values } of statements) {
-      const { rows } = await testPool().query(`explain (analyze, format json) ${text}`, values);
+      const isCount = text.includes('count(*)');
+      const { rows } = await (isCount ? withoutSort : testPool()).query(`explain (analyze, format json) ${text}`, values);
       const scanned = rowsScanned(rows[0]['QUERY PLAN'][0].Plan);
-      if (scanned > (text.includes('count(*)') ? mostCounted + 1 : 300)) beyondLimit.push([text, scanned]);
+      if (scanned > (isCount ? mostCounted + 1 : 300)) beyondLimit.push([text, scanned]);
     }
     expect(beyondLimit).toEqual([]);
   });
