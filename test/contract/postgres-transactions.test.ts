@@ -365,6 +365,29 @@ test('a group of a stream commits its earlier messages instead of waiting for a 
   await expect.poll(() => rows(`select n from ${effects} where id = 'c'`)).toEqual([{ n: 2 }]);
 });
 
+test('a handler that runs into the idle timeout costs the earlier messages of its group no attempt', async () => {
+  const { ptk, effects, rows } = await begin({ connect: { log: quiet } });
+  const subscription = await ptk.subscribe(
+    'orders',
+    async ({ key }, { transaction }) => {
+      await transaction.query(adding(effects), [key]);
+      if (key !== 'bad') return;
+      const ended = new Promise((resolve) => transaction.once('error', resolve));
+      await transaction.query('set local idle_in_transaction_session_timeout = 10');
+      await ended;
+    },
+    { transaction: true, retry: { attempts: 1 }, fifo: { onPoison: 'deadLetter', commitEvery: 10 } },
+  );
+  subscription.pause();
+  await ptk.publish(
+    'orders',
+    ['before', 'bad', 'after'].map((key) => ({ key, stream: 's', text: '' })),
+  );
+  subscription.resume();
+  await expect.poll(() => rows(`select from ${effects} where id = 'after'`)).toHaveLength(1);
+  expect(await rows(`select id from ${effects} order by id`)).toEqual([{ id: 'after' }, { id: 'before' }]);
+});
+
 describe('ptk.transaction', () => {
   test('rejects when its function has swallowed an error that aborted the transaction', async () => {
     const { ptk } = await begin();

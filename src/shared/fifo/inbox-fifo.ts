@@ -133,8 +133,8 @@ function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTran
     let mayPark = true;
     for (let tries = 1; tries <= contentionTries; tries++) {
       let written: { readonly end: GroupEnd; readonly cursor: Cursor; readonly lock: LeaseLock<Cursor> } | undefined;
+      let begun = 0;
       const work = async (steps: Steps<Transaction>): Promise<CursorWrite> => {
-        let begun = 0;
         const performed = await performGroup(group, async (item, head) => {
           // Prefetch four markers for each message run so far. If handlers read each other's writes, groups end early and few reads are wasted.
           const length = Math.min(4 * begun, group.size - ++begun);
@@ -152,6 +152,8 @@ function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTran
       const answer = await transactions.transact(key, work).catch((error: unknown) => ({ error }));
       const failure = typeof answer === 'object' ? answer : undefined;
       if (!written) {
+        // A later handler has ended the whole transaction. The failure would count for the first message, so they are retried one at a time.
+        if (failure && begun > 1 && verdictOfError(failure.error).reason === 'failed') return undefined;
         if (failure) throw failure.error;
         await pauseAfterLoss();
         continue;
