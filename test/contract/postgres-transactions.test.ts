@@ -398,6 +398,16 @@ describe('ptk.transaction', () => {
     });
   });
 
+  test('refuses COMMIT behind a comment or another statement, and not inside a string, a name or a comment', async () => {
+    const { ptk } = await begin();
+    const running = (text: string) => ptk.transaction((client) => client.query(text));
+    const hidden = ['select 1; commit', '/* tag */ COMMIT', "-- it's a tag\nrollback", "select '\\', $a$ $$ $a$ as a$b$;end; select $b$ $b$"];
+    for (const text of hidden) await expect(running(text)).rejects.toThrow('the toolkit begins and ends this transaction');
+    await running(`select '; commit' as "; end", e'''\\'; commit' /* ; commit */ -- ; commit`);
+    await running('do $$ begin perform 1; end $$; savepoint a; rollback /* only */ to a');
+    await running('create function pg_temp.one() returns int as $body$ begin return 1; end $body$ language plpgsql');
+  });
+
   test('has the isolation level and idle timeout of the options, and leaves neither on the connection', async () => {
     const { ptk, pool } = await begin({ pool: { max: 1 }, options: { isolation: 'serializable', idleTransactionTimeoutMs: 123_000 } });
     const show = "select current_setting('transaction_isolation') || ' ' || current_setting('idle_in_transaction_session_timeout') as s";

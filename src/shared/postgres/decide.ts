@@ -38,9 +38,15 @@ export function storeError(error: unknown): ToolkitError {
   return new ToolkitError('STORE_UNAVAILABLE', `Postgres: ${reason}${sqlStateOf(error) === sqlState.denied ? grant : ''}`, error);
 }
 
-/** Whether a statement would begin or end a transaction. Savepoints are allowed. */
+/** Comments, strings, quoted names, and the body of a function in standard SQL. */
+const notStatements =
+  /--[^\n]*|\/\*.*?\*\/|\be'[^'\\]*(?:(?:\\.|'')[^'\\]*)*'|'[^']*'|"[^"]*"|(?<![\w$])(\$(?:[a-z_]\w*)?\$).*?\1|\bbegin\s+atomic\b.*?;\s*end\b/gis;
+
+/** Whether one of the statements in a text would begin or end a transaction. Savepoints are allowed. */
 export const controlsTransaction = (text: string): boolean =>
-  /^\s*(begin|start\s+transaction|commit|end|abort|rollback(?!(\s+(work|transaction))?\s+to\b)|prepare\s+transaction)\b/i.test(text);
+  /(^|;)\s*(begin|start\s+transaction|commit|end|abort|rollback(?!(\s+(work|transaction))?\s+to\b)|prepare\s+transaction)\b/i.test(
+    text.replace(notStatements, ' '),
+  );
 
 /** A name as a `text` column holds it (**wire**). Postgres refuses NUL, so NUL and U+0001 are escaped, in a way that keeps the order. */
 export const storedName = (name: string): string => name.toWellFormed().replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01');
