@@ -401,7 +401,12 @@ describe('ptk.transaction', () => {
   test('refuses COMMIT behind a comment or another statement, and not inside a string, a name or a comment', async () => {
     const { ptk } = await begin();
     const running = (text: string) => ptk.transaction((client) => client.query(text));
-    const hidden = ['select 1; commit', '/* tag */ COMMIT', "-- it's a tag\nrollback", "select '\\', $a$ $$ $a$ as a$b$;end; select $b$ $b$"];
+    const hidden = [
+      'select 1; commit',
+      '/* tag */ COMMIT',
+      "-- it's a tag\nrollback",
+      "select '\\', $a$ $$ $a$ as a$b$;end; select $b$ $b$",
+    ];
     for (const text of hidden) await expect(running(text)).rejects.toThrow('the toolkit begins and ends this transaction');
     await running(`select '; commit' as "; end", e'''\\'; commit' /* ; commit */ -- ; commit`);
     await running('do $$ begin perform 1; end $$; savepoint a; rollback /* only */ to a');
