@@ -83,7 +83,7 @@ async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
     if (now > progress) [progress, progressAtMs] = [now, performance.now()];
     return performance.now() - progressAtMs > 180_000;
   };
-  await waitFor(async () => (await isSo()) || isStalled(), { interval: 100 });
+  await waitFor(async () => (await isSo()) || isStalled(), { interval: 250 });
 }
 
 for (const ofBranch of Map.groupBy(transfers, ({ branch }) => branch).values()) void requestAll(ofBranch);

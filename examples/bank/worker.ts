@@ -8,7 +8,8 @@ import { bookTransfers, requestTransfer, type Transfer } from './bank.ts';
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 pool.on('error', (error) => console.error(`an idle connection was lost: ${error.message}`));
 
-const ptk = await connect({ database: postgres(pool) });
+// A service that always has CPU need not wait for Pub/Sub after a commit: the relay publishes in the background.
+const ptk = await connect({ database: postgres(pool), cpu: 'always' });
 await bookTransfers(ptk);
 
 process.on('message', (transfer: Transfer) => {
