@@ -104,7 +104,10 @@ export const crashTest: CrashTest = async (args) => {
     const stage = await openStage(values.keep);
     await work(stage).finally(stage.close);
   };
-  await Promise.all([values.cells === 'server killed' || onStage(workerFaults), loaded.length > 0 && onStage(serverFaults)]);
+  const parts = [values.cells === 'server killed' || onStage(workerFaults), loaded.length > 0 && onStage(serverFaults)];
+  // Both stages must be closed before an error ends the process.
+  await Promise.allSettled(parts);
+  await Promise.all(parts);
 
   const effectsOf = (cell: Cell) => seen.get(cell)?.effects ?? [];
   const book = createBook<Cell>({

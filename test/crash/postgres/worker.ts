@@ -3,7 +3,7 @@ import pg from 'pg';
 import { connect } from '../../../src/entry/index.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
 import { presets } from '../../../src/runtime/config.ts';
-import { textOf } from '../../../src/shared/core/errors.ts';
+import { errorCodeOf, textOf } from '../../../src/shared/core/errors.ts';
 import { atOnce } from '../../../src/shared/core/time.ts';
 import { pubsubSettings } from '../../../src/shared/google/broker.ts';
 import { startWalk } from '../steps.ts';
@@ -39,6 +39,13 @@ const outside = {
 const proxy = await startProxy(Number(new URL(plan.databaseUrl).port));
 const proxiedUrl = Object.assign(new URL(plan.databaseUrl), { port: proxy.port }).href;
 
+/** On a busy machine a login may take longer than the toolkit waits. A platform would start the service again. */
+const untilAvailable = <T>(call: () => Promise<T>, tries = 10): Promise<T> =>
+  call().catch((error: unknown) => {
+    if (tries === 1 || errorCodeOf(error) !== 'STORE_UNAVAILABLE') throw error;
+    return untilAvailable(call, tries - 1);
+  });
+
 /** Resolves once the cell has subscribed; its script goes on. */
 async function start(cell: Cell): Promise<void> {
   const situation = situationOf(cell.situation);
@@ -68,21 +75,25 @@ async function start(cell: Cell): Promise<void> {
   const options = { schema: cell.schema, connections: 2, listen: situation.listen ?? true, idleTransactionTimeoutMs: idleTimeoutOf(cell) };
   const database = postgres(pool, options);
   const logged = (fields: object, text: string) => note(`${text} ${JSON.stringify(fields)}`);
-  const ptk = await connect({
-    projectId,
-    pubsub,
-    database: cell.without === 'a relay that sees late commits' ? withWatermark(database) : database,
-    log: { debug() {}, info() {}, warn: logged, error: logged },
-  });
+  const ptk = await untilAvailable(() =>
+    connect({
+      projectId,
+      pubsub,
+      database: cell.without === 'a relay that sees late commits' ? withWatermark(database) : database,
+      log: { debug() {}, info() {}, warn: logged, error: logged },
+    }),
+  );
   const app = createApplication({ cell, worker, ptk, pool, journal, step, outside });
-  await situation.subscribe(app, {
-    topic: cell.id,
-    // One call at a time, so that a kill may repeat the last call and no other.
-    concurrency: cell.role === 'server killed' ? 4 : 1,
-    dedup: { leaseMs },
-    fifo: { leaseMs, sweepAfterMs: 2_000 },
-    pull: { sweepEveryMs: 2_000 },
-  });
+  await untilAvailable(() =>
+    situation.subscribe(app, {
+      topic: cell.id,
+      // One call at a time, so that a kill may repeat the last call and no other.
+      concurrency: cell.role === 'server killed' ? 4 : 1,
+      dedup: { leaseMs },
+      fifo: { leaseMs, sweepAfterMs: 2_000 },
+      pull: { sweepEveryMs: 2_000 },
+    }),
+  );
   if (plan.part === 'helper') return;
 
   isWalking = true;
