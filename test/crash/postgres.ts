@@ -14,7 +14,7 @@ import { openStage, type Stage } from './postgres/stage.ts';
 import { timing } from './timing.ts';
 
 const cellsOfProcess = 30;
-const roundsAtOnce = 4;
+const roundsAtOnce = 3;
 /** `publish` in the application's own transaction waits for as long as its client does. The full run leaves a silent COMMIT to the toolkit. */
 const queryTimeoutMs = 8_000;
 const isCommit = (step: string) => step.startsWith('COMMIT');

@@ -44,7 +44,8 @@ export function steppedPool(config: pg.PoolConfig, schema: string, step: Step): 
       void answer.then((result) => callback(undefined, result), callback);
     }
   }
-  return new pg.Pool({ ...config, Client, max: 3 }).on('error', () => {});
+  // Idle connections stay, because a login is the first thing that times out on a busy machine.
+  return new pg.Pool({ ...config, Client, max: 3, idleTimeoutMillis: 0 }).on('error', () => {});
 }
 
 export function steppedPubsub(host: string, step: Step): PubSub {
