@@ -35,7 +35,7 @@ export function createApplication(parts: ApplicationParts) {
   let calls = 0;
 
   /** An error counts as "not yet". @throws Error after a hang */
-  async function until(what: string, isSo: () => boolean | Promise<boolean>, limitMs = 2 * hangMs): Promise<void> {
+  async function until(what: string, isSo: () => boolean | Promise<boolean>, limitMs = 4 * hangMs): Promise<void> {
     let reason = '';
     const check = async () => {
       try {

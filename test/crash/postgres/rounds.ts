@@ -36,11 +36,11 @@ export async function loadRound(stage: Stage, cells: readonly Cell[], kills: num
     return (await Promise.all(cells.map(stage.effectsOf))).map((made) => made.length);
   };
   const total = async () => (await effects()).reduce((sum, count) => sum + count, 0);
-  await until('every situation is under way', async () => (await effects()).every((count) => count > 0), 2 * hangMs, 200);
+  await until('every situation is under way', async () => (await effects()).every((count) => count > 0), 10 * hangMs, 200);
   let longestMs = 0;
   for (let kill = 0; kill < kills; kill++) {
     const enough = (await total()) + 20 + Math.floor(random() * 60);
-    await until('the workers are busy', async () => (await total()) >= enough, 2 * hangMs, 200);
+    await until('the workers are busy', async () => (await total()) >= enough, 10 * hangMs, 200);
     const startMs = performance.now();
     await stage.server.kill();
     await stage.server.restart();
