@@ -14,7 +14,7 @@ import { openStage, type Stage } from './postgres/stage.ts';
 import { timing } from './timing.ts';
 
 const cellsOfProcess = 30;
-const roundsAtOnce = 4;
+const roundsAtOnce = 3;
 /** `publish` in the application's own transaction waits for as long as its client does. The full run leaves a silent COMMIT to the toolkit. */
 const queryTimeoutMs = 8_000;
 const isCommit = (step: string) => step.startsWith('COMMIT');
@@ -104,7 +104,10 @@ export const crashTest: CrashTest = async (args) => {
     const stage = await openStage(values.keep);
     await work(stage).finally(stage.close);
   };
-  await Promise.all([values.cells === 'server killed' || onStage(workerFaults), loaded.length > 0 && onStage(serverFaults)]);
+  const parts = [values.cells === 'server killed' || onStage(workerFaults), loaded.length > 0 && onStage(serverFaults)];
+  // Both stages must be closed before an error ends the process.
+  await Promise.allSettled(parts);
+  await Promise.all(parts);
 
   const effectsOf = (cell: Cell) => seen.get(cell)?.effects ?? [];
   const book = createBook<Cell>({
