@@ -6,6 +6,7 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/contract/console-indexes.test.ts': 'On Postgres a migration creates every index',
   'test/contract/console-size.nightly.test.ts': 'It counts billed reads; console-size.test.ts has the plans of Postgres',
   'test/e2e/console-size.long.test.ts': "It counts billed reads, in the emulator's own console",
+  'test/terraform/roles.long.test.ts': 'It is about the roles that Terraform grants on Firestore',
   'test/contract/compact.test.ts': 'Postgres has no compact streams',
   'test/contract/connect-redrive.test.ts': 'Postgres has no compact streams',
 };
