@@ -1,4 +1,3 @@
-import type { Transaction as FirestoreTransaction } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config.ts';
@@ -12,7 +11,7 @@ import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/f
 import { pubsubSettings } from '../shared/google/broker.ts';
 import { checkCredentials } from '../shared/google/credentials.ts';
 import { publishingClient } from '../shared/google/pubsub-internals.ts';
-import type { ConnectOptions, Toolkit } from './api.ts';
+import type { ConnectOptions, FirestoreTransaction, Toolkit } from './api.ts';
 import { checkedConnect } from './options.ts';
 import { otelTracing } from './otel-tracing.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';

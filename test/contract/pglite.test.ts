@@ -4,7 +4,7 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { type Database, postgres } from '../../src/entry/postgres.ts';
 import { silentLog, underFaults, useEmulator } from '../../src/testing/index.ts';
-import { handledOrders, clientConnections } from '../support/postgres-clients.ts';
+import { clientConnections, handledOrders } from '../support/postgres-clients.ts';
 
 const db = await PGlite.create();
 afterAll(() => db.close());

@@ -1,7 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import { afterAll, expect, inject, test } from 'vitest';
 import { postgres } from '../../src/entry/postgres.ts';
-import { handledOrders, clientConnections } from '../support/postgres-clients.ts';
+import { clientConnections, handledOrders } from '../support/postgres-clients.ts';
 import { dropSchemas, newPool, testPool } from '../support/postgres-schemas.ts';
 import { newSchema } from '../support/postgres-stores.ts';
 

@@ -16,7 +16,7 @@ import {
   postgres,
   type Queryable,
 } from '../../src/entry/postgres.ts';
-import { handledOrders, clientConnections } from '../support/postgres-clients.ts';
+import { clientConnections, handledOrders } from '../support/postgres-clients.ts';
 import { dropSchemas, testPool } from '../support/postgres-schemas.ts';
 import { newSchema } from '../support/postgres-stores.ts';
 import { generatePrismaClient } from '../support/prisma-client.ts';

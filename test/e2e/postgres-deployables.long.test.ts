@@ -23,7 +23,8 @@ const common = {
   SINK: 'topic:final',
   DATABASE_URL: inject('postgresUrl'),
 };
-const dedupIds = async (schema: string) => (await testPool().query(`select id from ${schema}.dedup where id not like 'ptk-check~%'`)).rows.map(({ id }) => id);
+const dedupIds = async (schema: string) =>
+  (await testPool().query(`select id from ${schema}.dedup where id not like 'ptk-check~%'`)).rows.map(({ id }) => id);
 
 async function pushedTwice(env: Readonly<Record<string, string>>, key: string) {
   const { url, log, kill } = await startFunction('dedup', { ...common, ...env });

@@ -52,6 +52,8 @@ describe('time, chance and environment', () => {
         'src/shared/packages.ts',
         'src/shared/google/rest.ts',
         'src/shared/firestore/open.ts',
+        // The version of a row is a UUID, as its column demands.
+        'src/shared/postgres/table.ts',
       ]),
     ).toEqual([]);
   });
