@@ -138,6 +138,16 @@ describe('the user’s own BEGIN … COMMIT', () => {
     expect(await rows(`select id from ${schema}.outbox`)).toEqual([]);
   });
 
+  test('nor does a publish that waits behind another when the transaction ends', async () => {
+    const { ptk, schema, rows } = await begin();
+    const { client: transaction, commit } = await begun();
+    const calls = Promise.allSettled(['a', 'b'].map((key) => ptk.publish('orders', { key, text: '' }, { transaction })));
+    await transaction.query('rollback; begin');
+    const statuses = (await calls).map(({ status }) => status);
+    await commit();
+    expect([statuses, await rows(`select id from ${schema}.outbox`)]).toEqual([['rejected', 'rejected'], []]);
+  });
+
   test('a savepoint that is rolled back takes its messages and their numbers with it', async () => {
     const { ptk } = await begin();
     const { got, handle, until } = recorder();

@@ -10,7 +10,7 @@ import { raw, type Sql, sql, statementOf } from './sql.ts';
 /** Runs a statement: on a connection of the toolkit, or in a transaction. */
 export type Run = (statement: Sql) => Promise<readonly Row[]>;
 
-export type Server<Client extends Queryable = Queryable> = ReturnType<typeof createServer<Client>>;
+export type Server<Client extends Queryable = Queryable> = ReturnType<typeof serverOf<Client>>;
 
 const conflictTries = 10;
 const conflictPauseMs = 10;
@@ -22,7 +22,7 @@ export const lockTimeoutMs = 250;
 export const impatient = raw(`(SELECT set_config('lock_timeout', '${lockTimeoutMs}', true)) IS NOT NULL`);
 
 /** What the parts of a store share: its driver, schema, clock and change notifications. */
-export function createServer<Client extends Queryable>(driver: Driver<Client>, settings: PostgresSettings, parts: DatabaseParts) {
+export function serverOf<Client extends Queryable>(driver: Driver<Client>, settings: PostgresSettings, parts: DatabaseParts) {
   const { system, log } = parts;
   const clock = serverClock(parts);
 

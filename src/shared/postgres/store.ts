@@ -10,7 +10,7 @@ import { postgresPayloadStore } from './payloads.ts';
 import { postgresProbeStore } from './probes.ts';
 import { postgresRecordStore } from './records.ts';
 import { checkBroker, checkSchema, migrate } from './schema.ts';
-import { createServer } from './server.ts';
+import { serverOf } from './server.ts';
 import { sql } from './sql.ts';
 import { postgresStreamStore } from './streams.ts';
 import { createTables } from './tables.ts';
@@ -24,7 +24,7 @@ export function postgresStore<Client extends Queryable>(
   settings: PostgresSettings,
   parts: DatabaseParts,
 ): OpenedStore<Client> {
-  const server = createServer(driver, settings, parts);
+  const server = serverOf(driver, settings, parts);
   const tables = createTables(server);
   return {
     name: 'Postgres',

@@ -43,20 +43,27 @@ export function within(transaction: Queryable): Within {
  */
 function withinUsers(client: Queryable): Within {
   const calls = createCalls();
-  const run = oneAtATime(async (given) => {
+  const send: Run = async (given) => {
     const { text, values } = statementOf(given);
     return (await client.query(text, values)).rows as readonly Row[];
-  });
+  };
+  const run = oneAtATime(send);
+  let reading: ReturnType<Run> | undefined;
   let id: string | null = null;
   return {
     run,
     calls: {
       finish: calls.finish,
-      run: (call) =>
-        calls.run(async () => {
-          id = (await run(sql`SELECT pg_current_xact_id()::text AS id`))[0]?.id ?? null;
+      run(call) {
+        // At once, ahead of the caller's next statement. A call that waits behind another belongs to the same transaction.
+        if (!reading || calls.isIdle()) reading = send(sql`SELECT pg_current_xact_id()::text AS id`);
+        const read = reading;
+        read.catch(() => undefined);
+        return calls.run(async () => {
+          id = (await read)[0]?.id ?? null;
           return call();
-        }),
+        });
+      },
     },
     async write(statement) {
       const rows = await run(statement(sql`pg_current_xact_id()::text = ${id}`));
