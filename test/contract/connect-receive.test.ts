@@ -323,7 +323,7 @@ describe('what a transaction publishes, without timers', () => {
       (ptk: Toolkit) =>
         userData(ptk)
           .transaction((transaction) => three(ptk, transaction as never))
-          .finally(() => onPostgres && ptk.flush()),
+          .then(async (result) => (onPostgres ? ptk.flush().then(() => result) : result)),
     ],
   ])('is published when %s resolves', async (_, run) => {
     const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
