@@ -2,7 +2,7 @@ import pg from 'pg';
 import { connect } from 'pubsub-toolkit';
 import { postgres } from 'pubsub-toolkit/postgres';
 
-const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, query_timeout: 30_000 });
+const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, statement_timeout: 20_000, query_timeout: 30_000 });
 const ptk = await connect({ database: postgres(pool) });
 
 // The order and its message commit together.

@@ -1,5 +1,7 @@
 import { createServer } from 'node:net';
-import { afterAll, describe, test } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
+import { manualTime } from '../../src/emulator/core/time.ts';
+import { timedTransaction } from '../../src/shared/core/timed-transaction.ts';
 import { dropSchemas, newPool } from '../support/postgres-schemas.ts';
 import { effectsIn, emptyStore, unmigratedStore } from '../support/postgres-stores.ts';
 import { storeContract, storeOutageContract } from './store.ts';
@@ -7,6 +9,23 @@ import { storeContract, storeOutageContract } from './store.ts';
 afterAll(dropSchemas);
 
 describe('Store on Postgres', () => storeContract({ test }, () => emptyStore()));
+
+test('a transaction that waits for the connection of another handler does not time out', async () => {
+  const { store } = await emptyStore({}, newPool({ max: 1 }));
+  const time = manualTime();
+  const transact = (key: string, work: () => Promise<undefined>) =>
+    timedTransaction(time, 10_000, (timed: typeof work) => store.inbox.transact(key, timed, 1), work, store.inbox);
+  const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<undefined>()];
+  const first = transact('a', () => {
+    begun.resolve();
+    return ended.promise;
+  });
+  await begun.promise;
+  const both = Promise.all([first, transact('b', async () => undefined)]);
+  await time.advance(60_000);
+  ended.resolve(undefined);
+  expect(await both).toEqual(['nothing', 'nothing']);
+});
 
 const refusing = createServer((socket) => socket.destroy());
 await new Promise<void>((resolve) => refusing.listen(0, '127.0.0.1', resolve));

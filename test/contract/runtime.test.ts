@@ -99,11 +99,13 @@ describe('a runtime', () => {
     expect(batchesLeft).toBe(0);
   });
 
-  test('without timers deletes one batch with each pass of the relay', async () => {
+  test('without timers deletes up to 100 batches with each pass of the relay', async () => {
     let batches = 0;
-    const { runtime } = runtimeOn('relay', { expire: async () => ++batches > 0 });
+    const { runtime } = runtimeOn('relay', { expire: async () => ++batches !== 3 });
     await runtime.startBackground();
     await (await runtime.relayOnce())();
-    expect(batches).toBe(1);
+    expect(batches).toBe(3);
+    await (await runtime.relayOnce())();
+    expect(batches).toBe(103);
   });
 });

@@ -8,7 +8,7 @@ import type { Driver, Statement } from '../../src/shared/postgres/driver.ts';
 import { migrationScript } from '../../src/shared/postgres/migrations.ts';
 import { settingsOf } from '../../src/shared/postgres/options.ts';
 import { poolDriver } from '../../src/shared/postgres/pool.ts';
-import { createServer } from '../../src/shared/postgres/server.ts';
+import { serverOf } from '../../src/shared/postgres/server.ts';
 import { raw } from '../../src/shared/postgres/sql.ts';
 import { postgresStore } from '../../src/shared/postgres/store.ts';
 import { newVersion, type Table } from '../../src/shared/postgres/table.ts';
@@ -91,7 +91,7 @@ function inPostgres({ projectId, system, time }: Parts): StoreUnderTest {
     transaction: (owner, work) => migrated.then(() => plain.transaction(owner, work)),
   };
   const store = postgresStore(driver, settings, parts);
-  const server = createServer(driver, settings, parts);
+  const server = serverOf(driver, settings, parts);
   const tables = Object.values(createTables(server)) as unknown as Table<Fields>[];
   const tableOf = (collection: string) => {
     const table = tables.find(({ tableName }) => `ptk-${tableName}` === collection);

@@ -50,7 +50,13 @@ export function createCommits<Transaction>(parts: CommitParts<Transaction>): (ba
   const watched = telemetry(parts);
 
   const transact = (ids: readonly string[], work: BatchWork<Transaction>) =>
-    timedTransaction(system.clock, storeTimeoutMs, (timed: BatchWork<Transaction>) => transactions.transact(ids, timed), work);
+    timedTransaction(
+      system.clock,
+      storeTimeoutMs,
+      (timed: BatchWork<Transaction>) => transactions.transact(ids, timed),
+      work,
+      transactions,
+    );
 
   const verdictFor = ({ decision }: Joint, { result }: Attempt): Verdict =>
     decision.kind === 'duplicate' ? ack('duplicate') : verdictOf(result?.status === 'fulfilled' ? result.value : undefined);

@@ -24,4 +24,6 @@ export interface BatchTransactions<Transaction> {
    * @throws STORE_UNAVAILABLE, and then the commit may have been applied; or the error of the work, of a refused write or of a changed cursor
    */
   transact(documentIds: readonly string[], work: BatchWork<Transaction>): Promise<'committed' | 'nothing' | 'contended'>;
+  /** As `InboxStore.isBusy`. */
+  isBusy?(): boolean;
 }

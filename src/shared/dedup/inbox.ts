@@ -46,6 +46,8 @@ export interface InboxStore<Transaction> {
    */
   transact(key: string, work: Work<Transaction>, keepMs: number, isOwn?: boolean): Promise<Transacted>;
   get(key: string): Promise<Stored<DedupRecord> | undefined>;
+  /** Whether other handlers are using the store's connections. A transaction that waits for its turn then does not time out. */
+  isBusy?(): boolean;
 }
 
 export type InboxParts<Transaction> = LayerParts &
@@ -96,7 +98,13 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
   const claimOf = createClaims(parts, options);
 
   const transact = (key: string, work: Work<Transaction>, keepMs: number, isOwn: boolean): Promise<Transacted> =>
-    timedTransaction(system.clock, storeTimeoutMs, (timed: Work<Transaction>) => store.transact(key, timed, keepMs, isOwn), work);
+    timedTransaction(
+      system.clock,
+      storeTimeoutMs,
+      (timed: Work<Transaction>) => store.transact(key, timed, keepMs, isOwn),
+      work,
+      isOwn ? undefined : store,
+    );
 
   const settled = async (decision: Ending, delivery: Delivery): Promise<Verdict> => {
     if (decision.kind === 'committed') return ack('processed');

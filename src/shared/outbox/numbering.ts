@@ -103,7 +103,7 @@ export function createNumbering(parts: NumberingParts): Numberer {
   };
 
   const contended = (stream: string) =>
-    new ToolkitError('STREAM_CONTENDED', `stream ${stream}: ${commitTries} commits lost against other publishers`);
+    new ToolkitError('STREAM_CONTENDED', `stream ${stream}: ${commitTries} commits lost against other publishers, or an open transaction`);
 
   const drop: Numberer['drop'] = async (stream, published) => {
     let state = counters.get(stream);

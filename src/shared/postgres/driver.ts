@@ -28,6 +28,8 @@ export interface Driver<Client extends Queryable = Queryable> {
    * @throws the error of `work` or of a refused commit; STORE_UNAVAILABLE without a connection, and then the commit may have been applied
    */
   transaction<T>(owner: Owner, work: (session: Session<Client>) => Promise<T>): Promise<T>;
+  /** Whether handlers are using the connections, so that another one's wait is no sign of an outage. */
+  isBusy?(): boolean;
   /** Reports the payloads of a channel until `close`, and `undefined` whenever some may have been missed. Called at most once. */
   listen(channel: string, onPayload: (payload: string | undefined) => void): void;
   /** Closes the connections that the driver has opened. */

@@ -1,11 +1,11 @@
 import type { Pool, PoolClient, PoolConfig } from 'pg';
 import { ToolkitError, textOf } from '../core/errors.ts';
-import type { Clock } from '../core/ports.ts';
 import { within } from '../core/time.ts';
 import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
 import { isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
 import type { Driver, Session } from './driver.ts';
+import { handlerSlotsOf } from './handler-slots.ts';
 import { startListener } from './listener.ts';
 import type { PostgresSettings } from './options.ts';
 
@@ -34,6 +34,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
   const onIdleError = (error: unknown) => log.warn({ reason: textOf(error) }, 'an idle connection to Postgres was lost');
   const own = poolLike(pool, connections).on('error', onIdleError);
   pool.setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1).on('error', onIdleError);
+  const handlers = handlerSlotsOf(pool, clock);
   const tuned = new WeakSet<PoolClient>();
   let listener: ReturnType<typeof startListener> | undefined;
   // A transaction may need a second connection, for a payload.
@@ -124,11 +125,9 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     transaction(owner, work) {
       if (owner === 'toolkit') return limited(() => transact(own, begin.toolkit, work));
       if (owner === 'user') return transact(pool, begin.user, work);
-      return new Promise((resolve, reject) => {
-        const holding = () => new Promise<void>((free) => void transact(pool, begin.user, work, free).then(resolve, reject).finally(free));
-        void handlersOf(pool, clock)(holding);
-      });
+      return handlers.inSlot((free) => transact(pool, begin.user, (session) => handlers.counted(() => work(session)), free));
     },
+    isBusy: handlers.isBusy,
     listen(channel, onPayload) {
       listener = startListener(poolLike(pool, 1).on('error', onIdleError), channel, onPayload, { clock, log });
     },
@@ -138,15 +137,6 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       await within(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', ended).catch(() => {});
     },
   };
-}
-
-const handlers = new WeakMap<Pool, ReturnType<typeof createLimiter>>();
-
-/** Handlers leave one connection of a pool free, if it has two: for the rest of the program, and for a handler that also queries the pool. */
-function handlersOf(pool: Pool, clock: Clock) {
-  const limited = handlers.get(pool) ?? createLimiter(clock, Math.max(pool.options.max - 1, 1), Number.POSITIVE_INFINITY);
-  handlers.set(pool, limited);
-  return limited;
 }
 
 /** It counts as a failure of the handler: as an outage, a handler that is always too slow would be retried for ever. */

@@ -5,8 +5,14 @@ import { type Sql, sql } from './sql.ts';
 import { newVersion, type Table, type Write } from './table.ts';
 
 /** Writes a record if it has the expected version, or is absent. */
-export const conditionalWrite = <R>(table: Table<R>, write: Omit<Write<R>, 'expected'>, expected: Version | 'absent', version: Version) =>
-  expected === 'absent' ? table.insert([write], version, 'skip', impatient) : table.update([{ ...write, expected }], version, impatient);
+export const conditionalWrite = <R>(
+  table: Table<R>,
+  write: Omit<Write<R>, 'expected'>,
+  expected: Version | 'absent',
+  version: Version,
+  condition = impatient,
+) =>
+  expected === 'absent' ? table.insert([write], version, 'skip', condition) : table.update([{ ...write, expected }], version, condition);
 
 /** @throws RECORD_UNREADABLE */
 export function checkedRecord<R extends Revised>(table: Pick<Table<R>, 'tableName'>, id: string, stored: Stored<R> | undefined) {

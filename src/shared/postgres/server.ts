@@ -19,7 +19,9 @@ const conflictPauseMs = 10;
 export const lockTimeoutMs = 250;
 
 /** A condition that is always true, and limits the lock waits of its statement. A session setting would not work behind PgBouncer. */
-export const impatient = raw(`(SELECT set_config('lock_timeout', '${lockTimeoutMs}', true)) IS NOT NULL`);
+export const waitingAtMost = (timeoutMs: number): Sql => raw(`(SELECT set_config('lock_timeout', '${timeoutMs}', true)) IS NOT NULL`);
+
+export const impatient = waitingAtMost(lockTimeoutMs);
 
 /** What the parts of a store share: its driver, schema, clock and change notifications. */
 export function serverOf<Client extends Queryable>(driver: Driver<Client>, settings: PostgresSettings, parts: DatabaseParts) {

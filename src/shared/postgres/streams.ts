@@ -1,6 +1,7 @@
 import { ToolkitError } from '../core/errors.ts';
 import { attribute, encodeName } from '../core/message.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
+import { pause } from '../core/time.ts';
 import { type CounterState, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
 import {
   delayedIdOf,
@@ -15,7 +16,7 @@ import { nameIn, sqlState, sqlStateOf, storedName } from './decide.ts';
 import type { Queryable, Row } from './driver.ts';
 import { watchingDue } from './due.ts';
 import { conditionalWrite } from './records.ts';
-import { impatient, type Server } from './server.ts';
+import { impatient, lockTimeoutMs, type Server, waitingAtMost } from './server.ts';
 import { always, instant, joined, list, millis, raw, type Sql, sql } from './sql.ts';
 import { type Found, hasId, newVersion, type Write } from './table.ts';
 import type { StoredEntry, Tables } from './tables.ts';
@@ -23,6 +24,9 @@ import { gathering, within } from './within.ts';
 
 /** Entries read at once to learn which streams are due. */
 const duePage = 100;
+
+/** A transaction that holds a counter will change it, so `append` waits for that without a connection. */
+const hardlyWaiting = waitingAtMost(1);
 
 const counterIdOf = (stream: string): string => encodeName(stream, attribute.stream);
 const entryIdsOf = (stream: string, group: readonly Pick<Entry, 'key'>[]): string[] => group.map(({ key }) => entryIdOf({ stream, key }));
@@ -120,16 +124,23 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
 
     async append(stream, { counter, expected, entries }) {
       const version = newVersion();
-      const counting = conditionalWrite(streams, { id: counterIdOf(stream), record: counter, keepMs: 'forever' }, expected, version);
+      const counting = conditionalWrite(
+        streams,
+        { id: counterIdOf(stream), record: counter, keepMs: 'forever' },
+        expected,
+        version,
+        hardlyWaiting,
+      );
       const writes = entries.map((record) => ({ id: entryIdOf(record), record, keepMs: 'forever' as const }));
       const inserting = outbox.insert(writes, version, 'fail', raw('EXISTS (SELECT FROM counted)'));
       try {
         const counted = await run(sql`WITH counted AS (${counting}), written AS (${inserting}) SELECT id FROM counted`);
         return counted.length > 0 ? { counter, version } : undefined;
       } catch (error) {
-        // A key has its number already, or a transaction holds the counter.
-        if (sqlStateOf(error) === sqlState.uniqueViolation || sqlStateOf(error) === sqlState.lockNotAvailable) return undefined;
-        throw error;
+        if (sqlStateOf(error) === sqlState.lockNotAvailable) await pause(server.system.clock, lockTimeoutMs);
+        // Otherwise only a key that has its number already is a refusal.
+        else if (sqlStateOf(error) !== sqlState.uniqueViolation) throw error;
+        return undefined;
       }
     },
 

@@ -59,6 +59,7 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
   const { dedup } = tables;
   return {
     get: postgresRecordStore(server, dedup).get,
+    isBusy: () => server.driver.isBusy?.() ?? false,
     async transact(key, work, keepMs, isOwn) {
       const once = async ({ run, withLoan }: Attempt<Client>) => {
         // The lock only saves a second copy its run; `writeRecords` decides.
@@ -80,6 +81,7 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
 /** One transaction for the handler of a batch, with the dedup records of its messages and the cursors of their streams. */
 export function postgresBatchTransactions<Client extends Queryable>(server: Server<Client>, tables: Tables): BatchTransactions<Client> {
   return {
+    isBusy: () => server.driver.isBusy?.() ?? false,
     async transact(ids, work) {
       const once = async ({ run, withLoan }: Attempt<Client>) => {
         const markers = await tables.dedup.read(ids, run);
