@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { runsOnFirestore, runsOnPostgres } from './test/support/both-databases.ts';
+import { postgresTierOf, runsOnFirestore, runsOnPostgres } from './test/support/both-databases.ts';
 import { isSeeded, type Tier, testFiles, tierOf, tiers } from './test/support/tiers.ts';
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
@@ -39,13 +39,21 @@ const project = (name: string, include: readonly string[], extra: Record<string,
 });
 
 /** A project, and a second one that runs some of its files again with Postgres as the database. */
-const onBothDatabases = (name: string, include: readonly string[], globalSetup: readonly string[]) => [
-  project(name, include.filter(runsOnFirestore), { globalSetup }),
-  project(`${name}-postgres`, include.filter(runsOnPostgres), {
-    globalSetup: globalSetup.filter((setup) => setup !== google),
-    setupFiles: [ownEnvironment, 'test/support/postgres-cleanup.ts'],
-    provide: { database: 'postgres' },
-  }),
+const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: readonly string[]) => [
+  project(
+    name,
+    testFiles(name).filter((file) => runsOnFirestore(file) && isIn(tier, file)),
+    { globalSetup },
+  ),
+  project(
+    `${name}-postgres`,
+    testFiles(name).filter((file) => runsOnPostgres(file) && isIn(tier, file, postgresTierOf(file))),
+    {
+      globalSetup: globalSetup.filter((setup) => setup !== google),
+      setupFiles: [ownEnvironment, 'test/support/postgres-cleanup.ts'],
+      provide: { database: 'postgres' },
+    },
+  ),
 ];
 
 /** With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of `test/e2e` are about our own command. */
@@ -64,10 +72,10 @@ function officialProjects() {
 }
 
 /** Without a tier, as in `npx vitest run FILE`, every file is found that `.ci/run` runs. */
-function isIn(tier: Tier | undefined, file: string): boolean {
-  if (tier === undefined) return tierOf(file) !== 'nightly';
+function isIn(tier: Tier | undefined, file: string, own = tierOf(file)): boolean {
+  if (tier === undefined) return own !== 'nightly';
   // At night, files with random input run with a fresh seed, and the emulator's statements on Google's emulators too.
-  return tierOf(file) === tier || (tier === 'nightly' && (isSeeded(file) || file.startsWith('test/emulator/')));
+  return own === tier || (tier === 'nightly' && (isSeeded(file) || file.startsWith('test/emulator/')));
 }
 
 function projects(tier: Tier | undefined) {
@@ -86,10 +94,10 @@ function projects(tier: Tier | undefined) {
     // `npm run check` runs the rules.
     project('rules', tier === undefined ? filesOf('rules') : []),
     project('terraform', filesOf('terraform'), { globalSetup: [build] }),
-    ...onBothDatabases('contract', filesOf('contract'), [redis, postgres]),
-    ...onBothDatabases('emulator', filesOf('emulator'), [postgres, google]),
+    ...onBothDatabases(tier, 'contract', [redis, postgres]),
+    ...onBothDatabases(tier, 'emulator', [postgres, google]),
     project('package', filesOf('package'), { globalSetup: [build, pack, postgres] }),
-    ...onBothDatabases('e2e', filesOf('e2e'), [build, chromium, postgres]),
+    ...onBothDatabases(tier, 'e2e', [build, chromium, postgres]),
   ];
 }
 

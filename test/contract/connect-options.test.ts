@@ -81,7 +81,7 @@ describe('the toolkit refuses', () => {
       (ptk) => untyped(ptk.delays.schedule, 'orders', { ...message, id: 'a' }, { everyMs: 1e6, id: 'b' }),
     ],
     onPostgres
-      ? ['not its pool', publish({ transaction: testPool() })]
+      ? ['not a pool', publish({ transaction: testPool() })]
       : ['publish: transaction is an instance of Firestore', (ptk) => publish({ transaction: ptk.firestore })(ptk)],
     [
       'no option fifo.onPoison.divert.subscription',

@@ -1,4 +1,4 @@
-import { imports } from './tiers.ts';
+import { imports, type Tier, tierOf } from './tiers.ts';
 
 /** Files that import `database-under-test.ts` and still run on Firestore alone, each with its reason. */
 export const firestoreOnly: Readonly<Record<string, string>> = {
@@ -16,3 +16,6 @@ export const runsOnPostgres = (path: string): boolean => !(path in firestoreOnly
 
 /** A file named `postgres-*` is about Postgres alone, so it runs only there. */
 export const runsOnFirestore = (path: string): boolean => !(path.includes('/postgres-') && runsOnPostgres(path));
+
+/** The second run of a quick file belongs to the long tier, which keeps `npm test` short. */
+export const postgresTierOf = (path: string): Tier => (tierOf(path) === 'quick' && runsOnFirestore(path) ? 'long' : tierOf(path));

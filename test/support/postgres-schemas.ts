@@ -39,9 +39,10 @@ export async function dropSchemas(): Promise<void> {
 /** Every row of a project's schema, as its table, id and version. */
 export async function rowVersionsOf(projectId: string): Promise<string[]> {
   const schema = schemaOf(projectId);
-  const tables = await testPool().query("select tablename from pg_tables where schemaname = $1 and tablename <> 'schema_versions'", [
-    schema,
-  ]);
+  const tables = await testPool().query(
+    "select tablename from pg_tables where schemaname = $1 and tablename not in ('schema_versions', 'cloud_projects')",
+    [schema],
+  );
   const selects = tables.rows.map(({ tablename }) => `select '${tablename} ' || id || ' ' || version as line from ${schema}.${tablename}`);
   return (await testPool().query(`${selects.join(' union all ')} order by 1`)).rows.map(({ line }) => line);
 }
