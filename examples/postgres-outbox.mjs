@@ -3,6 +3,8 @@ import { connect } from 'pubsub-toolkit';
 import { postgres } from 'pubsub-toolkit/postgres';
 
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, statement_timeout: 20_000, query_timeout: 30_000 });
+// Without a listener, pg ends the process when a client loses its connection.
+pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
 const ptk = await connect({ database: postgres(pool) });
 
 // The order and its message commit together.

@@ -1,6 +1,8 @@
-import { createServer } from 'node:net';
+import { createServer, Socket } from 'node:net';
 import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
+import { postgres } from '../../src/entry/postgres.ts';
+import { system } from '../../src/shared/core/time.ts';
 import { timedTransaction } from '../../src/shared/core/timed-transaction.ts';
 import { dropSchemas, newPool } from '../support/postgres-schemas.ts';
 import { effectsIn, emptyStore, unmigratedStore } from '../support/postgres-stores.ts';
@@ -25,6 +27,20 @@ test('a transaction that waits for the connection of another handler does not ti
   await time.advance(60_000);
   ended.resolve(undefined);
   expect(await both).toEqual(['nothing', 'nothing']);
+});
+
+test('a closed store refuses calls with an error that callers do not retry, and leaves no socket open to a silent server', async () => {
+  const sockets: Socket[] = [];
+  const stream = () => sockets[sockets.push(new Socket()) - 1];
+  const { schema } = await emptyStore();
+  const store = postgres(newPool({ stream }), { schema }).openStore({ system, log: console });
+  await store.ready();
+  // Neither the goodbye nor the end of the stream reaches the server.
+  for (const socket of sockets) Object.assign(socket, { write: () => true, end: () => socket });
+  await store.close();
+  expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true]);
+  for (const call of [store.ready, () => store.transaction(async () => {})])
+    await expect(call()).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
 });
 
 const refusing = createServer((socket) => socket.destroy());

@@ -253,6 +253,7 @@ describe.each([
     ['swallows the error of a statement', (client: pg.PoolClient) => client.query('select 1 / 0').catch(() => {})],
     ['passes too few parameters', (client: pg.PoolClient) => client.query('select $1::int, $2::int', [1])],
     ['gets an internal error, as of PostGIS', (client: pg.PoolClient) => client.query("do $$ begin raise sqlstate 'XX000'; end $$")],
+    ['takes a role without privileges', (client: pg.PoolClient) => client.query('set local role pg_signal_backend')],
     ['commits by itself', (client: pg.PoolClient) => client.query(' Commit')],
     ['runs into its statement timeout', (client: pg.PoolClient) => client.query('set local statement_timeout = 1; select pg_sleep(60)')],
     [

@@ -1,4 +1,4 @@
-import { errorCodeOf } from '../core/errors.ts';
+import { errorCodeOf, textOf } from '../core/errors.ts';
 import { createCalls } from '../outbox/calls.ts';
 import { controlsTransaction, isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
 import type { Owner, Queryable, Session } from './driver.ts';
@@ -38,6 +38,7 @@ export async function attempt<Client extends Queryable, T>(
   work: (attempt: Attempt<Client>) => Promise<T>,
   awaitsHooks = false,
 ): Promise<Outcome<T>> {
+  server.checkOpen();
   const tables = new Set<string>();
   const hooks: (() => Promise<void>)[] = [];
   let failure: unknown;
@@ -61,6 +62,7 @@ export async function attempt<Client extends Queryable, T>(
   const failOwn = (error: unknown): never => {
     record(error);
     const state = sqlStateOf(error);
+    if (state === sqlState.denied && owner !== 'toolkit') throw deniedError(error);
     throw state === sqlState.abortedTransaction || isContention(state) ? explained(error) : storeError(error);
   };
 
@@ -126,6 +128,13 @@ export async function attempt<Client extends Queryable, T>(
     return { error: explained(orOutage(error)), state: sqlStateOf(failure) };
   }
 }
+
+/** As an outage it would be retried for ever. If the pool's own role lacks the privilege, the failure cannot be recorded either. */
+const deniedError = (cause: unknown) =>
+  new Error(
+    `the toolkit may not use its tables in this transaction; after SET ROLE, reset the role before you publish or return: ${textOf(cause)}`,
+    { cause },
+  );
 
 const endedError = () => new Error('the transaction has ended: await every statement before the handler returns');
 

@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream';
 import type { Pool, PoolClient, PoolConfig } from 'pg';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { within } from '../core/time.ts';
@@ -32,7 +33,13 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
   const { connections, isolation, idleTransactionTimeoutMs: idleMs } = settings;
   // Without a listener, the loss of an idle connection ends the process.
   const onIdleError = (error: unknown) => log.warn({ reason: textOf(error) }, 'an idle connection to Postgres was lost');
-  const own = poolLike(pool, connections).on('error', onIdleError);
+  const sockets = new Set<Duplex>();
+  const keepSocket = (client: PoolClient) => {
+    const { stream } = Object(client).connection ?? {};
+    if (stream) sockets.add(stream.once('close', () => sockets.delete(stream)));
+  };
+  const ownPool = (max: number) => poolLike(pool, max).on('error', onIdleError).on('connect', keepSocket);
+  const own = ownPool(connections);
   pool.setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1).on('error', onIdleError);
   const handlers = handlerSlotsOf(pool, clock);
   const tuned = new WeakSet<PoolClient>();
@@ -129,12 +136,14 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     },
     isBusy: handlers.isBusy,
     listen(channel, onPayload) {
-      listener = startListener(poolLike(pool, 1).on('error', onIdleError), channel, onPayload, { clock, log });
+      listener = startListener(ownPool(1), channel, onPayload, { clock, log });
     },
     async close() {
       pool.off('error', onIdleError).setMaxListeners(Math.max(pool.getMaxListeners() - 1, 0));
       const ended = Promise.all([own.end(), listener?.stop()]);
       await within(clock, closeTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', ended).catch(() => {});
+      // A server that has gone silent never closes its side, which would keep the process alive.
+      for (const socket of sockets) socket.destroy();
     },
   };
 }

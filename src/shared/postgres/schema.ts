@@ -42,7 +42,9 @@ export async function migrate(server: Server): Promise<void> {
   if (fault) throw invalid(fault);
   if (state.version === latestVersion) return;
   await server.driver
-    .transaction('toolkit', ({ script }) => script(migrationScript(schema)))
+    .transaction('toolkit', ({ script }) =>
+      script(`SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = 0; ${migrationScript(schema)}`),
+    )
     .catch((error: unknown) => {
       // Class 42: a missing privilege, or a table of the user's with one of the toolkit's names.
       if (!sqlStateOf(error)?.startsWith('42')) throw storeError(error);

@@ -1,3 +1,4 @@
+import { ToolkitError } from '../core/errors.ts';
 import { jittered, pause } from '../core/time.ts';
 import type { DatabaseParts } from '../store/database.ts';
 import { createChanges } from './changes.ts';
@@ -28,10 +29,18 @@ export function serverOf<Client extends Queryable>(driver: Driver<Client>, setti
   const { system, log } = parts;
   const clock = serverClock(parts);
 
+  let isClosed = false;
+  /** Not STORE_UNAVAILABLE: callers would retry for a minute, and keep the process alive. */
+  const checkOpen = () => {
+    if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
+  };
+  const changes = createChanges(driver, settings, system.clock);
+
   /** Runs a statement in a transaction of its own. A column `now` corrects the clock. @throws STORE_UNAVAILABLE */
   const run: Run = async (given) => {
     const statement = statementOf(given);
     for (let tries = 1; ; tries++) {
+      checkOpen();
       const sentAtMs = system.clock.nowMs();
       try {
         const rows = await driver.query(statement);
@@ -46,8 +55,12 @@ export function serverOf<Client extends Queryable>(driver: Driver<Client>, setti
   };
 
   return {
-    ...{ driver, settings, system, log, clock, run },
-    changes: createChanges(driver, settings, system.clock),
+    ...{ driver, settings, system, log, clock, run, changes, checkOpen },
+    close(): Promise<void> {
+      isClosed = true;
+      changes.stop();
+      return driver.close();
+    },
     /** The qualified name of a table. */
     name: (table: string): Sql => raw(`"${settings.schema}".${table}`),
     /** A column that tells other processes, at the commit, that a table has new work. */

@@ -58,9 +58,6 @@ export function postgresStore<Client extends Queryable>(
     checkSchema: () => checkSchema(server).then(() => checkBroker(server, parts.broker)),
     expire: postgresExpiry(server, tables),
     writeCount: server.changes.writeCount,
-    close() {
-      server.changes.stop();
-      return driver.close();
-    },
+    close: server.close,
   };
 }

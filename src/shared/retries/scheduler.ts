@@ -106,7 +106,7 @@ export function startScheduler(given: SchedulerParts): Scheduler {
   };
 
   const work = startDueWork({
-    name: `the retries of ${owner.subscription}`,
+    name: owner.subscription === '' ? 'the release of delayed messages' : `the retries of ${owner.subscription}`,
     pass,
     watch(_, onNext, onError) {
       const report = (dueAtMs: number | undefined) => {
