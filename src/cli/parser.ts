@@ -112,12 +112,15 @@ function optionOf(name: string, { type, value, bare, about, choices, multiple, d
   return multiple ? option.argParser((next, previous: string[] = []) => [...previous, next]) : option;
 }
 
-/** Commander's error as one sentence. */
+/** Commander's error as one sentence. It quotes arguments, and a URL may hold a password. */
 function usageMessage({ code, message }: CommanderError, name: string): string {
   const verbs = Object.keys(definitionOf(name)?.verbs ?? {}).join(', ');
   if (code === 'commander.help') return `it needs one of ${verbs}; --help tells what each does`;
   if (code === 'commander.excessArguments' && verbs !== '') return `the only word that it takes is ${verbs}`;
-  const [problem = '', suggestion] = message.replace(/^error: /, '').split('\n');
+  const [problem = '', suggestion] = message
+    .replace(/^error: /, '')
+    .replace(/(:\/\/).*@/, '$1…@')
+    .split('\n');
   if (suggestion !== undefined) return `${problem}; ${suggestion.replace(/^\(D(.*)\)$/, 'd$1')}`;
   return code === 'commander.unknownCommand' ? `${problem}; --help tells what there is` : problem;
 }

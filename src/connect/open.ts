@@ -1,6 +1,7 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config.ts';
+import { databasesOf } from '../runtime/emulator-databases.ts';
 import { type LogLevel, lineLog, terminalLog } from '../runtime/log.ts';
 import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
 import type { Runtime } from '../runtime/runtime.ts';
@@ -88,6 +89,7 @@ export async function loadConnect(replace?: (own: Handling) => Handling, needsFi
     const tracing = options.trace === false ? undefined : otelTracing(config.projectId);
     const runtime = openRuntime(config, { log, meter, tracing, emulator, pubsub, firestore, database, redis });
     runtime.joinSettling();
+    if (emulator) databasesOf(emulator).set(config.projectId, database);
     // The store is that of `database`, or else Firestore's, which is the default of `Transaction`.
     const replaced = { ...runtime, ...replace?.(runtime) } as Runtime as Runtime<Transaction>;
     const connection = toolkitOf(replaced, {

@@ -1,5 +1,6 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Emulator } from '../emulator/server.ts';
+import { databasesOf } from '../runtime/emulator-databases.ts';
 import { consoleHandler } from './console.ts';
 import { projectsOf } from './pages/emulator-names.ts';
 
@@ -13,15 +14,17 @@ const defaultProject = 'local';
  * @param hosts names by which browsers reach the emulator, beside those of loopback
  */
 export function emulatorConsole(emulator: Emulator, hosts: readonly string[]): RequestListener {
-  const consoles = new Map<string, RequestListener>();
+  const consoles = new Map<string, { readonly database: unknown; readonly listener: RequestListener }>();
   return (request: IncomingMessage & { originalUrl?: string }, response) => {
     const url = request.url ?? '';
     const [, named, rest = ''] = /^\/console(?:\/@([^/?]+))?(.*)$/s.exec(url) ?? [];
     const projects = projectsOf(emulator);
     const preferred = process.env.GOOGLE_CLOUD_PROJECT?.trim() || defaultProject;
     const project = nameIn(named) ?? (projects.includes(preferred) ? preferred : (projects[0] ?? preferred));
-    const listener = consoles.get(project) ?? consoleFor(emulator, project, hosts);
-    consoles.set(project, listener);
+    const [database, known] = [databasesOf(emulator).get(project), consoles.get(project)];
+    const environment = { ...process.env, GOOGLE_CLOUD_PROJECT: project };
+    const listener = known && known.database === database ? known.listener : consoleHandler({ emulator, hosts, environment, database });
+    consoles.set(project, { database, listener });
     // As Express tells a listener where it is mounted.
     request.originalUrl = url;
     request.url = rest.startsWith('/') ? rest : `/${rest}`;
@@ -34,6 +37,3 @@ function nameIn(segment = ''): string | undefined {
   const name = segment.replace(/%3a/i, ':');
   return /^[\w.:-]+$/.test(name) ? name : undefined;
 }
-
-const consoleFor = (emulator: Emulator, project: string, hosts: readonly string[]): RequestListener =>
-  consoleHandler({ emulator, hosts, environment: { ...process.env, GOOGLE_CLOUD_PROJECT: project } });

@@ -4,20 +4,12 @@ import { sections } from '../../src/console/sections.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
-import { databaseEnvironment } from '../support/database-under-test.ts';
 
 const startMs = Date.UTC(2026, 0, 1);
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 const open = useBrowser();
-const { emulator, connectedAnew: connectedAlone } = connections({ time: manualTime(startMs) });
-/** The emulator's console takes its database from the variables of its process. */
-async function connectedAnew() {
-  const ptk = await connectedAlone();
-  for (const [name, value] of Object.entries(databaseEnvironment(ptk.projectId))) vi.stubEnv(name, value);
-  return ptk;
-}
+const { emulator, connectedAnew } = connections({ time: manualTime(startMs) });
 afterEach(() => emulator().reset());
-afterEach(() => void vi.unstubAllEnvs());
 // A line for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
 afterAll(() => void vi.restoreAllMocks());

@@ -1,7 +1,9 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { connections, recorder } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
 import { tasksClient } from '../support/emulator-tasks.ts';
+import { schemaOf, testPool } from '../support/postgres-schemas.ts';
 import { consolePages } from './console-page.ts';
 
 const hourMs = 3_600_000;
@@ -66,9 +68,10 @@ describe('a delayed message, from its page', () => {
   });
 
   test('gets a task again, where its own was purged', async () => {
-    const { until, pages, page } = await delayedCall();
+    const { ptk, until, pages, page } = await delayedCall();
     const client = tasksClient(emulator().tasks.address);
-    await client.purgeQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
+    if (onPostgres) await testPool().query(`delete from ${schemaOf(ptk.projectId)}.retries`);
+    else await client.purgeQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
     await client.close();
     expect(emulator().tasks.pending()).toEqual([]);
     expect(await pages.press(page, 'Give it a new task')).toMatchObject({ kind: 'done' });

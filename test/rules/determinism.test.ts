@@ -29,7 +29,6 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/crash/delay/stage.ts': ownProcess,
     'test/crash/emulator-process.ts': ownProcess,
     'test/e2e/console-access.test.ts': 'google-auth-library reads its variables from process.env alone',
-    'test/e2e/console-emulator.long.test.ts': "The emulator's console reads only process.env",
     'test/e2e/examples.test.ts': 'the examples make their clients from the environment, as users do',
     'test/emulator/pubsub-wiring.test.ts': 'how the client reads the variables is the subject',
     'test/package/programs/once.cjs': ownProcess,

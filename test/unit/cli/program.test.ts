@@ -28,6 +28,10 @@ describe('help', () => {
 });
 
 describe('arguments', () => {
+  test.each(['migrate ', 'migrate --databaseurl='])('%sURL is refused without its password', (line) => {
+    expect(() => parse(`${line}postgres://app:s3cret@db/shop`)).toThrow('postgres://…@db/shop');
+  });
+
   test.each([
     ['fifo --json status s', ['fifo', 'status', '--json', 's']],
     ['fifo --consumer status blocked', ['fifo', 'blocked', '--consumer', 'status']],

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import { createInboxFifo } from '../../../src/shared/fifo/inbox-fifo.ts';
@@ -90,7 +91,8 @@ describe('createInboxFifo on savepoints', () => {
 
   test('commits nothing and publishes no dead letter if a rollback fails', async () => {
     const { run, db, deadLetters } = setUp(fails, { onPoison: 'deadLetter', options: { commitEvery: 10, maxAttempts: 1 } });
-    db.hooks.before = (statement) => statement === 'ROLLBACK TO' && Promise.reject(new Error('connection lost'));
+    db.hooks.before = (statement) =>
+      statement === 'ROLLBACK TO' && Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'connection lost'));
     expect(await run()).toEqual({ last: 0, runs: [], markers: [], sent: [] });
     expect(deadLetters.kept).toEqual([]);
   });

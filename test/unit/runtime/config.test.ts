@@ -39,8 +39,8 @@ describe('the configuration', () => {
     const redis = { ...required, STORE: 'redis', REDIS_URL: 'redis://127.0.0.1:1' };
     expect((['dedup', 'delay', 'connect'] as const).map((program) => configOf(program, redis).keyStore)).toEqual([
       'redis',
-      'firestore',
-      'firestore',
+      'database',
+      'database',
     ]);
     expect(() => configOf('delay', { ...required, STORE: 'mongo' })).toThrow('STORE is "mongo"');
     expect(configOf('connect', { ...required, STORE: 'mongo' }).preset).toBe(presets.connect);

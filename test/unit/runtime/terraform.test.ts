@@ -8,8 +8,8 @@ import { delayOptions } from '../../../src/shared/delay/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';
 import { outboxOptions } from '../../../src/shared/outbox/options.ts';
 
-/** Terraform deploys no Redis Cluster. */
-const notDeployed = ['REDIS_CLUSTER'];
+/** Terraform deploys no Redis Cluster and no Postgres. */
+const notDeployed = ['REDIS_CLUSTER', 'DATABASE_URL', 'DATABASE_SCHEMA'];
 
 const configurations = await readConfigurations();
 const all = [...configurations.values()];
