@@ -89,9 +89,12 @@ describe('duplicates', () => {
     await deliver(one, 'k', 'k', 'k');
     await deliver(other, 'k');
     await Promise.all([one.resting(), other.resting()]);
-    await time.advance(hour);
+    // In two steps: within one, the write that begins after 10 s may or may not be answered before the hour is over.
+    await time.advance(10_000);
     await one.resting();
+    await time.advance(hour - 10_000);
     one.record(...duplicate);
+    await one.resting();
     await Promise.all([one.close(), other.close()]);
     const thisHourMs = Math.floor(time.nowMs() / hour) * hour;
     const { duplicates } = await read(readOnce);
