@@ -121,6 +121,8 @@ test('a stream that goes to a lane is handled here again', async () => {
   await ptk.pubsub.createTopic('lane');
   failing.add('2');
   await publish(1, 2, 3);
+  // A click is refused while number 3 is still on its way to the lane.
+  await ptk.settled();
   await says('Its messages go to the topic lane, from number 2 on.');
   await click('Go on here');
   await says('Every number is done.');

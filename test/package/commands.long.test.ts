@@ -55,6 +55,7 @@ const uses: readonly (readonly [string, string])[] = [
   ['delay list', '0: '],
   ['relay --once', '0: published 0'],
   ['doctor', '1: error  queue projects/shop/locations/local/queues/q: it is missing'],
+  ['migrate --print', 'CREATE SCHEMA "pubsub_toolkit"'],
   ['completion bash', '0: # bash completion for pubsub-toolkit'],
   ['help', '0: Usage: pubsub-toolkit'],
 ];
