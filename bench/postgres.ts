@@ -84,7 +84,7 @@ async function size(setup: Setup): Promise<Figures> {
   const [starts, sizes]: [Date[], number[]] = [[], []];
   for (let round = 0; round < 60; round++) {
     starts.push(new Date());
-    await send(roundMessages / 2);
+    await send(roundMessages / 5);
     // Retention is at least days, so this stands in for the time that passes.
     for (const table of ['dedup', 'outbox', 'delays'])
       await pool.query(`UPDATE steady.${table} SET expires_at = now() WHERE expires_at > now() AND written_at < $1`, [starts.at(-5)]);
