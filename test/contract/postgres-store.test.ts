@@ -2,8 +2,8 @@ import { createServer, Socket } from 'node:net';
 import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { postgres } from '../../src/entry/postgres.ts';
-import { system } from '../../src/shared/core/time.ts';
 import { timedTransaction } from '../../src/shared/core/timed-transaction.ts';
+import { patientSystem } from '../support/patient-system.ts';
 import { dropSchemas, newPool } from '../support/postgres-schemas.ts';
 import { effectsIn, emptyStore, unmigratedStore } from '../support/postgres-stores.ts';
 import { storeContract, storeOutageContract } from './store.ts';
@@ -33,11 +33,12 @@ test('a closed store refuses calls with an error that callers do not retry, and 
   const sockets: Socket[] = [];
   const stream = () => sockets[sockets.push(new Socket()) - 1];
   const { schema } = await emptyStore();
-  const store = postgres(newPool({ stream }), { schema }).openStore({ system, log: console });
+  const clock = manualTime();
+  const store = postgres(newPool({ stream }), { schema }).openStore({ system: { ...patientSystem, clock }, log: console });
   await store.ready();
   // Neither the goodbye nor the end of the stream reaches the server.
   for (const socket of sockets) Object.assign(socket, { write: () => true, end: () => socket });
-  await store.close();
+  await Promise.all([store.close(), clock.advance(2_000)]);
   expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true]);
   for (const call of [store.ready, () => store.transaction(async () => {})])
     await expect(call()).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
