@@ -468,25 +468,20 @@ test('a handler that waits for the pool whose only connection it holds fails at 
 });
 
 test('a message that gets no connection of the pool in time uses up no attempt', async () => {
-  const [givenBack, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  const log = { ...quiet, warn: (_: object, text: string) => void (text === 'delivery not handled' && givenBack.resolve()) };
-  const { ptk, schema, rows } = await begin({ pool: { max: 1 }, options: { idleTransactionTimeoutMs: 0 }, connect: { log } });
-  const begunKeys: string[] = [];
-  const handle = ({ key }: { key: string }) => {
-    begunKeys.push(key);
-    return mayEnd.promise;
-  };
-  await ptk.subscribe('orders', handle, { transaction: true, retry: twice, dedup: { storeTimeoutMs: 1_000 } });
-  await ptk.publish(
-    'orders',
-    range(3).map((n) => ({ key: `k${n}`, text: '' })),
-  );
-  const counted = () => rows(`select record::json ->> 'key' as key from ${schema}.dedup where record::json ->> 'attempts' <> '0'`);
+  const warn = vi.fn();
+  const { ptk, pool, schema, rows } = await begin({ pool: { max: 1 }, connect: { log: { ...quiet, warn } } });
+  const handle = vi.fn();
+  await ptk.subscribe('orders', handle, { transaction: true, retry: twice, dedup: { storeTimeoutMs: 3_000 } });
+  // The application takes the connection once the attempt has been counted on it.
+  const taken = new Promise<pg.PoolClient>((resolve) => pool.once('acquire', () => resolve(pool.connect())));
+  await ptk.publish('orders', { key: 'a', text: '' });
+  const client = await taken;
   try {
-    await givenBack.promise;
-    await expect.poll(async () => (await counted()).filter(({ key }) => !begunKeys.includes(key))).toEqual([]);
+    await expect.poll(() => warn.mock.calls.map(([, text]) => text)).toContain('delivery not handled');
+    await expect.poll(() => rows(`select id from ${schema}.dedup where record::json ->> 'attempts' <> '0'`)).toEqual([]);
+    expect(handle).not.toHaveBeenCalled();
   } finally {
-    mayEnd.resolve();
+    client.release();
   }
 });
 
