@@ -1,0 +1,99 @@
+import type { Failure } from '../core/errors.ts';
+
+/**
+ * What a message, or the next message of a stream, is doing.
+ * - `running`: a handler works on it.
+ * - `retrying`: an attempt failed, and another follows by itself.
+ * - `delayed`: it has a due time.
+ * - `pending`: it is in the outbox, in Pub/Sub or parked, and on its way to a handler.
+ * - `missing`: it was not delivered in time, or never will be.
+ * - `blocked`: nothing happens until an operator acts.
+ * - `hung`: its handler has run for too long, or its process died.
+ * - `dead`: it is a dead letter.
+ */
+export type WaitState = 'running' | 'retrying' | 'delayed' | 'pending' | 'missing' | 'blocked' | 'hung' | 'dead' | 'done' | 'unknown';
+
+/** Every cause, with its state. */
+export const stateOfCause = {
+  unknown: 'unknown',
+  done: 'done',
+  skipped: 'done',
+  cancelled: 'done',
+  running: 'running',
+  'handler-hung': 'hung',
+  'process-died': 'hung',
+  'handler-failed': 'retrying',
+  'retry-requested': 'retrying',
+  'attempts-exhausted': 'blocked',
+  diverted: 'blocked',
+  'new-epoch': 'blocked',
+  'not-due': 'delayed',
+  overdue: 'delayed',
+  'release-failed': 'delayed',
+  'queue-stopped': 'delayed',
+  'queue-purged': 'delayed',
+  unpublished: 'pending',
+  undelivered: 'pending',
+  parked: 'pending',
+  'not-swept': 'pending',
+  'not-delivered': 'missing',
+  'never-published': 'missing',
+  'refused-by-topic': 'missing',
+  'dead-letter': 'dead',
+} as const satisfies Readonly<Record<string, WaitState>>;
+
+export type Cause = keyof typeof stateOfCause;
+
+/**
+ * What an operator can do.
+ * - `retry`: runs the message now: `resume` for a stream, the retry of a dead letter, or "Retry now".
+ * - `skip`, `reset`: the stream commands.
+ * - `relay`: publishes what is due in the outbox.
+ * - `release`: publishes a delayed message now.
+ * - `repair`: creates the missing tasks of delayed messages.
+ * - `resume-queue`: resumes or creates the Cloud Tasks queue.
+ * - `restart`: ends the process whose handler hangs. No tool of the toolkit can do that.
+ */
+export type SafeAction = 'retry' | 'skip' | 'reset' | 'relay' | 'release' | 'repair' | 'resume-queue' | 'restart';
+
+/** Why a message or a stream is waiting, and what is safe to do about it. Times are by the database's clock. */
+export type Diagnosis = {
+  readonly state: WaitState;
+  readonly cause: Cause;
+  /** `waiting` ends by itself; a `problem` needs an operator's attention. */
+  readonly level: 'ok' | 'waiting' | 'problem';
+  /** The cause as one sentence, without control characters. */
+  readonly summary: string;
+  /** What happens next, or what to do; may be empty. */
+  readonly advice: string;
+  /** The recommended action; absent if there is nothing to do but wait. */
+  readonly action?: SafeAction;
+  /** Also safe: none of them loses a message. */
+  readonly otherActions: readonly SafeAction[];
+  /** For a stream, the sequence number that it waits for. */
+  readonly sequence?: number;
+  readonly epoch?: number;
+  readonly sinceMs?: number;
+  /** When the next attempt, release or sweep is due. */
+  readonly dueAtMs?: number;
+  readonly attempts?: number;
+  readonly failure?: Failure;
+  /** For `release`: the delayed message, as it was read. */
+  readonly delay?: { readonly id: string; readonly generation: number };
+  /** For `resume-queue` and `repair`: the full name of the queue. */
+  readonly queue?: string;
+};
+
+/** What a diagnosis is about: a stream if `stream` is set, or else a message, or else a queue. */
+export type Subject = {
+  readonly consumer?: string;
+  readonly stream?: string;
+  readonly key?: string;
+  readonly topic?: string;
+  readonly queue?: string;
+};
+
+export type Problem = Subject & { readonly diagnosis: Diagnosis };
+
+/** The problems of one cause, the oldest first. `isMore`: the list is cut. */
+export type ProblemGroup = { readonly cause: Cause; readonly problems: readonly Problem[]; readonly isMore: boolean };
