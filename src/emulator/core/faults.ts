@@ -1,3 +1,5 @@
+import { methodRules } from '../iam/methods.ts';
+
 /** The faults that can be injected. */
 export const faultKinds = {
   duplicate: 'a published message is delivered twice, each time with an ack id of its own; not under exactly-once delivery',
@@ -57,6 +59,14 @@ export type Faults = {
 };
 
 const callKinds: readonly FaultKind[] = ['fail-before', 'answer-lost', 'slow-call', 'close-stream', 'abort-transaction'];
+/** The kinds that happen to some calls only. */
+const callsOfKind: Partial<Record<FaultKind, readonly string[]>> = {
+  'abort-transaction': ['Firestore.Commit'],
+  'close-stream': [
+    'Subscriber.StreamingPull',
+    ...['Listen', 'Write', 'BatchGetDocuments', 'RunQuery', 'RunAggregationQuery'].map((method) => `Firestore.${method}`),
+  ],
+};
 const delayKinds: readonly FaultKind[] = ['reorder', 'delay', 'slow-call'];
 const ruleFields = ['kind', 'rpc', 'resource', 'probability', 'times', 'delayMs'];
 
@@ -81,13 +91,11 @@ function problemIn(rule: unknown): string | undefined {
     return `unknown kind ${JSON.stringify(kind)}; known are ${Object.keys(faultKinds).join(', ')}`;
   const unknown = Object.keys(rule).find((field) => !ruleFields.includes(field));
   if (unknown !== undefined) return `unknown field "${unknown}"; known are ${ruleFields.join(', ')}`;
-  if (
-    rpc !== undefined &&
-    !(typeof rpc === 'string' && /^(Publisher|Subscriber|SchemaService|IAMPolicy|Firestore|CloudTasks)\.\w+$/.test(rpc))
-  )
-    return `rpc is ${JSON.stringify(rpc)}; it must be of the form Publisher.Publish`;
-  if (rpc !== undefined && !callKinds.includes(kind as FaultKind)) return `"${kind}" happens to messages, not to calls; leave rpc out`;
+  const wrongCall = rpc === undefined ? undefined : problemInCall(kind as FaultKind, rpc);
+  if (wrongCall) return wrongCall;
   if (resource !== undefined && typeof resource !== 'string') return 'resource must be a text';
+  const quoted = Object.entries({ probability, times, delayMs }).find(([, value]) => typeof value === 'string');
+  if (quoted) return `${quoted[0]} is the string ${JSON.stringify(quoted[1])}; it must be a number, without quotes`;
   if (probability !== undefined && !(typeof probability === 'number' && probability >= 0 && probability <= 1))
     return `probability is ${JSON.stringify(probability)}; it must lie from 0 to 1`;
   if (times !== undefined && !(Number.isSafeInteger(times) && Number(times) > 0))
@@ -95,6 +103,16 @@ function problemIn(rule: unknown): string | undefined {
   const delays = delayKinds.includes(kind as FaultKind);
   if (delays && !(typeof delayMs === 'number' && delayMs > 0)) return `"${kind}" needs delayMs above 0`;
   return !delays && delayMs !== undefined ? `"${kind}" knows no delayMs` : undefined;
+}
+
+function problemInCall(kind: FaultKind, rpc: unknown): string | undefined {
+  const given = `rpc is ${JSON.stringify(rpc)}`;
+  const [, service] =
+    /^(Publisher|Subscriber|SchemaService|IAMPolicy|Firestore|CloudTasks)\.\w+$/.exec(typeof rpc === 'string' ? rpc : '') ?? [];
+  if (service === undefined) return `${given}; it must be of the form Publisher.Publish`;
+  if (!callKinds.includes(kind)) return `"${kind}" happens to messages, not to calls; leave rpc out`;
+  const calls = callsOfKind[kind] ?? Object.keys(methodRules).filter((name) => name.startsWith(`${service}.`));
+  return calls.includes(String(rpc)) ? undefined : `${given}, so "${kind}" would never fire; it must be one of ${calls.join(', ')}`;
 }
 
 type ActiveRule = { readonly rule: FaultRule; readonly id: number; left: number; readonly rolls: Map<string, number> };
