@@ -3,12 +3,12 @@ import { listenerOf } from '../console/console.ts';
 import type { Access } from '../console/guard.ts';
 import { identityProxy } from '../console/identity-proxy.ts';
 import { decideDatabase } from '../runtime/decide-database.ts';
-import { lineLog } from '../runtime/log.ts';
 import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { databaseFlagsOf } from './command-line/database-flags.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { stderrLog } from './command-line/log.ts';
 
 type Values = Invocation<'console'>['flags'];
 
@@ -19,7 +19,7 @@ export async function runConsole({ flags }: Invocation<'console'>, environment: 
   checkReach(flags);
   const databaseFlags = databaseFlagsOf(flags);
   const access = accessOf(flags, environment, decideDatabase(environment, databaseFlags).database);
-  const log = lineLog((line) => process.stderr.write(line));
+  const log = stderrLog('info');
   // Google's clients can reject outside any caller. The page reports its own failure, and the next request may succeed.
   process.on('unhandledRejection', (error) => log.warn({ reason: textOf(error) }, 'console: a client failed'));
   const audience = flags['iap-audience'];

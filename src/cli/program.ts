@@ -3,6 +3,7 @@ import { system } from '../shared/core/time.ts';
 import { type CommandName, definitionOf } from './command-line/definitions.ts';
 import { failureOf } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
+import { printable } from './command-line/printable.ts';
 import { parseCommandLine, verbFirst } from './parser.ts';
 import { createProgress, type Progress } from './progress.ts';
 
@@ -28,6 +29,9 @@ const runners: Runners = {
   completion: async (call) => (await import('./completion.ts')).runCompletion(call),
 };
 
+/** Their output has colours or line breaks. Every line of another command is escaped, since it may hold keys, stream names or errors. */
+const formatsOwnText: readonly CommandName[] = ['doctor', 'migrate', 'emulator', 'plan', 'completion', 'demo'];
+
 /**
  * Parses the arguments and runs the command. Resolves to the exit code, and rejects if the command could not run.
  * @param options `terminal` shows progress; `overrides` replace runners, which is how the demo supplies its own
@@ -42,7 +46,8 @@ export async function runCli(
   const completion = verbFirst(args)[0] === 'complete' ? (await import('@bomb.sh/tab/commander')).default : undefined;
   const invocation = parseCommandLine(args, print, completion);
   if (!invocation) return 0;
-  const progress = createProgress({ clock: system.clock, print, terminal });
+  const printSafely = formatsOwnText.includes(invocation.name) ? print : (line: string) => print(printable(line));
+  const progress = createProgress({ clock: system.clock, print: printSafely, terminal });
   const activity = definitionOf(invocation.name, invocation.verb)?.activity;
   if (activity !== undefined) progress.begin(`${invocation.name}: ${activity}`);
   const all: Runners = { ...runners, ...overrides };
@@ -61,8 +66,10 @@ export async function main(args: readonly string[], overrides: Partial<Runners> 
   const code = await runCli(args, process.env, console.log, { terminal, overrides }).catch((error: unknown) => {
     const [name = ''] = verbFirst(args);
     const failure = failureOf(error);
-    if (args.slice(0, args.indexOf('--') >>> 0).includes('--json')) console.log(JSON.stringify({ error: failure }));
-    else console.error(`pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${failure.message}`);
+    // Only a usage error has line breaks of its own.
+    const lines = failure.code === 'USAGE' ? failure.message.split('\n') : [failure.message];
+    if (args.slice(0, args.indexOf('--') >>> 0).includes('--json')) console.log(printable(JSON.stringify({ error: failure })));
+    else console.error(`pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${lines.map(printable).join('\n')}`);
     return failsWithOne.includes(name) ? 1 : 2;
   });
   // A client that cannot reach its service may keep retrying for minutes after the command has given up.

@@ -1,13 +1,13 @@
 import { choosePostgres } from '../../runtime/choose-database.ts';
 import { type Config, configOf } from '../../runtime/config.ts';
-import { lineLog } from '../../runtime/log.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import type { Program } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { type DatabaseFlagValues, databaseFlagsOf } from './database-flags.ts';
+import { stderrLog } from './log.ts';
 
 /** Warnings go to standard error, beside the command's own output. */
-export const commandLog = (projectId?: string) => lineLog((line) => process.stderr.write(line), 'warn', projectId);
+export const commandLog = (projectId?: string) => stderrLog('warn', projectId);
 
 /** The configuration of a command, on the database that its flags and variables choose. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
 export async function commandConfig(program: Program, flags: DatabaseFlagValues, environment: Environment): Promise<Config> {
