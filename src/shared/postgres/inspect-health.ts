@@ -16,6 +16,7 @@ export async function readHealth(server: Server, own: Tables): Promise<DatabaseH
   const [about] = await run(sql`SELECT current_setting('server_version') AS server, current_setting('server_version_num') AS number,
     current_setting('server_encoding') AS encoding, current_user::text AS role, current_setting('transaction_read_only') AS read_only,
     (current_setting('autovacuum')::boolean AND current_setting('track_counts')::boolean)::text AS autovacuum,
+    current_setting('fsync') AS fsync, current_setting('synchronous_commit') AS synchronous_commit,
     (SELECT has_schema_privilege(oid, 'USAGE')::text FROM pg_catalog.pg_namespace WHERE nspname = ${settings.schema}) AS may_use`);
   const rows = await run(sql`SELECT c.relname::text AS name,
       array_to_string(ARRAY(SELECT p FROM unnest(${list(privileges)}) p WHERE NOT has_table_privilege(c.oid, p)), ',') AS lacks,
@@ -38,6 +39,8 @@ export async function readHealth(server: Server, own: Tables): Promise<DatabaseH
     role: about?.role ?? '',
     isReadOnly: about?.read_only === 'on',
     hasAutovacuum: about?.autovacuum === 'true',
+    hasFsync: about?.fsync !== 'off',
+    hasSynchronousCommit: about?.synchronous_commit !== 'off',
     version: isHidden ? undefined : ofVersions ? (await readSchemaState(server)).version : 0,
     neededVersion: latestVersion,
     mayUseSchema,

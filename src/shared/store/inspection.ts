@@ -27,6 +27,9 @@ export type DatabaseHealth = {
   readonly role: string;
   readonly isReadOnly: boolean;
   readonly hasAutovacuum: boolean;
+  /** Whether these settings are other than `off`, for this role. */
+  readonly hasFsync: boolean;
+  readonly hasSynchronousCommit: boolean;
   /** 0 without the schema; `undefined` if this role may not read it. */
   readonly version: number | undefined;
   readonly neededVersion: number;
