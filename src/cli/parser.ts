@@ -67,14 +67,14 @@ function createProgram(print: (text: string) => void, onParsed: (name: CommandNa
   const program = new Command('pubsub-toolkit')
     .description('Google Cloud Pub/Sub delivered once, later and in order')
     .version(ownPackage().manifest.version, '-v, --version', 'the version of this package')
-    .helpOption('-h, --help', 'shows this')
-    .helpCommand('help [command]', 'what a command does, with its flags and examples')
+    .helpOption('-h, --help', 'shows this help')
+    .helpCommand('help [command]', 'shows the flags and examples of a command')
     .enablePositionalOptions()
     .exitOverride()
     .configureOutput({ writeOut: (text) => print(text.replace(/\n$/, '')), writeErr: () => {} });
   addExamples(program, [
-    ['pubsub-toolkit emulator', 'everything on this machine; then, in another shell:'],
-    ['eval "$(pubsub-toolkit emulator env)" && pubsub-toolkit doctor', 'says what is missing, and what mends it'],
+    ['pubsub-toolkit emulator', 'run the emulator; then, in another shell:'],
+    ['eval "$(pubsub-toolkit emulator env)" && pubsub-toolkit doctor', 'find problems and their fixes'],
   ]);
   for (const [name, definition] of Object.entries(commands) as [CommandName, CommandDefinition][]) {
     const command = define(program.command(name), definition);

@@ -31,17 +31,17 @@ export type CommandDefinition = {
   readonly activity?: string;
 };
 
-const json = { type: 'boolean', about: 'one line of JSON, and a failure as {"error":{"code","message"}}' } as const;
+const json = { type: 'boolean', about: 'print one line of JSON; a failure is {"error":{"code","message"}}' } as const;
 const repeatable = { type: 'string', multiple: true } as const;
 
 const databaseFlags = {
-  'database-url': { type: 'string', value: 'URL', about: 'or DATABASE_URL: the Postgres database, in place of Firestore' },
-  'database-schema': { type: 'string', value: 'NAME', about: 'or DATABASE_SCHEMA: its schema for the toolkit (pubsub_toolkit)' },
+  'database-url': { type: 'string', value: 'URL', about: 'or DATABASE_URL: use this Postgres database instead of Firestore' },
+  'database-schema': { type: 'string', value: 'NAME', about: 'or DATABASE_SCHEMA: the toolkit's schema (default: pubsub_toolkit)' },
 } as const satisfies Flags;
 const databaseFlagNames = Object.keys(databaseFlags);
 
 const portFlags = {
-  'pubsub-port': { type: 'string', default: '8085', value: 'N', about: 'port of Pub/Sub; 0 takes any free one' },
+  'pubsub-port': { type: 'string', default: '8085', value: 'N', about: 'port of Pub/Sub; 0 picks a free port' },
   'firestore-port': { type: 'string', default: '8080', value: 'N', about: 'port of Firestore' },
   'tasks-port': { type: 'string', default: '8123', value: 'N', about: 'port of Cloud Tasks' },
 } as const satisfies Flags;
@@ -50,8 +50,8 @@ const dataDir = { type: 'string', value: 'DIR' } as const;
 
 export const emulatorFlags = {
   ...portFlags,
-  'app-engine-url': { type: 'string', value: 'URL', about: 'where App Engine tasks go' },
-  'data-dir': { ...dataDir, about: 'keeps all state, written before each call is answered' },
+  'app-engine-url': { type: 'string', value: 'URL', about: 'base URL for App Engine tasks' },
+  'data-dir': { ...dataDir, about: 'persist all state in this directory' },
   'firestore-indexes': { type: 'string', value: 'FILE', about: 'firestore.indexes.json; a query without its composite index is refused' },
   strict: { type: 'boolean', about: 'enforces indexes and IAM, and answers some pulls without messages' },
   accounts: {
@@ -71,22 +71,22 @@ export const emulatorFlags = {
     type: 'string',
     default: 'real',
     value: 'HOW',
-    about: 'manual: time stands still until POST /time {"advanceMs":N}',
+    about: 'manual: the clock moves only on POST /time {"advanceMs":N}',
     choices: ['real', 'manual'],
   },
   faults: { type: 'string', value: 'FILE', about: 'JSON array of fault rules' },
-  seed: { type: 'string', value: 'N', about: 'the same seed gives the same faults; without one it is drawn and printed' },
+  seed: { type: 'string', value: 'N', about: 'the same seed gives the same faults; by default a random one, which is printed' },
   host: {
     type: 'string',
     default: '127.0.0.1',
     value: 'ADDRESS',
-    about: 'where it listens; 0.0.0.0 for other containers. It asks nobody for a password',
+    about: 'listen address; 0.0.0.0 for other containers. There is no authentication',
   },
   'allow-host': {
     type: 'string',
     multiple: true,
     value: 'NAME',
-    about: 'a name by which programs call its HTTP, beside those of this machine and of containers; may be repeated',
+    about: 'an additional host name that HTTP requests may use; may be repeated',
   },
   json: { ...json, about: 'the addresses as one line of JSON' },
 } as const satisfies Flags;
@@ -125,26 +125,26 @@ const redriveFlags = {
 } as const satisfies Flags;
 
 const fifoFlags = {
-  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose position in the stream' },
-  number: { type: 'string', value: 'N', about: 'the next number, which is passed over; needed' },
-  from: { type: 'string', value: 'N', about: 'the first number that is handled again; needed' },
-  to: { type: 'string', value: 'N', about: 'the number behind which it goes on' },
-  epoch: { type: 'string', value: 'E', about: "the publisher's counter; else the one that waits" },
-  'dead-letter-topic': { type: 'string', value: 'TOPIC', about: 'or DEAD_LETTER_TOPIC: where the message goes, if it is parked' },
+  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: only this consumer; needed if several have the stream' },
+  number: { type: 'string', value: 'N', about: 'the sequence number to skip, which must be the next one; required' },
+  from: { type: 'string', value: 'N', about: 'the first sequence number to handle again; required' },
+  to: { type: 'string', value: 'N', about: 'continue after this sequence number' },
+  epoch: { type: 'string', value: 'E', about: "the publisher's epoch; by default that of the parked messages" },
+  'dead-letter-topic': { type: 'string', value: 'TOPIC', about: 'or DEAD_LETTER_TOPIC: also publish the skipped message to this topic' },
   force: {
     type: 'boolean',
-    about: 'takes the stream from the process that holds it, whose effect may have happened',
+    about: 'take the stream from the process that holds it; its handler may already have had its effect',
   },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
 
 const delayFlags = {
-  rate: { type: 'string', value: 'R', about: 'messages a second; needed' },
-  queues: { type: 'string', value: 'N', about: 'how many there are' },
-  hours: { type: 'string', value: 'N', about: 'how far lateness is looked back, in hours (24)' },
-  state: { type: 'string', value: 'STATE', about: 'of the entries (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
-  at: { type: 'string', value: 'INSTANT', about: 'by RFC 3339, such as 2026-01-31T09:30:00Z; needed' },
+  rate: { type: 'string', value: 'R', about: 'messages per second; required' },
+  queues: { type: 'string', value: 'N', about: 'the number of queues to check' },
+  hours: { type: 'string', value: 'N', about: 'the period of the lateness figures, in hours (default: 24)' },
+  state: { type: 'string', value: 'STATE', about: 'list the messages in this state (default: pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
+  at: { type: 'string', value: 'INSTANT', about: 'the new due time, such as 2026-01-31T09:30:00Z; required' },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -154,7 +154,7 @@ export const orders = ['outbox', 'compact', 'direct'] as const;
 export const delays = ['ledger', 'no-ledger', 'handler-less'] as const;
 
 export const planFlags = {
-  rate: { type: 'string', value: 'R', about: 'messages a second, or such as 600/min or 2M/day; needed' },
+  rate: { type: 'string', value: 'R', about: 'messages a second, or such as 600/min or 2M/day; required' },
   size: { type: 'string', default: '1kB', value: 'B', about: 'of a message, in bytes or such as 4kB' },
   order: {
     type: 'string',
@@ -192,7 +192,7 @@ export const planFlags = {
 } as const satisfies Flags;
 
 const relayFlags = {
-  once: { type: 'boolean', about: 'one pass; exit code 1 where something could not be published' },
+  once: { type: 'boolean', about: 'run one pass and exit, with 1 if a message could not be published' },
   ...databaseFlags,
   json: { ...json, about: 'one line of JSON for each pass that did something' },
 } as const satisfies Flags;
@@ -201,9 +201,9 @@ const doctorFlags = {
   subscription: {
     ...repeatable,
     value: 'NAME',
-    about: 'or SUBSCRIPTION: which is looked at; may be repeated. On an emulator all are, where none is named',
+    about: 'or SUBSCRIPTION: check only this subscription; may be repeated',
   },
-  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose streams are looked at' },
+  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: check only this consumer' },
   terraform: { type: 'string', value: 'FILE', about: 'takes the variables from the output of terraform output -json; - is standard input' },
   live: { type: 'boolean', about: 'checks grants too, and sends probe messages of its own' },
   topic: { ...repeatable, value: 'NAME', about: 'with --live: a topic that the service publishes to; may be repeated' },
@@ -215,21 +215,21 @@ const doctorFlags = {
 } as const satisfies Flags;
 
 const consoleFlags = {
-  port: { type: 'string', default: '8090', value: 'N', about: '0 takes any free one' },
+  port: { type: 'string', default: '8090', value: 'N', about: '0 picks a free port' },
   host: {
     type: 'string',
     default: '127.0.0.1',
     value: 'ADDRESS',
-    about: 'where it listens; any but loopback needs --allow-host, and --read-only or --iap-audience',
+    about: 'listen address; any but loopback needs --allow-host, and --read-only or --iap-audience',
   },
   'allow-host': { type: 'string', multiple: true, value: 'NAME', about: 'a name by which browsers reach it; may be repeated' },
-  'read-only': { type: 'boolean', about: 'takes all buttons away, also on an emulator' },
-  'allow-actions': { type: 'boolean', about: 'buttons on Google Cloud too, where it only reads by default' },
-  'no-payloads': { type: 'boolean', about: 'never shows what is in a message' },
+  'read-only': { type: 'boolean', about: 'disable all actions, also on an emulator' },
+  'allow-actions': { type: 'boolean', about: 'enable actions on Google Cloud, where the default is read-only' },
+  'no-payloads': { type: 'boolean', about: 'never show message bodies' },
   'iap-audience': {
     type: 'string',
     value: 'AUDIENCE',
-    about: 'only whom Identity-Aware Proxy lets through: /projects/NUMBER/global/backendServices/ID',
+    about: 'require Identity-Aware Proxy: /projects/NUMBER/global/backendServices/ID',
   },
   ...databaseFlags,
   json: { ...json, about: 'the address as one line of JSON' },
@@ -244,7 +244,7 @@ const migrateFlags = {
 const pick = (flags: Flags, ...names: readonly string[]): Flags =>
   Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)));
 
-const reached = (...names: readonly string[]): string => `Reached by ${names.join(', ')}.`;
+const reached = (...names: readonly string[]): string => `The database is chosen by ${names.join(', ')}.`;
 const database = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX', 'DATABASE_URL'] as const;
 
 const fifoVerb = (
@@ -259,9 +259,9 @@ const fifoVerb = (
     operands,
     flags: fifoFlags,
     hidden: Object.keys(fifoFlags).filter((name) => !shown.includes(name)),
-    notes: `${reached(...database)} Exit code 1: refused, and nothing was changed unless the reason says so.${own.length > 0 ? ' What waits runs with the next sweep, due at once.' : ''}`,
+    notes: `${reached(...database)} Exit code 1: the command failed or was refused. A refused command changes nothing, unless its reason says so.`,
     examples,
-    activity: 'asking the database',
+    activity: 'reading the database',
   };
 };
 
@@ -277,7 +277,7 @@ const delayVerb = (
   flags: pick(delayFlags, ...own, ...(own.includes('rate') ? [] : databaseFlagNames), 'json'),
   notes,
   examples,
-  activity: 'asking the database and the queues',
+  activity: 'reading the database and the queues',
 });
 const delayReached = `${reached(...database, 'TASK_QUEUES')} Postgres needs no queue.`;
 const delayMakes = `${delayReached} With queues it makes tasks, and so needs RELEASE_SERVICE (default: the default service) or RELEASE_URL.`;
@@ -285,18 +285,18 @@ const delayMakes = `${delayReached} With queues it makes tasks, and so needs REL
 /** Every command, for parsing, help and completion. */
 export const commands = {
   doctor: {
-    about: 'looks at what the toolkit runs on, and says what mends each thing that is wrong',
+    about: 'finds problems, and prints the command that fixes each',
     flags: doctorFlags,
-    notes: `Without --live it only reads, with the variables of the deployable or program that it is to look at: GOOGLE_CLOUD_PROJECT, CONSUMER, SUBSCRIPTION, DEAD_LETTER_TOPIC, TASK_QUEUES and the others. What it may not read is told as not checked.
+    notes: `Without --live it only reads. It finds subscriptions, queues and dead-letter topics from what running services have registered; SUBSCRIPTION, TASK_QUEUES, DEAD_LETTER_TOPIC and the other variables override that. What it cannot read is listed as not checked. ${reached(...database)}
 With --live it also sends its own messages through the probe topic, the database and the queue, and removes what they leave. It never calls your handlers.
-Exit code 0: nothing is wrong; 1: something is; 2: it could not run, could check nothing, or was interrupted.`,
+Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could not run, could check nothing, or was interrupted.`,
     examples: [
-      ['pubsub-toolkit doctor', 'on an emulator, in a shell with its variables'],
-      ['pubsub-toolkit doctor --consumer billing --subscription orders', 'a consumer and its subscription'],
-      ["pubsub-toolkit doctor --json | jq -r '.doctor.findings[].command'", 'the commands alone'],
-      ['pubsub-toolkit doctor --live --topic orders --subscription billing', 'proves a deployment with probe messages'],
+      ['pubsub-toolkit doctor', 'check every service of the project'],
+      ['pubsub-toolkit doctor --consumer billing --subscription orders', 'check one consumer and one subscription'],
+      ["pubsub-toolkit doctor --json | jq -r '.doctor.findings[].command'", 'print only the fixes'],
+      ['pubsub-toolkit doctor --live --topic orders --subscription billing', 'test a deployment with probe messages'],
     ],
-    activity: 'looking',
+    activity: 'checking',
   },
   migrate: {
     about: "creates or upgrades the toolkit's schema in Postgres",
@@ -315,9 +315,9 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     notes: `Each port has the web console below /console/, and answers HTTP: GET / · POST /shutdown · POST /reset · GET and PUT /faults · GET and PUT /accounts · GET /permissions · GET /backlog · GET and POST /time · GET /oauth2/v3/certs; that of Pub/Sub also POST /v1/projects/P/topics/T:publish`,
     examples: [
       ['pubsub-toolkit emulator', 'prints the variables that clients need, and runs'],
-      ['pubsub-toolkit emulator --data-dir .emulator', 'what it holds outlives it'],
+      ['pubsub-toolkit emulator --data-dir .emulator', 'keeps its data across restarts'],
       ['pubsub-toolkit emulator --strict --print-permissions', 'shows which permissions a program needs'],
-      ['pubsub-toolkit emulator --json --pubsub-port 0 --firestore-port 0 --tasks-port 0', 'for a script: any free ports, told as JSON'],
+      ['pubsub-toolkit emulator --json --pubsub-port 0 --firestore-port 0 --tasks-port 0', 'for a script: free ports, printed as JSON'],
     ],
     verbs: {
       env: {
@@ -331,12 +331,12 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     },
   },
   console: {
-    about: 'web pages that say why a message has not been handled, and mend it',
+    about: 'serves the web console: overview, streams, delayed messages and dead letters',
     flags: consoleFlags,
     notes: `It runs until SIGTERM, and logs each action to standard error. ${reached(...database)} Also read: PUBSUB_EMULATOR_HOST, FIRESTORE_EMULATOR_HOST, CLOUD_TASKS_EMULATOR_HOST, CONSUMER, DEAD_LETTER_TOPIC, TASK_QUEUES, RELEASE_SERVICE, RELEASE_URL, STORE and REDIS_*.`,
     examples: [
-      ['pubsub-toolkit console', 'of the emulator or project that the variables name; prints its address'],
-      ['pubsub-toolkit console --allow-actions', 'on Google Cloud with buttons that change something'],
+      ['pubsub-toolkit console', 'prints its address, and runs'],
+      ['pubsub-toolkit console --allow-actions', 'with actions on Google Cloud'],
     ],
   },
   demo: {
@@ -369,52 +369,52 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     activity: 'looking for dead letters',
   },
   fifo: {
-    about: 'shows and changes where a consumer stands in its streams',
+    about: 'shows why an ordered stream is waiting, and unblocks it',
     needsVerb: true,
     flags: fifoFlags,
     examples: [
-      ['pubsub-toolkit fifo blocked --consumer billing', 'the streams that stand still'],
-      ['pubsub-toolkit fifo resume order-17 --consumer billing', 'lets one go on'],
+      ['pubsub-toolkit fifo blocked', 'list the blocked streams of all consumers'],
+      ['pubsub-toolkit fifo resume order-17', 'retry the message that blocks a stream'],
     ],
     verbs: {
       blocked: fifoVerb(
-        'the streams that stand still, or go to a lane',
+        'lists the streams that are blocked, diverted or stuck',
         [],
         [['pubsub-toolkit fifo blocked --consumer billing --json', 'for a script']],
         '',
       ),
       status: fifoVerb(
-        'where a consumer stands in a stream',
+        'shows a stream's position, why it is waiting, and the fix',
         [],
-        [['pubsub-toolkit fifo status order-17 --consumer billing', 'last number, and what waits']],
+        [['pubsub-toolkit fifo status order-17', 'for the only consumer of this stream']],
       ),
       resume: fifoVerb(
-        'lets a blocked or diverted stream go on',
+        'retries the next message of a stream now, or ends its diversion',
         ['force'],
-        [['pubsub-toolkit fifo resume order-17 --consumer billing', 'with the number at which it stopped']],
+        [['pubsub-toolkit fifo resume order-17 --consumer billing', 'after fixing the handler']],
       ),
       skip: fifoVerb(
-        'passes over the next number; its message, parked or late, is a dead letter',
+        'skips the next sequence number; its message becomes a dead letter',
         ['number', 'dead-letter-topic', 'force'],
-        [['pubsub-toolkit fifo skip order-17 --number 4 --consumer billing --dead-letter-topic letters', 'goes on with 5']],
+        [['pubsub-toolkit fifo skip order-17 --number 4', 'continue with sequence number 5']],
       ),
       reset: fifoVerb(
-        'goes before the first number of the epoch that waits, or behind a number',
+        'moves a stream to the start of a new epoch, or past a sequence number',
         ['epoch', 'to', 'force'],
         [
-          ['pubsub-toolkit fifo reset order-17 --consumer billing', "follows the publisher's new counter"],
-          ['pubsub-toolkit fifo reset order-17 --to 3 --consumer billing', 'goes on with 4'],
+          ['pubsub-toolkit fifo reset order-17 --consumer billing', "follow the publisher's new epoch"],
+          ['pubsub-toolkit fifo reset order-17 --to 3 --consumer billing', 'continue with sequence number 4'],
         ],
       ),
       replay: fifoVerb(
-        'has numbers handled again, as a seek after this brings them',
+        'rewinds a stream; then seek the subscription to redeliver its messages',
         ['from', 'force'],
-        [['pubsub-toolkit fifo replay order-17 --from 4 --consumer billing', 'from 4 on']],
+        [['pubsub-toolkit fifo replay order-17 --from 4 --consumer billing', 'handle sequence number 4 and later again']],
       ),
     },
   },
   delay: {
-    about: 'shows and changes what is delayed',
+    about: 'shows, cancels, reschedules and repairs delayed messages',
     needsVerb: true,
     flags: delayFlags,
     examples: [
@@ -482,7 +482,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     ],
   },
   relay: {
-    about: 'publishes what the outbox holds, in order within each stream, until SIGTERM',
+    about: 'publishes pending outbox messages, in order within each stream, until SIGTERM',
     flags: relayFlags,
     notes: `Also creates the missing tasks of delayed messages. Woken by the database, and in any case every 15 minutes, or every OUTBOX_RELAY_POLL_MS if that is set. Any number of them may run. ${reached(...database)} Also read: OUTBOX_RELAY_LEASE_MS, OUTBOX_STUB_TTL_SECONDS and OUTBOX_STORE_TIMEOUT_MS.`,
     examples: [
@@ -491,7 +491,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     ],
   },
   completion: {
-    about: 'prints the script by which a shell completes the words of this command',
+    about: 'prints a shell completion script',
     operands: '<shell>',
     flags: {},
     notes: 'The shell is bash, zsh, fish or powershell. The script calls pubsub-toolkit by its name, so that must be found on the PATH.',

@@ -1,3 +1,4 @@
+import { connect } from 'node:net';
 import type { Settings } from '../../runtime/settings.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
@@ -52,8 +53,25 @@ export async function reachOf(name: ServiceName, place: Asking, probe: () => Pro
     if (status === unauthenticated || text.includes('default credentials')) return { value: 'stranger' };
     // Whoever refuses one question may answer others.
     if (status === permissionDenied) return { value: /has not been used|is disabled/.test(text) ? 'disabled' : 'answers' };
-    return emulators[name] === undefined ? { unchecked: text } : { value: 'silent' };
+    const address = emulators[name];
+    return address === undefined ? { unchecked: text } : { value: (await isListening(address, place)) ? 'slow' : 'silent' };
   }
+}
+
+/** Google's clients retry a refused connection, so they time out whether an emulator is down or only busy. */
+function isListening(address: string, { timeoutMs }: Asking): Promise<boolean> {
+  const url = URL.parse(address.includes('://') ? address : `http://${address}`);
+  if (!url) return Promise.resolve(false);
+  return new Promise((resolve) => {
+    const socket = connect({ host: url.hostname.replace(/^\[|\]$/g, ''), port: Number(url.port || 80), timeout: timeoutMs });
+    const end = (isOpen: boolean) => () => {
+      socket.destroy();
+      resolve(isOpen);
+    };
+    // A process that is busy itself runs its timers before it looks at its sockets.
+    socket.on('timeout', () => setImmediate(end(false)));
+    socket.on('connect', end(true)).on('error', end(false));
+  });
 }
 
 export const answers = (reach: Told<Reach>): boolean => 'value' in reach && reach.value === 'answers';

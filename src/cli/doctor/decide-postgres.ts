@@ -2,8 +2,8 @@ import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Finding, Outcome, PostgresFacts, PostgresPlace } from './facts.ts';
 
-/** What is wrong with the server, the schema, the privileges and autovacuum, and what is sound. */
-export function decidePostgres(facts: PostgresFacts, place: PostgresPlace): Outcome {
+/** What is wrong with the server, the schema, the privileges, autovacuum and durability, and what is sound. */
+export function decidePostgres(facts: PostgresFacts, place: PostgresPlace, isLocal: boolean): Outcome {
   const hint = place.isImplied ? '. If the toolkit keeps its data in Firestore, set STORE=firestore' : '';
   if ('lacksDriver' in facts)
     return { findings: [error('package pg', `it is not installed, and Postgres needs it${hint}`, 'npm install pg')] };
@@ -20,11 +20,13 @@ export function decidePostgres(facts: PostgresFacts, place: PostgresPlace): Outc
       }
     : { checked: [{ what: 'Postgres', found: `version ${health.server} answers` }] };
   const hasTables = health.version === health.neededVersion || health.version === undefined;
-  const parts = [server, schemaOf(health, place, hint), ...(hasTables ? [privilegesOf(health, place), autovacuumOf(health, place)] : [])];
+  const ofTables = hasTables ? [privilegesOf(health, place), autovacuumOf(health, place)] : [];
+  const parts = [server, schemaOf(health, place, hint), ...ofTables, durabilityOf(health, place, isLocal)];
   return {
     findings: parts.flatMap(({ findings = [] }) => findings),
     notChecked: parts.flatMap(({ notChecked = [] }) => notChecked),
     checked: parts.flatMap(({ checked = [] }) => checked),
+    notes: parts.flatMap(({ notes = [] }) => notes),
   };
 }
 
@@ -103,12 +105,21 @@ function autovacuumOf({ hasAutovacuum, tables }: DatabaseHealth, { schema }: Pos
   return findings.length > 0 ? { findings } : { checked: [{ what, found: 'it is on for every table' }] };
 }
 
-/** A fix that calls this toolkit must reach the database that doctor's flags named. */
-export function withDatabaseFlags<Part extends Outcome>(outcome: Part, place: PostgresPlace | undefined): Part {
-  if (!place?.flags) return outcome;
-  const add = <One extends { readonly command?: string }>(one: One): One =>
-    one.command === undefined
-      ? one
-      : { ...one, command: one.command.replace(/^npx pubsub-toolkit ((fifo|delay) )?\w+/, (words) => `${words} ${place.flags}`) };
-  return { ...outcome, findings: (outcome.findings ?? []).map(add), notChecked: (outcome.notChecked ?? []).map(add) };
+function durabilityOf({ hasFsync, hasSynchronousCommit }: DatabaseHealth, { target }: PostgresPlace, isLocal: boolean): Outcome {
+  if (hasFsync && hasSynchronousCommit) return { checked: [{ what: 'durability', found: 'fsync and synchronous_commit are on' }] };
+  const fsync: Finding = {
+    level: 'warning',
+    what: 'fsync',
+    why: 'it is off, so a power failure can corrupt the database and lose messages',
+    command: `psql URL-AS-A-SUPERUSER -c 'ALTER SYSTEM SET fsync = on' -c 'SELECT pg_reload_conf()'`,
+  };
+  const commits: Finding = {
+    level: 'warning',
+    what: 'synchronous_commit',
+    why: 'it is off, so a crash of Postgres can lose commits whose messages are already acked. The fix applies to new connections, unless their options override it',
+    command: `psql ${target} -c 'ALTER ROLE CURRENT_USER SET synchronous_commit = on'`,
+  };
+  const unsynced = hasFsync ? [] : [fsync];
+  // Test servers usually run without fsync.
+  return { findings: [...(isLocal ? [] : unsynced), ...(hasSynchronousCommit ? [] : [commits])], notes: isLocal ? unsynced : [] };
 }

@@ -23,7 +23,7 @@ import { fixesFor } from './fixes.ts';
 
 export type Diagnosis = { readonly findings: readonly Finding[]; readonly notChecked: readonly Unchecked[] };
 
-/** What is wrong, what fixes it, and what nobody could see. Of one cause there is one finding. */
+/** The findings with their fixes, and what could not be checked. Each cause has one finding. */
 export function diagnose(facts: Facts): Diagnosis {
   const parts = [
     settingsOf(facts),
@@ -56,7 +56,7 @@ export const settingsOf = ({ settings }: Pick<Facts, 'settings'>): Part => ({
     what: `setting ${name}`,
     ...(why.startsWith('RELEASE_ACCOUNT is not set')
       ? { why: `${why}. Set it to the account whose tokens the tasks carry`, command: 'export RELEASE_ACCOUNT=EMAIL-OF-THE-ACCOUNT' }
-      : { why: `${why}. No program starts with it; without it the default counts`, command: `unset ${name}` }),
+      : { why: `${why}. No program starts with this value; unset it to use the default`, command: `unset ${name}` }),
   })),
 });
 
@@ -66,7 +66,7 @@ const clientsOf = ({ clients }: Facts): Part => ({
     .map(({ name, installed, range }) => ({
       level: 'warning',
       what: `package ${name}`,
-      why: `version ${installed} is installed here; the toolkit is made for ${range}`,
+      why: `version ${installed} is installed here; the toolkit supports ${range}`,
       command: `npm install ${quoted(`${name}@${range}`)}`,
     })),
 });
@@ -98,13 +98,18 @@ export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'
       case 'answers':
         return undefined;
       case 'silent':
-        return { why: `nothing answers at ${place.emulators[name]}`, command: fixes.startEmulator() };
+        return { why: `nothing listens at ${place.emulators[name]}`, command: fixes.startEmulator() };
+      case 'slow':
+        return {
+          why: `${place.emulators[name]} accepts connections, but did not answer in time. It may be busy, or another program`,
+          command: 'PROBE_TIMEOUT_MS=60000 npx pubsub-toolkit doctor',
+        };
       case 'disabled':
-        return { why: `project ${place.projectId} does not use it`, command: fixes.enable(name) };
+        return { why: `its API is not enabled in project ${place.projectId}`, command: fixes.enable(name) };
       case 'stranger':
-        return { why: 'it does not know who asks', command: fixes.login() };
+        return { why: 'no valid credentials were found', command: fixes.login() };
       case 'elsewhere':
-        return { why: 'programs in this shell use the one in the cloud, though others are emulators', command: fixes.useEmulator(name) };
+        return { why: 'its emulator variable is not set, so this shell mixes emulators with Google Cloud', command: fixes.useEmulator(name) };
       case 'missing':
         return {
           why: `project ${place.projectId} has no database ${place.database}; its location cannot be changed later`,
@@ -135,11 +140,11 @@ export function topicsOf({ topics, place }: Pick<Facts, 'topics' | 'place'>): Pa
       findings.push({
         level: 'error',
         what,
-        why: `there is none, and ${need}`,
+        why: `it does not exist, but ${need}`,
         command: isForLetters ? `${create} && ${subscribe}` : create,
       });
     } else if (isForLetters && subscriptions.value.length === 0)
-      findings.push({ level: 'error', what, why: 'it has no subscription, so each dead letter is lost', command: subscribe });
+      findings.push({ level: 'error', what, why: 'it has no subscription, so Pub/Sub drops what is published to it', command: subscribe });
   }
   return { findings, notChecked };
 }
@@ -165,14 +170,14 @@ export function usableSubscriptionsOf(
       findings.push({
         level: 'error',
         what,
-        why: 'there is none; its topic may have another name than it has here',
+        why: 'it does not exist. Check the topic's name in this command',
         command: fixes.createSubscription(name, shortOf(name)),
       });
     else if (found.value.topic === deletedTopic)
       findings.push({
         level: 'error',
         what,
-        why: 'its topic was deleted, so nothing new comes; what it still holds goes with it',
+        why: 'its topic was deleted, so it gets no new messages. This command also deletes its backlog',
         command: fixes.deleteSubscription(name),
       });
     else findings.push(...check(name, found.value));
@@ -220,7 +225,7 @@ function lettersOf({ topics }: Facts): Part {
   return {
     notChecked: [...new Set(boxes)].map((name) => ({
       what: `dead letters in ${name}`,
-      why: 'they are counted by pulling them alone, which this command does not do; it shows them, and gives them back',
+      why: 'doctor does not pull from subscriptions. This command lists them',
       command: `npx pubsub-toolkit redrive --subscription ${quoted(name)} --list`,
     })),
   };
@@ -234,7 +239,7 @@ export function indexesOf({ indexes, place }: Pick<Facts, 'indexes' | 'place'>):
   );
   const missing = indexes.filter(({ isThere }) => 'value' in isThere && !isThere.value);
   if (missing.length > 0 && place.emulators.firestore !== undefined) {
-    const why = 'its file lacks them, and queries fail. This starts it anew, and without --data-dir it forgets what it held';
+    const why = 'its index file lacks them, so queries fail. This restarts it, and without --data-dir it loses its data';
     const what = `${missing.length} indexes of the emulator`;
     return { findings: [{ level: 'error', what, why, command: fixes.restartWithIndexes() }], notChecked };
   }
@@ -358,7 +363,7 @@ export function stoppedQueue(queue: string, state: string, place: Place): Findin
   const fixes = fixesFor(place);
   const isMissing = state === 'missing';
   const deleted = isMissing ? '. Cloud Tasks refuses the name of a deleted queue for days: then TASK_QUEUES must name a new one' : '';
-  const why = `it is ${state}, and no delayed message leaves it${deleted}`;
+  const why = `it is ${state}, so its delayed messages are not released${deleted}`;
   return { level: 'error', what: `queue ${queue}`, why, command: isMissing ? fixes.createQueue(queue) : fixes.resumeQueue(queue) };
 }
 
@@ -424,5 +429,5 @@ export function lossyDefaultsOf({
 /** Whether it keeps what is claimed can only be seen by writing. */
 export const redisOf = ({ usesRedis }: Pick<Facts, 'usesRedis'>): Part =>
   usesRedis
-    ? { notChecked: [{ what: 'Redis', why: 'consumers test it at their start, by writing', command: 'redis-cli -u "$REDIS_URL" ping' }] }
+    ? { notChecked: [{ what: 'Redis', why: 'testing it needs a write, which consumers do when they start', command: 'redis-cli -u "$REDIS_URL" ping' }] }
     : {};

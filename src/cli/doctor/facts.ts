@@ -29,8 +29,6 @@ export type PostgresPlace = {
   readonly isImplied: boolean;
   /** The URL as a shell word. */
   readonly target: string;
-  /** The flags by which another command reaches this database; empty where the variables do. */
-  readonly flags: string;
 };
 
 export type PostgresFacts = { readonly health: DatabaseHealth } | { readonly unreachable: string } | { readonly lacksDriver: true };
@@ -38,10 +36,10 @@ export type PostgresFacts = { readonly health: DatabaseHealth } | { readonly unr
 export type ServiceName = 'pubsub' | 'firestore' | 'tasks';
 
 /**
- * `silent`: an emulator that gives no answer. `stranger`: it does not know who asks. `disabled`: the project does not use it. `missing`: there is no
- * such database. `elsewhere`: it is the one in the cloud, though others are emulators, so it was not asked.
+ * `silent`: nothing listens at an emulator's address. `slow`: something does, and has timed out. `stranger`: no valid credentials. `disabled`: the API is
+ * off in this project. `missing`: there is no such database. `elsewhere`: other services are emulators and this one is not, so it was not called.
  */
-export type Reach = 'answers' | 'silent' | 'stranger' | 'disabled' | 'missing' | 'elsewhere';
+export type Reach = 'answers' | 'silent' | 'slow' | 'stranger' | 'disabled' | 'missing' | 'elsewhere';
 
 export type WrongSetting = { readonly name: string; readonly why: string };
 

@@ -20,22 +20,22 @@ const members = (fields: object): string => JSON.stringify(fields).slice(1, -1);
 /** A JavaScript string literal. */
 const js = (text: string): string => JSON.stringify(text);
 
+const gcloudIn =
+  (projectId: string) =>
+  (...args: readonly string[]) =>
+    ['gcloud', ...args, `--project=${quoted(projectId)}`].join(' ');
+
 /**
  * The shell commands that fix doctor's findings: `gcloud` in the cloud. The emulator has no REST API for `gcloud`, so its fixes call
  * Google's clients, which find the emulator through the shell's environment variables.
  */
 export function fixesFor(place: Place) {
   const { projectId, emulators } = place;
-  const gcloud = (...args: readonly string[]) => ['gcloud', ...args, `--project=${quoted(projectId)}`].join(' ');
+  const gcloud = gcloudIn(projectId);
   const pubsub = (call: string, ...args: readonly string[]) =>
     emulators.pubsub === undefined
       ? gcloud('pubsub', ...args)
       : `node -e ${quoted(`const { PubSub } = require("@google-cloud/pubsub"); new PubSub().${call}`)}`;
-  const tasks = (call: string, ...args: readonly string[]) => {
-    if (emulators.tasks === undefined) return gcloud('tasks', ...args);
-    const client = `cloudTasksClient(${js(projectId)}, ${js(emulators.tasks)})`;
-    return `node --input-type=module -e ${quoted(`import { cloudTasksClient } from "pubsub-toolkit/tasks"; await ${client}.${call}`)}`;
-  };
 
   const fieldArguments = (collection: string, field: string) => [
     quoted(field),
@@ -81,15 +81,7 @@ export function fixesFor(place: Place) {
         ...['subscriptions update', quoted(name), '--clear-dead-letter-policy'],
       ),
 
-    createQueue: (name: string) =>
-      tasks(
-        `createQueue({ parent: ${js(name.slice(0, name.indexOf('/queues/')))}, queue: { name: ${js(name)}, ${members(safeQueue.fields)} } })`,
-        ...['queues create', quoted(name), safeQueue.flags],
-      ),
-
-    removeAttemptLimit: (name: string) => gcloud('tasks queues update', quoted(name), safeQueue.flags),
-
-    resumeQueue: (name: string) => tasks(`resumeQueue({ name: ${js(name)} })`, 'queues resume', quoted(name)),
+    ...queueFixesFor(projectId, emulators.tasks),
 
     createIndex: (collection: string, fields: readonly string[]) =>
       gcloud(createIndexArguments(quoted(place.database), { table: quoted(collection), fields })),
@@ -139,6 +131,28 @@ export function fixesFor(place: Place) {
 
     sweep: () =>
       Object.keys(emulators).length > 0 ? 'curl -sS -X POST http://127.0.0.1:$PORT/sweep' : gcloud('scheduler jobs run ptk-fifo-sweep'),
+  };
+}
+
+export function queueFixesFor(projectId: string, emulator: string | undefined) {
+  const gcloud = gcloudIn(projectId);
+  const tasks = (call: string, ...args: readonly string[]) => {
+    if (emulator === undefined) return gcloud('tasks', ...args);
+    const client = `cloudTasksClient(${js(projectId)}, ${js(emulator)})`;
+    return `node --input-type=module -e ${quoted(`import { cloudTasksClient } from "pubsub-toolkit/tasks"; await ${client}.${call}`)}`;
+  };
+
+  return {
+    createQueue: (name: string) =>
+      tasks(
+        `createQueue({ parent: ${js(name.slice(0, name.indexOf('/queues/')))}, queue: { name: ${js(name)}, ${members(safeQueue.fields)} } })`,
+        ...['queues create', quoted(name), safeQueue.flags],
+      ),
+
+    removeAttemptLimit: (name: string) => gcloud('tasks queues update', quoted(name), safeQueue.flags),
+
+    resumeQueue: (name: string) => tasks(`resumeQueue({ name: ${js(name)} })`, 'queues resume', quoted(name)),
+
   };
 }
 

@@ -1,7 +1,7 @@
-import { type DatabaseChoice, type DatabaseFlags, type PostgresAddress, publicUrlOf } from '../../runtime/decide-database.ts';
+import { type DatabaseChoice, type DatabaseFlags, type PostgresAddress } from '../../runtime/decide-database.ts';
 import { type OpenRuntime, postgresOf } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import { quoted } from '../command-line/quoted.ts';
+import { urlWordOf } from '../command-line/location.ts';
 import { type Asking, timed } from './ask.ts';
 import type { PostgresFacts, PostgresPlace } from './facts.ts';
 
@@ -11,12 +11,7 @@ export type PostgresTarget = { readonly address: PostgresAddress; readonly place
 export function postgresTargetOf(choice: DatabaseChoice, given: DatabaseFlags): PostgresTarget | undefined {
   if (choice.database !== 'postgres') return undefined;
   const { address, isImplied } = choice;
-  const target = given.url === undefined ? '"$DATABASE_URL"' : quoted(publicUrlOf(address.url) ?? 'URL');
-  const flags = [
-    ...(given.url === undefined ? [] : [`--database-url ${target}`]),
-    ...(given.schema === undefined ? [] : [`--database-schema ${address.schema}`]),
-  ];
-  return { address, place: { schema: address.schema, isImplied, target, flags: flags.join(' ') } };
+  return { address, place: { schema: address.schema, isImplied, target: urlWordOf(address, given) } };
 }
 
 export async function readPostgres({ config, uncheckedStore }: OpenRuntime, place: Asking): Promise<PostgresFacts> {

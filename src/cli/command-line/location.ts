@@ -1,0 +1,21 @@
+import { type DatabaseFlags, type PostgresAddress, publicUrlOf } from '../../runtime/decide-database.ts';
+import { quoted } from './quoted.ts';
+
+/** What a printed command needs beyond the variables of the shell, to reach the same data as the command that printed it. Both may be empty. */
+export type Location = { readonly variables?: string | undefined; readonly flags?: string | undefined };
+
+/** The URL of a Postgres database as a shell word, without its password. */
+export const urlWordOf = ({ url }: PostgresAddress, given: DatabaseFlags): string =>
+  given.url === undefined ? '"$DATABASE_URL"' : quoted(publicUrlOf(url) ?? 'URL');
+
+export const databaseWordsOf = (address: PostgresAddress | undefined, given: DatabaseFlags): string =>
+  [
+    ...(address && given.url !== undefined ? [`--database-url ${urlWordOf(address, given)}`] : []),
+    ...(address && given.schema !== undefined ? [`--database-schema ${address.schema}`] : []),
+  ].join(' ');
+
+/** Adds the location to a command of the toolkit, and leaves any other as it is. */
+export const located = (command: string, { variables, flags }: Location): string =>
+  command.replace(/^(\w+=\w+ )?npx pubsub-toolkit ((fifo|delay|dead-letters) )?[\w-]+/, (words) =>
+    [variables, words, flags].filter(Boolean).join(' '),
+  );

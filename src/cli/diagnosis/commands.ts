@@ -1,0 +1,69 @@
+import type { Problem, SafeAction } from '../../shared/diagnosis/diagnosis.ts';
+import { type Location, located } from '../command-line/location.ts';
+import { quoted } from '../command-line/quoted.ts';
+import { queueFixesFor } from '../doctor/fixes.ts';
+
+/** Where a printed command runs, and when its diagnosis was read. */
+export type Shell = { readonly projectId: string; readonly tasksEmulator: string | undefined; readonly location?: Location; readonly nowMs: number };
+
+export type Commands = {
+  /** Of the recommended action. */
+  readonly command: string | undefined;
+  readonly otherCommands: readonly { readonly action: string; readonly command: string }[];
+};
+
+type FlagValues = Readonly<Record<string, string | number | undefined>>;
+
+/** A command of the toolkit. A value or operand that starts with a dash is written so that it is not taken for a flag. */
+export function toolkitCommand(words: string, flags: FlagValues = {}, operand?: string): string {
+  const given = Object.entries(flags).flatMap(([name, value]) =>
+    value === undefined || value === '' ? [] : [`--${name}${String(value).startsWith('-') ? '=' : ' '}${quoted(String(value))}`],
+  );
+  const last = operand === undefined ? [] : [...(operand.startsWith('-') ? ['--'] : []), quoted(operand)];
+  return ['npx pubsub-toolkit', words, ...given, ...last].join(' ');
+}
+
+/** The shell commands of the actions that a diagnosis offers. */
+export function commandsOf(problem: Problem, shell: Shell): Commands {
+  const of = (action: SafeAction | undefined) => {
+    const command = action && commandOf(action, problem, shell);
+    return command && located(command, shell.location ?? {});
+  };
+  const otherCommands = problem.diagnosis.otherActions.flatMap((action) => {
+    const command = of(action);
+    return command === undefined ? [] : [{ action, command }];
+  });
+  return { command: of(problem.diagnosis.action), otherCommands };
+}
+
+/** `undefined` for `restart`, which only the platform can do. */
+function commandOf(action: SafeAction, { consumer, stream, key, diagnosis }: Problem, shell: Shell): string | undefined {
+  const { sequence, epoch, resetTo, deadLetter, delay, queue = '', queueState } = diagnosis;
+  switch (action) {
+    case 'retry':
+      if (deadLetter) return toolkitCommand('dead-letters retry', { id: deadLetter.id });
+      return stream ? toolkitCommand('fifo resume', { consumer }, stream) : toolkitCommand('message --retry', { consumer }, key);
+    case 'skip':
+      return toolkitCommand('fifo skip', { number: sequence, consumer }, stream);
+    case 'reset':
+      // `fifo reset --to` would rewind the stream if it were run again later.
+      if (resetTo !== undefined) return toolkitCommand('fifo skip', { number: resetTo, consumer }, stream);
+      return toolkitCommand('fifo reset', { epoch, consumer }, stream);
+    case 'relay':
+      return toolkitCommand('relay --once');
+    case 'release':
+      return toolkitCommand('delay reschedule', { at: new Date(shell.nowMs).toISOString() }, delay?.id);
+    case 'repair':
+      return toolkitCommand('delay repair');
+    case 'resume-queue':
+      return queueFixesFor(shell.projectId, shell.tasksEmulator)[queueState === 'missing' ? 'createQueue' : 'resumeQueue'](queue);
+    case 'restart':
+      return undefined;
+  }
+}
+
+/** The command that shows the current state of a problem, and changes nothing. */
+export function inspectionOf({ consumer, stream, key }: Problem): string {
+  if (stream && consumer) return toolkitCommand('fifo status', { consumer }, stream);
+  return key ? toolkitCommand('message', { stream }, key) : toolkitCommand('status');
+}

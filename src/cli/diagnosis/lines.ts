@@ -1,0 +1,36 @@
+import type { Failure } from '../../shared/core/errors.ts';
+import type { Problem, Subject } from '../../shared/diagnosis/diagnosis.ts';
+import { quoted } from '../command-line/quoted.ts';
+import type { Commands } from './commands.ts';
+
+export const instant = (atMs: number): string => new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
+
+/** Such as `TypeError, caused by ECONNREFUSED, at src/bill.ts:17`. */
+export const errorText = ({ name, code, causes = [], place }: Failure): string =>
+  [[name || 'Error', code].filter(Boolean).join(' '), causes.length > 0 && `caused by ${causes.join(', ')}`, place && `at ${place}`]
+    .filter(Boolean)
+    .join(', ');
+
+export function subjectText({ stream, key, queue }: Subject): string {
+  if (stream) return `stream ${quoted(stream)}`;
+  return key === undefined ? `queue ${queue}` : `message ${quoted(key)}`;
+}
+
+/** What follows the summary of a diagnosis: who and when, the last error, and the advice. */
+export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
+  const { state, sinceMs, dueAtMs, failure, advice } = diagnosis;
+  const facts = [
+    consumer && `consumer ${quoted(consumer)}`,
+    topic && `topic ${topic.slice(topic.lastIndexOf('/') + 1)}`,
+    sinceMs !== undefined && `since ${instant(sinceMs)}`,
+    dueAtMs !== undefined && `${state === 'retrying' ? 'next attempt' : 'due'} ${instant(dueAtMs)}`,
+  ];
+  return [facts.filter(Boolean).join(', '), failure ? `Last error: ${errorText(failure)}` : '', advice].filter(Boolean);
+}
+
+/** Only the recommended command has a line to itself. */
+export const fixLines = ({ details = [], command, otherCommands = [] }: Partial<Commands> & { readonly details?: readonly string[] }) => [
+  ...details.map((detail) => `  ${detail}`),
+  ...(command === undefined ? [] : [`    ${command}`]),
+  ...otherCommands.map(({ action, command }) => `  To ${action} instead: ${command}`),
+];

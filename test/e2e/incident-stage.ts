@@ -1,0 +1,84 @@
+/** A service in trouble, and an operator's tools beside it. Real: the service, the commands, the console and Postgres. Emulated: Google's services. */
+
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, vi } from 'vitest';
+import { runCli } from '../../src/cli/program.ts';
+import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
+import { connect } from '../../src/connect/connect.ts';
+import { consoleHandler } from '../../src/console/console.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
+import { startEmulator } from '../../src/emulator/server.ts';
+import { system } from '../../src/shared/core/time.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { serve } from '../support/console-world.ts';
+import { databaseEnvironment, databaseOptions } from '../support/database-under-test.ts';
+import { fetchPage } from '../support/plain-page.ts';
+import { newProjectId } from '../support/unique-names.ts';
+import { hangMs } from '../support/until.ts';
+
+export const minute = 60_000;
+export type Stage = Awaited<ReturnType<typeof openStage>>;
+
+const bash = async (script: string, env: Readonly<Record<string, string>>) =>
+  (await promisify(execFile)('bash', ['--norc', '-c', script], { env: { PATH: process.env.PATH, ...env } })).stdout;
+
+const realAfter = system.clock.after;
+/** The store timeouts of `connect` are longer than this, and its pauses are shorter. */
+const shortestTimeoutMs = 5_000;
+
+/** Manual time starts `agoMs` in the past and is advanced to the present, because a command reads the clock of the Postgres server. */
+export async function openStage(agoMs: number) {
+  const time = manualTime(Date.now() - agoMs);
+  const emulator = await startEmulator({ time });
+  // Lease renewals and signs of life follow manual time; timeouts expire only in a hang.
+  const timers = vi
+    .spyOn(system.clock, 'after')
+    .mockImplementation((ms, run) => (ms > minute ? time.after(ms, run) : realAfter(ms < shortestTimeoutMs ? ms : hangMs, run)));
+  const projectId = newProjectId();
+  const open: Toolkit[] = [];
+  onTestFinished(async () => {
+    timers.mockRestore();
+    await Promise.all(open.map((ptk) => ptk.close()));
+    await emulator.close();
+  });
+  /** All that the operator knows. */
+  const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(projectId) };
+  const consoleUrl = await serve(consoleHandler({ environment, log: silentLog }));
+  const effects: string[] = [];
+  const provider = { isDown: false };
+
+  const start = async (options: ConnectOptions = {}) => {
+    const ptk = await connect({ projectId, emulator, log: silentLog, ...databaseOptions(projectId), ...options });
+    open.push(ptk);
+    return ptk;
+  };
+  const charge = (message: { text(): string }) => {
+    if (provider.isDown) throw new TypeError('fetch failed', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) });
+    effects.push(message.text());
+  };
+  const cli = async (...args: string[]) => {
+    const lines: string[] = [];
+    const code = await runCli(args, environment, (line) => void lines.push(line));
+    return { code, text: lines.join('\n') };
+  };
+
+  return {
+    ...{ projectId, emulator, environment, time, effects, provider, start, charge, cli },
+    async service(options: SubscribeOptions = {}, connecting?: ConnectOptions) {
+      const ptk = await start(connecting);
+      await ptk.subscribe('billing', charge, { topic: 'orders', ...options });
+      return ptk;
+    },
+    catchUp: () => time.advance(Math.max(Date.now() - time.nowMs(), 0)),
+    json: async (...args: string[]) => JSON.parse((await cli(...args, '--json')).text),
+    page: (path: string) => fetchPage(consoleUrl + path),
+    /** Runs a printed command as it stands. Bash splits the words; a command of the toolkit then runs in this process, which is quicker. */
+    async run(command: string): Promise<void> {
+      if (!command.startsWith('npx pubsub-toolkit ')) return void (await bash(command, environment));
+      const [, ...args] = (await bash(`npx() { printf '%s\\0' "$@"; }; ${command}`, {})).split('\0').slice(0, -1);
+      // A repeated command may be refused.
+      expect([0, 1]).toContain((await cli(...args)).code);
+    },
+  };
+}
