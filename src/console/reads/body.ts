@@ -6,9 +6,6 @@ import type { Sources } from './sources.ts';
 /** A stored message, or what its handler returned. */
 export type Body = ({ readonly kind: 'message' } & OutgoingMessage) | { readonly kind: 'result'; readonly value: unknown };
 
-/** The console names results, because their records may be in Redis. The store names messages. */
-export const resultName = (recordKey: string): string => `ptk-dedup/${recordKey}`;
-
 /**
  * The message or result that a row's `body` or `result` names. No other function returns users' data.
  * @returns `undefined` if it is no longer stored

@@ -1,7 +1,9 @@
 import type { Stored } from '../../shared/core/ports.ts';
+import { consumersIn, mostConsumers } from '../../shared/diagnosis/read-consumers.ts';
+import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { heldMs } from '../../shared/fifo/decide.ts';
-import type { CounterRow, ParkedRow, Queries } from '../../shared/store/inspection.ts';
+import type { CounterRow, ParkedRow } from '../../shared/store/inspection.ts';
 import type { Answer, Page, Sources } from './sources.ts';
 
 /** Where a consumer stands in a stream of a list. */
@@ -24,7 +26,6 @@ export type StreamsPage = Page<StreamRow> & { readonly consumers: readonly strin
 
 const streamsInPage = 50;
 const consumersInRow = 4;
-const mostConsumers = 40;
 
 /** 50 streams whose names begin with the prefix, by name. @throws MALFORMED_MESSAGE for a prefix with a lone surrogate; STORE_UNAVAILABLE */
 export async function readStreams({ store }: Sources, prefix = '', after?: string, consumer?: string): Promise<StreamsPage> {
@@ -52,16 +53,7 @@ const waitingInPage = 25;
 /** The lowest parked message in each of 25 streams of a consumer, by stream. @throws STORE_UNAVAILABLE */
 export async function readWaiting({ store }: Sources, consumer: string, after = ''): Promise<Page<ParkedRow>> {
   const queries = store.inspect.begin();
-  const wanted = waitingInPage + 1;
-  const found: ParkedRow[] = [];
-  // One stream may have a million messages, so this jumps from stream to stream. Each query asks for two rows for each stream that the previous one found.
-  for (let size = 2, stream = after; found.length < wanted && size > 0; ) {
-    const messages = await queries.parkedByStream({ consumer, stream }, size);
-    const lowest = messages.filter((row, index) => row.stream !== messages[index - 1]?.stream);
-    found.push(...lowest);
-    stream = lowest.at(-1)?.stream ?? stream;
-    size = messages.length < size ? 0 : 2 * Math.min(lowest.length, wanted - found.length);
-  }
+  const found = await lowestParked(queries, { consumer, stream: after }, waitingInPage + 1);
   const [rows, isMore] = [found.slice(0, waitingInPage), found.length > waitingInPage];
   return { rows, isMore, next: isMore ? rows.at(-1)?.stream : undefined, ...queries.summary() };
 }
@@ -70,28 +62,4 @@ export async function readWaiting({ store }: Sources, consumer: string, after = 
 export async function readConsumers({ store, consumers }: Sources): Promise<Answer & { readonly consumers: readonly string[] }> {
   const queries = store.inspect.begin();
   return { consumers: await consumersIn(queries, consumers), ...queries.summary() };
-}
-
-/** The toolkit's own consumers, which hold no user's keys. */
-const isOwn = (consumer: string): boolean => /^ptk-(check|delay|release)$/.test(consumer);
-
-export async function consumersIn(queries: Queries, known: readonly string[] = []): Promise<readonly string[]> {
-  const found = await Promise.all([
-    queries.cursorConsumers(mostConsumers),
-    parkedConsumers(queries),
-    queries.recordConsumers(mostConsumers),
-  ]);
-  const others = found.flat().filter((consumer) => !isOwn(consumer));
-  return [...new Set([...known, ...others.sort()])].slice(0, mostConsumers);
-}
-
-/** A consumer may have parked messages before it has a cursor. */
-async function parkedConsumers(queries: Queries): Promise<readonly string[]> {
-  const consumers: string[] = [];
-  while (consumers.length < mostConsumers) {
-    const [first] = await queries.parkedByDueTime(consumers.at(-1) ?? '', 1);
-    if (!first) break;
-    consumers.push(first.consumer);
-  }
-  return consumers;
 }

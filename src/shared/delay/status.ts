@@ -3,13 +3,12 @@ import { warnOfIgnored } from '../core/ignored-members.ts';
 import { hash } from '../core/message.ts';
 import { latenessBoundsMs } from '../core/metrics.ts';
 import { readOptions } from '../core/options.ts';
-import type { Log, QueueState, Scheduler, Stored, System } from '../core/ports.ts';
-import { isReadable } from '../core/records.ts';
+import type { Log, QueueState, Scheduler, System } from '../core/ports.ts';
 import { timed, within } from '../core/time.ts';
-import { awaitsTask } from './decide.ts';
-import { type DelayServices, taskNamesOf } from './entries.ts';
-import type { DelayLedger, DelayRecord, DelayState } from './ledger.ts';
+import type { DelayServices } from './entries.ts';
+import type { DelayState } from './ledger.ts';
 import { delayOptions } from './options.ts';
+import { createTaskChecks } from './task-checks.ts';
 
 /**
  * How many messages were late by how much (**wire**): counts by the upper bound of their bucket in ms, as text; `Infinity` for what is later
@@ -172,34 +171,11 @@ export type DelayStatus = {
 /** A queue that is so little behind is not reported. */
 const graceMs = 60_000;
 
-const dayMs = 24 * hourMs;
-/** So far ahead a status looks for tasks, of so many entries each. */
-const samplesAheadMs = [0, hourMs, dayMs, 7 * dayMs, 30 * dayMs, 180 * dayMs];
 const sampleSize = 10;
 
 const nothingIfDown = (error: unknown): undefined => {
   if (errorCodeOf(error) !== 'SERVICE_UNAVAILABLE') throw error;
 };
-
-/**
- * Looks for the tasks of some entries. A queue that is purged loses all that it holds, so a few of each due time tell; all of them would take a call each.
- * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
- */
-async function sampledTasks(ledger: DelayLedger, exists: Scheduler['exists'], nowMs: number): Promise<DelayStatus['tasks']> {
-  // The first sample begins with what is overdue.
-  const pages = samplesAheadMs.map((aheadMs) =>
-    ledger.inState('pending', sampleSize, aheadMs === 0 ? undefined : { dueAtMs: nowMs + aheadMs, key: '0' }),
-  );
-  const entries = new Map((await Promise.all(pages)).flat().map((entry) => [entry.key, entry.stored]));
-  const isMissing = async ([key, stored]: [string, Stored<DelayRecord>]) => {
-    for (const name of taskNamesOf(stored.record, stored.nowMs)) if (await exists(name)) return false;
-    // One that was there a moment ago may have done its work since.
-    return awaitsTask(stored, graceMs) && (await ledger.get(key))?.version === stored.version;
-  };
-  const sampled = [...entries].filter(([, { record }]) => isReadable(record));
-  const missing = (await Promise.all(sampled.map(isMissing))).filter((isGone) => isGone);
-  return { lookedFor: sampled.length, missing: missing.length };
-}
 
 /**
  * Tells whether delayed messages are published, and how late they were. Changes nothing.
@@ -231,14 +207,14 @@ export function createDelayStatus(parts: DelayStatusParts): (hours: number) => P
       ledger.count('releasing', nowMs - graceMs),
       lateness.since(fromMs),
       // Who may see a queue may not see its tasks: then the rest is told all the same.
-      exists && sampledTasks(ledger, exists, nowMs).catch(nothingIfDown),
+      exists && createTaskChecks(ledger, exists).sample(nowMs, sampleSize).catch(nothingIfDown),
     ]);
     const all = merged(histograms);
     const highest = (percent: number) => quantileMs(all, percent) ?? null;
     return {
       queues: states,
       ledger: { pending, releasing, fired, cancelled, overdue: latePending + lateReleasing },
-      ...(tasks && { tasks }),
+      ...(tasks && { tasks: { lookedFor: tasks.lookedFor, missing: tasks.missing.length } }),
       lateness: { fromMs, count: countOf(all), p50Ms: highest(50), p99Ms: highest(99), highestMs: highest(100) },
     };
   };

@@ -19,6 +19,7 @@ export const stateOfCause = {
   done: 'done',
   skipped: 'done',
   cancelled: 'done',
+  discarded: 'done',
   running: 'running',
   'handler-hung': 'hung',
   'process-died': 'hung',
@@ -80,6 +81,14 @@ export type Diagnosis = {
   readonly failure?: Failure;
   /** For `release`: the delayed message, as it was read. */
   readonly delay?: { readonly id: string; readonly generation: number };
+  /** For `retry` of a stored dead letter. */
+  readonly deadLetter?: { readonly id: string; readonly reason: string };
+  /** For `reset`: the stream goes on after this sequence number of `epoch`. Absent for a new epoch, which starts at 1. */
+  readonly resetTo?: number;
+  /** For `restart`: the process that runs the handler, if it is known. */
+  readonly process?: string;
+  /** For a message that is not the next one of its stream: the diagnosis of the stream. */
+  readonly behind?: Diagnosis;
   /** For `resume-queue` and `repair`: the full name of the queue. */
   readonly queue?: string;
 };

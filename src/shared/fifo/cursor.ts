@@ -48,6 +48,10 @@ export type Cursor = {
     readonly sinceMs: number;
     /** As in `Recent`, of a message that is numbered once: its run may have no dedup record. */
     readonly key?: string;
+    /** When the latest attempt began, if it is not the first. */
+    readonly attemptAtMs?: number;
+    /** The error of the latest attempt that failed. */
+    readonly failure?: Failure;
   };
   /** Such runs from which an operator took the stream, and when their leases end by the store's clock. Their keys are busy until then. */
   readonly ousted?: readonly { readonly key: string; readonly untilMs: number }[];
@@ -152,7 +156,7 @@ export const tried = (cursor: Cursor, nowMs: number, key?: string): Pick<Cursor,
   const seq = cursor.last + 1;
   // An earlier epoch may have left the same number there.
   const before = key === undefined || cursor.tried?.key === key ? cursor.tried : undefined;
-  return { started: seq, tried: before?.seq === seq ? before : { seq, sinceMs: nowMs, ...(key && { key }) } };
+  return { started: seq, tried: before?.seq === seq ? { ...before, attemptAtMs: nowMs } : { seq, sinceMs: nowMs, ...(key && { key }) } };
 };
 
 /** No number above this one has been begun, or come under a command. */
@@ -180,7 +184,11 @@ export const keptFor = (cursor: Cursor, by: number, nowMs: number, key?: string)
 export const released = (cursor: Cursor): Cursor => (cursor.runId === '' ? cursor : freed(cursor, cursor.runId));
 
 /** The same after a failure, which counts. */
-export const failed = (cursor: Cursor): Cursor => ({ ...released(cursor), attempts: cursor.attempts + 1 });
+export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
+  ...released(cursor),
+  attempts: cursor.attempts + 1,
+  ...(failure && cursor.tried?.seq === cursor.last + 1 && { tried: { ...cursor.tried, failure } }),
+});
 
 /** The number at the head is retried after a wait. */
 export const waitingFor = (cursor: Cursor, wait: Wait): Cursor => ({ ...cursor, wait: { ...wait, seq: cursor.last + 1 } });

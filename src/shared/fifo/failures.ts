@@ -99,9 +99,10 @@ export function createFailures(layer: FifoLayer) {
       if (verdict.reason !== 'failed') return verdict.wait ? waits(verdict.wait, released) : stops(verdict, released);
       if (isUsedUp(head.attempts + 1, maxAttempts)) return usedUp(item, head, failureBehind(verdict));
       const wait = waitOf(withBackOff(policy, verdict, head.attempts + 1, policy ? layer.system.random() : 0));
-      if (wait) return waits(wait, failed);
+      const counted = (cursor: Cursor) => failed(cursor, failureBehind(verdict));
+      if (wait) return waits(wait, counted);
       // A parked message no longer depends on its subscription.
-      return item.delivery && isExpiring?.(item.message) ? usedUp(item, head, failureBehind(verdict)) : stops(verdict, failed);
+      return item.delivery && isExpiring?.(item.message) ? usedUp(item, head, failureBehind(verdict)) : stops(verdict, counted);
     },
   };
 }

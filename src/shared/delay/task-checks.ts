@@ -1,0 +1,41 @@
+import type { Scheduler, Stored } from '../core/ports.ts';
+import { isReadable } from '../core/records.ts';
+import { awaitsTask } from './decide.ts';
+import { taskNamesOf } from './entries.ts';
+import { type DelayLedger, type DelayRecord, ledgerKeyOf } from './ledger.ts';
+
+/** Finds delayed messages without a task. Both calls throw STORE_UNAVAILABLE and SERVICE_UNAVAILABLE. */
+export type TaskChecks = {
+  isMissing(id: string): Promise<boolean>;
+  /** Checks `size` messages at each of six due times. A purge removes every task of its queue, so a few tell; each takes a request. */
+  sample(nowMs: number, size: number): Promise<{ readonly lookedFor: number; readonly missing: readonly Stored<DelayRecord>[] }>;
+};
+
+/** The task of a message that was written less than this long ago may still be on its way. */
+const graceMs = 60_000;
+const hourMs = 3_600_000;
+const samplesAheadMs = [0, 1, 24, 7 * 24, 30 * 24, 180 * 24].map((hours) => hours * hourMs);
+
+export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists']): TaskChecks {
+  const lacksTask = async (key: string, stored: Stored<DelayRecord>) => {
+    for (const name of taskNamesOf(stored.record, stored.nowMs)) if (await exists(name)) return false;
+    // The task may have done its work since the first read.
+    return awaitsTask(stored, graceMs) && (await ledger.get(key))?.version === stored.version;
+  };
+  return {
+    async isMissing(id) {
+      const stored = await ledger.get(ledgerKeyOf(id));
+      return stored !== undefined && isReadable(stored.record) && awaitsTask(stored, graceMs) && lacksTask(ledgerKeyOf(id), stored);
+    },
+    async sample(nowMs, size) {
+      // The first sample begins with what is overdue.
+      const pages = samplesAheadMs.map((aheadMs) =>
+        ledger.inState('pending', size, aheadMs === 0 ? undefined : { dueAtMs: nowMs + aheadMs, key: '0' }),
+      );
+      const entries = new Map((await Promise.all(pages)).flat().map((entry) => [entry.key, entry.stored]));
+      const sampled = [...entries].filter(([, { record }]) => isReadable(record));
+      const missing = await Promise.all(sampled.map(async ([key, stored]) => ((await lacksTask(key, stored)) ? [stored] : [])));
+      return { lookedFor: sampled.length, missing: missing.flat() };
+    },
+  };
+}

@@ -1,0 +1,241 @@
+import { errorCodeOf, errorCodes } from '../core/errors.ts';
+import type { SequenceRef } from '../core/message.ts';
+import type { QueueState, Stored } from '../core/ports.ts';
+import { endOfWait } from '../core/wait.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import { becameDeadLetter } from '../delay/decide.ts';
+import type { Cursor } from '../fifo/cursor.ts';
+import { heldMs, isUnderWay, restOfWaitMs, retryBackOffMs } from '../fifo/decide.ts';
+import { missingMs } from '../fifo/gaps.ts';
+import type { Parked } from '../fifo/store.ts';
+import { isStoredQueue } from '../retries/stored-tasks.ts';
+import type { DelayRow } from '../store/inspection.ts';
+import { described, type Finding } from './describe.ts';
+import type { Diagnosis } from './diagnosis.ts';
+import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, RunFacts, StreamFacts } from './facts.ts';
+
+/** How long a message may be past its due time, or a lease expired, before that is a problem. */
+export const graceMs = 60_000;
+/** A sweep runs every minute. */
+export const sweepLateMs = 120_000;
+/** Without a stream a run holds up no other message, so it may take longer than the gap timeout. */
+const longRunMs = 600_000;
+/** Pub/Sub redelivers a nacked message within 10 minutes. */
+export const longestBackOffMs = 900_000;
+/** A published message is given up for lost after this many gap timeouts: by default, longer than any back-off of Pub/Sub. */
+const gapTimeoutsUntilLost = 3;
+
+/** Says why a message, a stream or a queue is waiting, and which action is safe. Every tool takes its judgement from here. */
+export function diagnose(facts: Facts): Diagnosis {
+  if (facts.of === 'stream') return described(ofStream(facts));
+  if (facts.of === 'message') return described(ofMessage(facts));
+  return described(ofQueue(facts.queue, facts.state) ?? { cause: 'running', level: 'ok', queue: facts.queue, queueState: 'running' });
+}
+
+/** The diagnosis of one row of a list of delayed messages. */
+export const diagnoseDelay = (
+  delay: DelayFacts,
+  queues: readonly { readonly queue: string; readonly state: QueueState }[],
+  nowMs: number,
+): Diagnosis => diagnose({ of: 'message', delay: { queueState: queues.find(({ queue }) => queue === delay.queue)?.state, ...delay }, nowMs });
+
+/** Whether a delayed message has yet to be published. */
+export const isWaiting = ({ state }: Pick<DelayRow, 'state'>): boolean => state === 'pending' || state === 'releasing';
+
+/** The sequence number that a consumer handles next. A consumer that starts at the first message that it sees has no cursor until it has waited for more. */
+export function nextOf({ cursor, counter, lowest, limits }: StreamFacts): Pick<Parked, 'epoch' | 'seq'> {
+  if (cursor) return { epoch: cursor.record.epoch, seq: cursor.record.last + 1 };
+  if (lowest?.reason === 'start') return { epoch: lowest.epoch, seq: lowest.seq };
+  return { epoch: lowest?.epoch ?? counter?.epoch ?? 0, seq: Math.min(limits.startAt, lowest?.seq ?? Number.POSITIVE_INFINITY) };
+}
+
+/** Whether a consumer has passed a sequence number, and how. */
+export function passedBy(cursor: Cursor, place: SequenceRef): 'done' | 'skipped' | undefined {
+  const { epoch, last, start, skipped, prevEpoch, prevLast } = cursor;
+  if (place.epoch === prevEpoch && place.epoch < epoch) return place.sequence <= prevLast ? 'done' : 'skipped';
+  if (place.epoch !== epoch || place.sequence > last) return undefined;
+  return place.sequence < start || skipped.includes(place.sequence) ? 'skipped' : 'done';
+}
+
+/** A record may still hold the failure of an earlier use of its key. */
+export const lastFailureOf = ({ failure, firstSeenAtMs }: Pick<DedupRecord, 'failure' | 'firstSeenAtMs'>): DedupRecord['failure'] =>
+  failure && failure.failedAtMs >= firstSeenAtMs ? failure : undefined;
+
+/** Whether the last run made its message a dead letter. */
+export function isGivenUp({ record }: RunFacts): boolean {
+  const code = errorCodeOf(lastFailureOf(record));
+  return record.state === 'failed' && code !== undefined && errorCodes[code].fate === 'deadLetter';
+}
+
+const levelIf = (isProblem: boolean): Finding['level'] => (isProblem ? 'problem' : 'waiting');
+
+function ofStream(facts: StreamFacts): Finding {
+  const { cursor, counter, lowest } = facts;
+  const { epoch, seq } = nextOf(facts);
+  const head = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
+  const begun = cursor && ofCursor(facts, cursor, head);
+  if (begun) return { sequence: seq, epoch, ...begun };
+  if (head) return { sequence: seq, epoch, ...ofParkedHead(head, facts.nowMs) };
+  const isAssigned = lowest !== undefined || (counter?.epoch === epoch && counter.next > seq);
+  if (cursor && !isAssigned) return { cause: 'done', level: 'ok', isStream: true };
+  const absent = ofAbsentHead(facts, seq);
+  return absent ? { sequence: seq, epoch, ...absent } : { cause: 'unknown', level: 'ok', isStream: true };
+}
+
+/** The next message has been delivered, or the stream is stopped. A run that holds the stream counts first. */
+function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts['lowest']): Finding | undefined {
+  const { run, limits, nowMs } = facts;
+  const { blocked, attempts, last, runId, leaseMs, started } = cursor.record;
+  const tried = cursor.record.tried?.seq === last + 1 ? cursor.record.tried : undefined;
+  const failure = tried?.failure ?? (run && lastFailureOf(run.record));
+  if (heldMs(cursor) > 0) {
+    // Earlier versions do not record when a later attempt began.
+    const sinceMs = (started > last && (tried?.attemptAtMs ?? (attempts === 0 && tried?.sinceMs))) || cursor.writtenAtMs;
+    return ofLiveRun({ sinceMs, attempts: attempts + 1 }, nowMs - sinceMs >= limits.gapTimeoutMs);
+  }
+  if (blocked?.lane !== undefined) {
+    const { seq: sequence, sinceMs, lane, failure } = blocked;
+    return { cause: 'diverted', level: 'problem', action: 'retry', sequence, sinceMs, lane, failure };
+  }
+  if (blocked?.reason === 'attempts') {
+    const how = { sinceMs: blocked.sinceMs, attempts, failure: blocked.failure ?? failure };
+    return { cause: 'attempts-exhausted', level: 'problem', action: 'retry', otherActions: ['skip'], ...how };
+  }
+  const restMs = restOfWaitMs(cursor);
+  const isRetried = restMs !== undefined || isUnderWay(cursor.record, head ? 0 : nowMs - cursor.writtenAtMs);
+  if (blocked && !head && !isRetried)
+    return { cause: 'new-epoch', level: 'problem', action: 'reset', sequence: blocked.seq, epoch: blocked.epoch, sinceMs: blocked.sinceMs };
+  // Only a parked message can be run by a command; any other is still with Pub/Sub.
+  const action = head && 'retry';
+  if (runId !== '' && started > last && isRetried) return { ...ofDeadRun(cursor.writtenAtMs + leaseMs, nowMs), attempts: attempts + 1, action };
+  if (!isRetried || (attempts === 0 && restMs === undefined)) return undefined;
+  const dueAtMs = Math.ceil(restMs === undefined ? cursor.writtenAtMs + retryBackOffMs(attempts) : nowMs + restMs);
+  const isStalled = nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : longestBackOffMs);
+  return ofRetry({ attempts, failure, dueAtMs, isStalled, action, sinceMs: tried?.sinceMs ?? cursor.writtenAtMs }, attempts > 0);
+}
+
+const ofLiveRun = (run: Partial<Finding>, isHung: boolean): Finding =>
+  isHung ? { ...run, cause: 'handler-hung', level: 'problem', action: 'restart' } : { ...run, cause: 'running', level: 'ok' };
+
+const ofDeadRun = (leaseEndedAtMs: number, nowMs: number): Finding => ({
+  cause: 'process-died',
+  level: levelIf(nowMs - leaseEndedAtMs >= graceMs),
+  sinceMs: leaseEndedAtMs,
+});
+
+const ofRetry = (retry: Partial<Finding>, hasFailed: boolean): Finding =>
+  hasFailed
+    ? { ...retry, cause: 'handler-failed', level: 'problem' }
+    : { ...retry, cause: 'retry-requested', level: levelIf(retry.isStalled === true), failure: undefined };
+
+function ofParkedHead({ parkedAtMs: sinceMs, dueAtMs }: NonNullable<StreamFacts['lowest']>, nowMs: number): Finding {
+  const isSwept = nowMs - dueAtMs < sweepLateMs;
+  return { cause: isSwept ? 'parked' : 'not-swept', level: levelIf(!isSwept), action: 'retry', sinceMs, dueAtMs };
+}
+
+/** The next message has a sequence number, and has not been delivered. @returns `undefined` if the stream may be another consumer's */
+function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
+  const { cursor, lowest, entry, delay, letter, limits, nowMs } = facts;
+  if (letter && letter.state !== 'closed') return ofLetter(letter);
+  // Without a cursor there is nothing to skip from.
+  const skip = cursor ? ({ action: 'skip' } as const) : ({ action: 'reset', resetTo: seq } as const);
+  const early = ofPublisher(facts);
+  if (early?.cause === 'refused-by-topic') return { ...early, ...((cursor || lowest) && skip) };
+  if (early && early.cause !== 'cancelled' && early.cause !== 'dead-letter') return early;
+  if (!cursor && !lowest) return undefined;
+  const sentAtMs = Math.max(entry?.writtenAtMs ?? 0, delay?.writtenAtMs ?? 0, delay ? 0 : (entry?.dueAtMs ?? 0));
+  // Only a later message that has arrived tells a lost message from a backlog.
+  if (!lowest) return { cause: 'undelivered', level: 'waiting', sinceMs: Math.max(sentAtMs, cursor?.writtenAtMs ?? 0) };
+  const waitedMs = Math.min(missingMs(cursor, nowMs - lowest.parkedAtMs), nowMs - sentAtMs);
+  const sinceMs = nowMs - waitedMs;
+  // While the consumer does not run, its messages wait in Pub/Sub.
+  if (nowMs - lowest.dueAtMs >= sweepLateMs) return { cause: 'not-swept', level: 'problem', sinceMs, dueAtMs: lowest.dueAtMs };
+  if (waitedMs < limits.gapTimeoutMs) return { cause: 'undelivered', level: 'waiting', sinceMs };
+  if (early) return { ...early, level: 'problem', sinceMs, ...skip };
+  const wasDelivered = cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
+  if (!entry && !wasDelivered) return { cause: 'never-published', level: 'problem', sinceMs, ...skip };
+  const isRepublished = entry?.keepBody === true;
+  const isLost = !isRepublished && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
+  return { cause: 'not-delivered', level: 'problem', sinceMs, isRepublished, ...(isLost && skip) };
+}
+
+/** What the consumer knows of a message counts before what its publisher knows. */
+function ofMessage(facts: MessageFacts): Finding {
+  const { place, cursor, run, letter, parked, stream, nowMs } = facts;
+  const passed = place && cursor && passedBy(cursor.record, place);
+  const next = stream && nextOf(stream);
+  const isNext = next !== undefined && next.epoch === place?.epoch && next.seq === place.sequence;
+  const isRunning = run?.record.state === 'running';
+  if (letter && letter.state !== 'closed' && !(letter.state === 'retrying' && isRunning)) return ofLetter(letter);
+  if (run?.record.state === 'done') return { cause: 'done', level: 'ok' };
+  if (stream && isNext) {
+    const finding = ofStream(stream);
+    if (finding.sequence === next.seq && finding.epoch === next.epoch) return finding;
+  }
+  if (run && isRunning && (!passed || letter || run.writtenAtMs + run.record.leaseMs > run.nowMs)) return ofRun(run);
+  if (letter) return { cause: 'discarded', level: 'ok' };
+  if (run?.record.state === 'failed' && (passed === 'done' || (!place && isGivenUp(run))))
+    return { cause: 'dead-letter', level: 'problem', attempts: run.record.attempts, failure: lastFailureOf(run.record) };
+  if (passed) return { cause: passed, level: 'ok' };
+  const behind = stream && !isNext ? diagnose(stream) : undefined;
+  if (parked) return { cause: 'parked', level: levelIf(behind?.level === 'problem'), sinceMs: parked.parkedAtMs, behind };
+  if (run) return ofRun(run);
+  return ofPublisher(facts) ?? { cause: 'undelivered', level: 'waiting', sinceMs: (facts.delay ?? facts.entry)?.writtenAtMs ?? nowMs };
+}
+
+function ofRun({ record, writtenAtMs, nowMs }: RunFacts): Finding {
+  const { state, attempts, leaseMs, firstSeenAtMs, wait, rev } = record;
+  const failure = lastFailureOf(record);
+  if (state === 'running') {
+    if (writtenAtMs + leaseMs <= nowMs) return { ...ofDeadRun(writtenAtMs + leaseMs, nowMs), attempts };
+    const sinceMs = attempts > 1 ? writtenAtMs : Math.min(firstSeenAtMs, writtenAtMs);
+    return ofLiveRun({ sinceMs, attempts }, nowMs - sinceMs >= longRunMs);
+  }
+  const dueAtMs = wait && wait.rev === rev ? endOfWait(wait, writtenAtMs) : undefined;
+  const isStalled = nowMs - (dueAtMs ?? writtenAtMs) >= longestBackOffMs;
+  return ofRetry({ attempts, failure, dueAtMs, isStalled, sinceMs: firstSeenAtMs, action: 'retry' }, failure !== undefined);
+}
+
+function ofLetter({ id, state, reason, attempts, failure, deadAtMs }: LetterFacts): Finding {
+  const about = { deadLetter: { id, reason }, attempts, failure: failure ?? undefined, sinceMs: deadAtMs };
+  if (state === 'retrying') return { ...about, cause: 'retry-requested', level: 'waiting' };
+  // A retry runs the second of two messages with one key. Whether that is right is for a person to judge.
+  return { ...about, cause: 'dead-letter', level: 'problem', action: reason === 'conflict' ? undefined : 'retry' };
+}
+
+/** @returns `undefined` once the message has been published to its topic */
+function ofPublisher({ entry, delay, nowMs }: Pick<MessageFacts, 'entry' | 'delay' | 'nowMs'>): Finding | undefined {
+  if (delay?.state === 'cancelled') return { cause: 'cancelled', level: 'ok' };
+  if (delay && becameDeadLetter(delay)) return { cause: 'dead-letter', level: 'problem', sinceMs: delay.writtenAtMs };
+  if (delay && isWaiting(delay)) return ofDelay(delay, nowMs);
+  return entry && ofEntry(entry, delay !== undefined, nowMs);
+}
+
+function ofEntry(entry: EntryFacts, isReleased: boolean, nowMs: number): Finding | undefined {
+  const { state, attempts, nextAttemptAtMs: dueAtMs = nowMs, writtenAtMs: sinceMs } = entry;
+  if (state === 'dead') return { cause: 'refused-by-topic', level: 'problem', sinceMs };
+  if (state === 'pending') {
+    const level = levelIf(attempts > 0 || nowMs - dueAtMs >= graceMs);
+    return { cause: 'unpublished', level, sinceMs, dueAtMs, attempts, action: dueAtMs <= nowMs ? 'relay' : undefined };
+  }
+  // A delay service keeps its ledger elsewhere, or the index that finds the message is missing.
+  if (!isReleased && entry.dueAtMs !== undefined && entry.dueAtMs > nowMs) return { cause: 'not-due', level: 'waiting', dueAtMs: entry.dueAtMs };
+  return undefined;
+}
+
+function ofDelay(delay: DelayFacts, nowMs: number): Finding {
+  const { id, generation, state, dueAtMs, queue, queueState = 'running', isTaskMissing, failure } = delay;
+  const about = { dueAtMs, queue, delay: { id, generation } };
+  const stopped = ofQueue(queue, queueState);
+  if (stopped) return { ...about, ...stopped };
+  if (isTaskMissing) return { ...about, cause: 'queue-purged', level: 'problem', action: 'repair' };
+  const late = { ...about, level: 'problem', sinceMs: dueAtMs, action: isStoredQueue(queue) ? 'relay' : undefined } as const;
+  if (failure && dueAtMs <= nowMs) return { ...late, cause: 'release-failed', failure };
+  if (nowMs - dueAtMs >= graceMs) return { ...late, cause: 'overdue' };
+  // Publishing early is a decision, and not a remedy.
+  return { ...about, cause: 'not-due', level: 'waiting', otherActions: state === 'pending' && dueAtMs > nowMs ? ['release'] : [] };
+}
+
+const ofQueue = (queue: string, queueState: QueueState): Finding | undefined =>
+  queueState === 'running' ? undefined : { cause: 'queue-stopped', level: 'problem', action: 'resume-queue', queue, queueState };
+

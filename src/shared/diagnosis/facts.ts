@@ -1,0 +1,63 @@
+import type { Failure } from '../core/errors.ts';
+import type { SequenceRef } from '../core/message.ts';
+import type { QueueState, Stored } from '../core/ports.ts';
+import type { DeadLetterRecord } from '../dead-letters/store.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import type { Cursor } from '../fifo/cursor.ts';
+import type { Parked } from '../fifo/store.ts';
+import type { CounterRow, DelayRow, EntryRow } from '../store/inspection.ts';
+
+/** The settings of a consumer that decide when a wait is too long. */
+export type Limits = { readonly gapTimeoutMs: number; readonly startAt: number };
+
+export type EntryFacts = Pick<EntryRow, 'state' | 'attempts' | 'keepBody' | 'dueAtMs' | 'nextAttemptAtMs' | 'writtenAtMs'>;
+
+export type DelayFacts = Pick<DelayRow, 'id' | 'generation' | 'state' | 'dueAtMs' | 'queue' | 'messageId' | 'writtenAtMs'> & {
+  /** Why its release last failed. */
+  readonly failure?: Failure | null | undefined;
+  /** Both are absent if Cloud Tasks was not asked, or did not answer. */
+  readonly queueState?: QueueState | undefined;
+  readonly isTaskMissing?: boolean | undefined;
+};
+
+export type LetterFacts = Pick<DeadLetterRecord, 'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs'> & { readonly id: string };
+
+/** A dedup record, as far as it tells about runs. */
+export type RunFacts = Omit<Stored<unknown>, 'record' | 'version'> & {
+  readonly record: Pick<DedupRecord, 'state' | 'attempts' | 'leaseMs' | 'firstSeenAtMs'> &
+    Partial<Pick<DedupRecord, 'rev' | 'failure' | 'wait'>>;
+};
+
+/** What is stored about one message. A member is absent if nothing is stored, or if it was not read. */
+type Traces = {
+  readonly entry?: EntryFacts | undefined;
+  readonly delay?: DelayFacts | undefined;
+  readonly run?: RunFacts | undefined;
+  readonly letter?: LetterFacts | undefined;
+  /** By the store's clock. */
+  readonly nowMs: number;
+};
+
+/** A consumer's position in a stream, with the traces of its next message. */
+export type StreamFacts = Traces & {
+  readonly of: 'stream';
+  readonly limits: Limits;
+  readonly cursor?: Stored<Cursor> | undefined;
+  readonly counter?: Pick<CounterRow, 'next' | 'epoch'> | undefined;
+  /** The lowest parked message from the next sequence number on. */
+  readonly lowest?: Pick<Parked, 'epoch' | 'seq' | 'reason' | 'parkedAtMs' | 'dueAtMs'> | undefined;
+};
+
+/** One message, as far as it concerns one consumer. */
+export type MessageFacts = Traces & {
+  readonly of: 'message';
+  readonly place?: SequenceRef | undefined;
+  readonly cursor?: Stored<Cursor> | undefined;
+  readonly parked?: Pick<Parked, 'parkedAtMs'> | undefined;
+  /** Its stream, unless the consumer has passed the message. */
+  readonly stream?: StreamFacts | undefined;
+};
+
+export type QueueFacts = { readonly of: 'queue'; readonly queue: string; readonly state: QueueState; readonly nowMs: number };
+
+export type Facts = StreamFacts | MessageFacts | QueueFacts;

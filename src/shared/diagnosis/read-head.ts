@@ -1,0 +1,66 @@
+import { errorCodeOf } from '../core/errors.ts';
+import { hash } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
+import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import { type Cursor, cursorKeyOf, cursorOf } from '../fifo/cursor.ts';
+import { fifoOptions } from '../fifo/options.ts';
+import type { ConsumerStream, CounterRow, CursorRow, ParkedRow } from '../store/inspection.ts';
+import { diagnose, nextOf } from './decide.ts';
+import type { StreamFacts } from './facts.ts';
+import { mostOfKey, type Reading } from './reading.ts';
+
+/** A stream's facts, with the rows that a page shows. */
+export type Head = StreamFacts & {
+  readonly counter: CounterRow | undefined;
+  /** The first parked messages from the next sequence number on. */
+  readonly waiting: readonly ParkedRow[];
+  /** The key of the next message, if anything that was read names it. */
+  readonly key: string | undefined;
+};
+
+/** @throws RECORD_UNREADABLE for a cursor that a later version wrote, or that was edited into something else */
+export const checkedCursor = (row: CursorRow | undefined, { consumer, stream }: ConsumerStream): Stored<Cursor> | undefined =>
+  row && { ...row, record: cursorOf(row.record, cursorKeyOf(consumer, stream)) };
+
+/** A cursor that this version cannot read must not hide the others. */
+export function unlessUnreadable(error: unknown): undefined {
+  if (errorCodeOf(error) !== 'RECORD_UNREADABLE') throw error;
+}
+
+/**
+ * Reads why a stream does not advance: 3 reads for a blocked or idle stream, and up to 5 more for the others.
+ * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE
+ */
+export async function readHead(reading: Reading, { consumer, stream }: ConsumerStream, parkedLimit = 1): Promise<Head> {
+  const { queries, sources } = reading;
+  const [{ counter, cursor: row }, given] = await Promise.all([queries.stream({ consumer, stream }), sources.limitsOf?.(consumer)]);
+  const cursor = checkedCursor(row, { consumer, stream });
+  const from = { consumer, stream, epoch: cursor?.record.epoch ?? 0, seq: cursor ? cursor.record.last + 1 : 0 };
+  const waiting = await queries.parkedFrom(from, parkedLimit);
+  const limits = { gapTimeoutMs: given?.gapTimeoutMs ?? fifoOptions.gapTimeoutMs.default, startAt: given?.startAt ?? 1 };
+  const [lowest] = waiting;
+  const position = { of: 'stream', limits, cursor, counter, lowest, waiting, nowMs: queries.nowMs() } as const;
+  const { epoch, seq } = nextOf(position);
+  const parked = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
+  const { state, cause, failure } = diagnose(position);
+  if (state === 'blocked' || state === 'done' || (state === 'unknown' && !counter)) return { ...position, key: parked?.key };
+
+  const entry = parked ? undefined : await queries.entryAt({ stream, epoch, seq });
+  const key = parked?.key ?? entry?.key;
+  if (state === 'running' || state === 'hung' || state === 'retrying') {
+    // The dedup record names the process, and has the error that earlier versions do not write into the cursor.
+    const isNeeded = key !== undefined && (cause === 'handler-hung' || (cause === 'handler-failed' && !failure));
+    const [run] = isNeeded ? await reading.records([recordIdOf(consumerScope(consumer), hash(key), cursor?.record.round ?? 0)]) : [];
+    return { ...position, key, run };
+  }
+  if (parked) return { ...position, key };
+
+  const delays = entry?.state === 'published' ? await queries.delaysOfKey(entry.key, mostOfKey) : [];
+  const delay = delays.find(({ seqRef }) => seqRef?.stream === stream && seqRef.epoch === epoch && seqRef.sequence === seq);
+  const absent = { ...position, key, entry, delay: delay && (await reading.withQueue(delay)) };
+  const found = diagnose(absent);
+  if (found.state === 'delayed' || found.cause === 'unpublished' || found.state === 'unknown') return absent;
+  // Pub/Sub's own dead-letter policy takes a message without a trace in its stream.
+  const letters = await reading.letters(['dead', 'retrying'], key === undefined ? { consumer, stream } : { consumer, key });
+  return { ...absent, letter: letters.find((one) => one.stream === stream && one.epoch === epoch && one.seq === seq) };
+}

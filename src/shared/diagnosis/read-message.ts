@@ -1,0 +1,170 @@
+import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
+import type { Version } from '../core/ports.ts';
+import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../store/inspection.ts';
+import { diagnose, isWaiting, passedBy } from './decide.ts';
+import type { Diagnosis } from './diagnosis.ts';
+import { consumersIn } from './read-consumers.ts';
+import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
+import { beginReading, mostOfKey, type Reading } from './reading.ts';
+import type { Answer, Sources } from './sources.ts';
+import { type Step, stepsOf, type Traces } from './steps.ts';
+
+/** The name of a handler's result for `readBody`. Its record may be in Redis, so the store cannot name it. */
+export const resultName = (recordKey: string): string => `ptk-dedup/${recordKey}`;
+
+/** The history of one message at one consumer. */
+export type Life = {
+  /** `undefined`: no consumer knows it. */
+  readonly consumer: string | undefined;
+  /** Its sequence number; `undefined` for a message without a stream. */
+  readonly place: SequenceRef | undefined;
+  readonly topic: string | undefined;
+  readonly messageId: string | undefined;
+  /** The id under which it is delayed, for `cancel` and `reschedule`. */
+  readonly delayId: string | undefined;
+  readonly diagnosis: Diagnosis;
+  /** The version of its stream's cursor, which a form sends back. */
+  readonly cursorVersion: Version | undefined;
+  /** In order of time. */
+  readonly steps: readonly Step[];
+  /** What `readBody` takes: its message, where that is stored, and what its run returned. */
+  readonly body: string | undefined;
+  readonly result: string | undefined;
+};
+
+/** `lives` is empty where nothing is stored under the key. */
+export type MessageAnswer = Answer & { readonly key: string; readonly lives: readonly Life[] };
+
+/**
+ * What became of a message, by its key or its delay id. Until a consumer has handled it, a message that an earlier version stored needs its stream too;
+ * a message in direct mode appears only on its stream's page.
+ * @throws MALFORMED_MESSAGE for an invalid key; STORE_UNAVAILABLE
+ */
+export async function readMessage(sources: Sources, key: string, stream?: string): Promise<MessageAnswer> {
+  const reading = beginReading(sources);
+  const { queries } = reading;
+  const asked = checkedKey(key, 'the key');
+  const [consumers, byId] = await Promise.all([consumersIn(queries, sources.consumers), queries.delayById(key)]);
+  // A pasted key often has white space around it.
+  const keys = [...new Set([asked, asked.trim(), ...(byId ? [byId.key] : [])])];
+  const firstRounds = consumers.map((consumer) => ({ consumer, round: 0 }));
+  const [entries, delays, records, dead] = await Promise.all([
+    queries.entriesOfKeys(keys, mostOfKey, stream),
+    delaysOf(queries, keys, byId),
+    recordsOf(reading, keys, firstRounds),
+    lettersOf(reading, ['dead', 'retrying'], keys),
+  ]);
+  const hasFailed = records.some(({ record }) => record.state === 'failed');
+  const letters = [...dead, ...(hasFailed ? await lettersOf(reading, ['closed'], keys) : [])];
+  const isAsked = (place: SequenceRef | null | undefined): place is SequenceRef => !!place && (!stream || place.stream === stream);
+  const places = new Map(
+    [...entries.map(placeOf), ...delays.map(({ seqRef }) => seqRef), ...records.map(({ record }) => record.seqRef), ...dead.map(placeOf)]
+      .filter(isAsked)
+      .map((place) => [placeKey(place), place]),
+  );
+  const known = [...places.values()].slice(0, Math.max(Math.floor(mostPositions / Math.max(consumers.length, 1)), 1));
+  const positions = await positionsOf(queries, known, consumers);
+  const nowMs = queries.nowMs();
+
+  const lives: Life[] = [];
+  let heads = 0;
+  for (const place of [...known, ...(stream ? [] : [undefined])]) {
+    const isHere = (other: SequenceRef | null | undefined) => placeKey(other) === placeKey(place);
+    const entry = entries.find((one) => isHere(placeOf(one)));
+    const delay = delays.find(({ seqRef }) => isHere(seqRef));
+    const positionOf = (consumer: string) => place && positions.get(`${placeKey(place)} ${consumer}`);
+    const rounds = consumers.map((consumer) => ({ consumer, round: positionOf(consumer)?.cursor?.record.round ?? 0 }));
+    const laterRounds = rounds.filter(({ round }) => round > 0);
+    const replayed = await recordsOf(reading, keys, laterRounds);
+    const seen = rounds.flatMap(({ consumer, round }): Seen[] => {
+      const position = positionOf(consumer);
+      // The run before a replay says nothing about a sequence number that has yet to run again.
+      const isAhead = round > 0 && (place?.sequence ?? 0) > (position?.cursor?.record.last ?? 0);
+      const record = [...replayed, ...(isAhead ? [] : records)].find((one) => one.consumer === consumer && isHere(one.record.seqRef));
+      return record || position ? [{ consumer, record, ...position }] : [];
+    });
+    const lettersHere = letters.filter((letter) => isHere(placeOf(letter)));
+    // A message that could not be parsed, or that Pub/Sub's own policy took, has no dedup record.
+    for (const { consumer, state } of lettersHere)
+      if (consumer !== '' && state !== 'closed' && !seen.some((one) => one.consumer === consumer)) seen.push({ consumer });
+    if (!entry && !delay && seen.length === 0) continue;
+    const queued = delay && (await reading.withQueue(delay));
+    for (const { consumer, record, cursor, parked } of seen.length > 0 ? seen : [{ consumer: undefined } as Seen]) {
+      const isOpen = consumer !== undefined && place && !(cursor && passedBy(cursor.record, place)) && record?.record.state !== 'done';
+      const head = isOpen && heads++ < mostHeads ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable) : undefined;
+      const letter = lettersHere.find((one) => one.consumer === (consumer ?? '') || one.consumer === '');
+      const facts = { place, entry, delay: queued, run: record, cursor: head?.cursor ?? cursor, parked, letter, stream: head, nowMs };
+      const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
+      lives.push({
+        consumer,
+        place,
+        topic: entry?.topic ?? delay?.target,
+        messageId: record?.record.messageId || parked?.messageId || entry?.messageId || delay?.messageId || undefined,
+        delayId: delay?.id,
+        diagnosis: diagnose({ of: 'message', ...facts }),
+        cursorVersion: facts.cursor?.version,
+        steps: stepsOf({ place, entry, delay, record, cursor, parked }),
+        body: stored ?? (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
+        result: record?.record.state === 'done' ? resultName(record.recordKey) : undefined,
+      });
+    }
+  }
+  return { key, lives, ...reading.summary() };
+}
+
+/** How many pairs of cursor and parked message are looked up. */
+const mostPositions = 50;
+/** For how many of them the stream is diagnosed too. */
+const mostHeads = 8;
+
+const placeKey = (place: SequenceRef | null | undefined): string =>
+  place ? JSON.stringify([place.stream, place.epoch, place.sequence]) : '';
+
+const placeOf = ({ stream, epoch, seq }: Pick<EntryRow, 'stream' | 'epoch' | 'seq'>): SequenceRef | undefined =>
+  stream === '' ? undefined : { stream, epoch, sequence: seq };
+
+type FoundRecord = NonNullable<Traces['record']> & { readonly consumer: string; readonly recordKey: string };
+type Position = Pick<Traces, 'cursor'> & { readonly parked: ParkedRow | undefined };
+type Seen = Partial<Position> & { readonly consumer: string | undefined; readonly record?: FoundRecord | undefined };
+
+async function delaysOf(queries: Queries, keys: readonly string[], byId: DelayRow | undefined): Promise<readonly DelayRow[]> {
+  const found = (await Promise.all(keys.map((key) => queries.delaysOfKey(key, mostOfKey)))).flat();
+  return byId ? [byId, ...found.filter(({ id }) => id !== byId.id)] : found;
+}
+
+/** Each consumer's dedup records of the keys, from the store or else from Redis. */
+async function recordsOf(
+  reading: Reading,
+  keys: readonly string[],
+  consumers: readonly { readonly consumer: string; readonly round: number }[],
+): Promise<readonly FoundRecord[]> {
+  const asked = consumers.flatMap(({ consumer, round }) =>
+    keys.map((key) => ({ consumer, recordKey: recordIdOf(consumerScope(consumer), hash(key), round) })),
+  );
+  const found = await reading.records(asked.map(({ recordKey }) => recordKey));
+  return asked.flatMap((one, index) => (found[index] ? [{ ...found[index], ...one }] : []));
+}
+
+const lettersOf = async (reading: Reading, states: Parameters<Reading['letters']>[0], keys: readonly string[]) =>
+  (await Promise.all(keys.map((key) => reading.letters(states, { key })))).flat();
+
+function readableCursor(row: CursorRow | undefined, owner: ConsumerStream): Traces['cursor'] {
+  try {
+    return checkedCursor(row, owner);
+  } catch (error) {
+    return unlessUnreadable(error);
+  }
+}
+
+/** Each consumer's cursor in the streams, and its parked messages at the places. */
+async function positionsOf(queries: Queries, places: readonly SequenceRef[], consumers: readonly string[]) {
+  const asked = places.flatMap((place) => consumers.map((consumer) => ({ ...place, seq: place.sequence, consumer })));
+  const found = await queries.places(asked);
+  return new Map<string, Position>(
+    asked.flatMap((place, index) => {
+      const [cursor, parked] = [readableCursor(found[index]?.cursor, place), found[index]?.parked];
+      return cursor || parked ? [[`${placeKey(place)} ${place.consumer}`, { cursor, parked }] as const] : [];
+    }),
+  );
+}

@@ -1,0 +1,42 @@
+import type { ConsumerStream, ParkedRow, Queries, Some } from '../store/inspection.ts';
+
+/** The lowest parked message in each of a consumer's streams after `after.stream`, by name: `wanted` of them, or a few more. */
+export async function lowestParked(queries: Queries, { consumer, stream: after }: ConsumerStream, wanted: number): Promise<readonly ParkedRow[]> {
+  const found: ParkedRow[] = [];
+  // One stream may have a million messages, so this jumps from stream to stream. Each query asks for two rows for each stream that the previous one found.
+  for (let size = 2, stream = after; found.length < wanted && size > 0; ) {
+    const messages = await queries.parkedByStream({ consumer, stream }, size);
+    const lowest = messages.filter((row, index) => row.stream !== messages[index - 1]?.stream);
+    found.push(...lowest);
+    stream = lowest.at(-1)?.stream ?? stream;
+    size = messages.length < size ? 0 : 2 * Math.min(lowest.length, wanted - found.length);
+  }
+  return found;
+}
+
+const dueFirst = 5;
+
+/** Streams of all consumers that have parked messages, the longest parked first. It stops after about `mostReads`. */
+export async function streamsWithParked(queries: Queries, mostReads: number): Promise<Some<ConsumerStream>> {
+  const until = queries.summary().reads + Math.max(mostReads, 1);
+  const readsLeft = () => until - queries.summary().reads;
+  const oldest: ConsumerStream[] = [];
+  const consumers: string[] = [];
+  // These have waited longest for a sweep, so a stuck stream is found among many that move.
+  for (;;) {
+    if (readsLeft() <= 0) return { rows: oldest, isMore: true };
+    const found = await queries.parkedByDueTime(consumers.at(-1) ?? '', Math.min(dueFirst, readsLeft()));
+    if (!found[0]) break;
+    consumers.push(found[0].consumer);
+    oldest.push(...found);
+  }
+  const lowest: ParkedRow[] = [];
+  let isMore = false;
+  for (const [index, consumer] of consumers.entries()) {
+    const wanted = Math.floor(readsLeft() / 2 / (consumers.length - index));
+    const found = wanted > 0 ? await lowestParked(queries, { consumer, stream: '' }, wanted) : [];
+    isMore ||= found.length >= wanted;
+    lowest.push(...found);
+  }
+  return { rows: [...oldest, ...lowest.sort((a, b) => a.parkedAtMs - b.parkedAtMs)], isMore };
+}

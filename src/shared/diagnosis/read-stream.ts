@@ -1,0 +1,84 @@
+import type { Stored, Version } from '../core/ports.ts';
+import type { Cursor } from '../fifo/cursor.ts';
+import { heldMs } from '../fifo/decide.ts';
+import type { Count, CounterRow, ParkedRow } from '../store/inspection.ts';
+import { diagnose, nextOf } from './decide.ts';
+import type { Diagnosis } from './diagnosis.ts';
+import { type Head, readHead } from './read-head.ts';
+import { beginReading } from './reading.ts';
+import { type Answer, mostCounted, type Sources } from './sources.ts';
+
+/** The state of one sequence number for a consumer. `skipped`: skipped, or below the consumer's start. `missing`: assigned, but not delivered. */
+export type Square = { readonly seq: number } & (
+  | { readonly state: 'done' | 'skipped' | 'running' | 'missing' }
+  | ({ readonly state: 'parked' } & Pick<ParkedRow, 'reason' | 'parkedAtMs' | 'key' | 'messageId' | 'body'>)
+);
+
+/** How far a consumer has come. */
+export type Position = Pick<Cursor, 'last' | 'start' | 'epoch' | 'round' | 'attempts' | 'prevEpoch' | 'prevLast'> & {
+  readonly writtenAtMs: number;
+  /** What a button sends back, so that it changes only what its page showed. */
+  readonly version: Version;
+};
+
+export type StreamAnswer = Answer & {
+  readonly consumer: string;
+  readonly stream: string;
+  /** The publisher's counter; `undefined` if there is none. */
+  readonly numbering: CounterRow | undefined;
+  /** `undefined` if the consumer has no cursor in the stream. */
+  readonly position: Position | undefined;
+  readonly diagnosis: Diagnosis;
+  /** The key of the next message, where it is known. */
+  readonly key: string | undefined;
+  /** From `last` − 20 to `last` + 50, as far as there are sequence numbers. */
+  readonly squares: readonly Square[];
+  /** Includes the next message, if that is parked. */
+  readonly parked: Count;
+};
+
+const [before, behind] = [20, 50];
+
+/** Why a stream does not advance. @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE */
+export const diagnoseStream = async (sources: Sources, consumer: string, stream: string): Promise<Diagnosis> =>
+  diagnose(await readHead(beginReading(sources), { consumer, stream }));
+
+/**
+ * A consumer's position in a stream, and why it does not advance: about 65 reads at most.
+ * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE for a cursor that a later version wrote; STORE_UNAVAILABLE
+ */
+export async function readStream(sources: Sources, consumer: string, stream: string): Promise<StreamAnswer> {
+  const reading = beginReading(sources);
+  const [head, parked] = await Promise.all([
+    readHead(reading, { consumer, stream }, behind),
+    reading.queries.countParked({ consumer, stream }, mostCounted),
+  ]);
+  const { counter: numbering, cursor, key } = head;
+  const position = cursor && positionOf(cursor);
+  return { consumer, stream, numbering, position, diagnosis: diagnose(head), key, squares: squaresOf(head), parked, ...reading.summary() };
+}
+
+const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): Position => {
+  const { last, start, epoch, round, attempts, prevEpoch, prevLast } = record;
+  return { last, start, epoch, round, attempts, prevEpoch, prevLast, writtenAtMs, version };
+};
+
+function squaresOf(head: Head): readonly Square[] {
+  const { counter: numbering, cursor, waiting } = head;
+  const next = nextOf(head);
+  const parked = new Map(waiting.filter(({ epoch }) => epoch === next.epoch).map((row) => [row.seq, row]));
+  const highest = Math.max(next.seq - 1, ...parked.keys(), numbering?.epoch === next.epoch ? numbering.next - 1 : 0);
+  const squares: Square[] = [];
+  for (let seq = Math.max(next.seq - 1 - before, 1); seq <= Math.min(next.seq - 1 + behind, highest); seq++) {
+    const row = parked.get(seq);
+    if (seq < next.seq) {
+      const isDone = cursor && seq >= cursor.record.start && !cursor.record.skipped.includes(seq);
+      squares.push({ seq, state: isDone ? 'done' : 'skipped' });
+    } else if (heldMs(cursor) > 0 && seq === next.seq) squares.push({ seq, state: 'running' });
+    else if (row) {
+      const { reason, parkedAtMs, key, messageId, body } = row;
+      squares.push({ seq, state: 'parked', reason, parkedAtMs, key, messageId, body });
+    } else squares.push({ seq, state: 'missing' });
+  }
+  return squares;
+}

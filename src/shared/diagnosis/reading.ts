@@ -1,0 +1,71 @@
+import { errorCodeOf } from '../core/errors.ts';
+import type { QueueState, Stored } from '../core/ports.ts';
+import { isReadable } from '../core/records.ts';
+import type { DeadLetterQuery, DeadLetterRecord } from '../dead-letters/store.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import type { DelayRow, Summary, Written } from '../store/inspection.ts';
+import { isWaiting } from './decide.ts';
+import type { DelayFacts } from './facts.ts';
+import type { Sources } from './sources.ts';
+
+/** How many outbox entries, delayed messages or dead letters are read for one key. */
+export const mostOfKey = 10;
+
+export type Reading = ReturnType<typeof beginReading>;
+
+/** The reads behind one answer. It adds up their cost, and keeps what Cloud Tasks could not be asked. */
+export function beginReading(sources: Sources) {
+  const { store, redis, queues } = sources;
+  const queries = store.inspect.begin();
+  const states = new Map<string, Promise<QueueState | undefined>>();
+  const notChecked = new Map<string, string>();
+  let otherReads = 0;
+
+  /** The rest of a diagnosis is worth having without Cloud Tasks. */
+  const ofTasks = async <T>(what: string, ask: () => Promise<T> | undefined): Promise<T | undefined> => {
+    try {
+      return await ask();
+    } catch (error) {
+      if (errorCodeOf(error) === undefined || errorCodeOf(error) === 'STORE_UNAVAILABLE') throw error;
+      notChecked.set(what, (error as Error).message);
+      return undefined;
+    }
+  };
+
+  const stateOf = (queue: string): Promise<QueueState | undefined> => {
+    const state = states.get(queue) ?? ofTasks(`queue ${queue}`, () => queues?.stateOf(queue));
+    states.set(queue, state);
+    return state;
+  };
+
+  return {
+    sources,
+    queries,
+    stateOf,
+    ofTasks,
+    notChecked,
+    countReads: (count: number) => void (otherReads += count),
+    summary: (): Summary => ({ ...queries.summary(), reads: queries.summary().reads + otherReads }),
+
+    /** Dedup records by their ids, from the store or else from Redis. */
+    async records(ids: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Partial<Written>) | undefined)[]> {
+      const [inStore, inRedis] = await Promise.all([queries.records(ids), Promise.all(ids.map((id) => redis?.records.get(id)))]);
+      return ids.map((_, index) => inStore[index] ?? inRedis[index]).map((found) => (found && isReadable(found.record) ? found : undefined));
+    },
+
+    async letters(wanted: readonly DeadLetterRecord['state'][], query: Omit<DeadLetterQuery, 'state'>) {
+      const pages = await Promise.all(wanted.map((state) => store.deadLetters.page({ ...query, state }, mostOfKey)));
+      for (const page of pages) otherReads += Math.max(page.length, 1);
+      return pages.flat().flatMap(({ id, record: { message, ...record } }) => (isReadable(record) ? [{ ...record, id }] : []));
+    },
+
+    /** Adds the state of its queue and of its task to a delayed message that waits. */
+    async withQueue(delay: DelayRow): Promise<DelayFacts> {
+      if (!isWaiting(delay)) return delay;
+      const queueState = await stateOf(delay.queue);
+      if (queueState !== 'running' || !queues?.tasks) return { ...delay, queueState };
+      otherReads += 1;
+      return { ...delay, queueState, isTaskMissing: await ofTasks('tasks of delayed messages', () => queues.tasks?.isMissing(delay.id)) };
+    },
+  };
+}

@@ -1,0 +1,27 @@
+import type { Clock, QueueState, RecordStore } from '../core/ports.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import type { TaskChecks } from '../delay/task-checks.ts';
+import type { DuplicatesRow, Slice, Summary } from '../store/inspection.ts';
+import type { Store } from '../store/store.ts';
+import type { Limits } from './facts.ts';
+
+/** What the operators' tools read. The caller connects and closes the clients behind it. */
+export type Sources = {
+  readonly store: Store<unknown>;
+  readonly clock: Pick<Clock, 'nowMs'>;
+  /** Set where dedup records are kept only in Redis (`STORE=redis`). */
+  readonly redis?: { readonly records: RecordStore<DedupRecord>; duplicatesIn(hourAtMs: number): Promise<readonly DuplicatesRow[]> };
+  /** Consumers that the caller knows by name. Those with rows in the store are found without this. */
+  readonly consumers?: readonly string[];
+  /** The queues of delayed messages that must exist, by full name. `stateOf` also takes the queue that a delayed message names. */
+  readonly queues?: { readonly names: readonly string[]; stateOf(queue: string): Promise<QueueState>; readonly tasks?: TaskChecks };
+  /** A consumer's settings, where they are not the defaults. */
+  limitsOf?(consumer: string): Partial<Limits> | Promise<Partial<Limits>>;
+};
+
+/** Every answer reports what it cost and when it was read. */
+export type Answer = Summary;
+export type Page<Row> = Answer & Slice<Row>;
+
+/** Counts stop here, so that their cost is bounded. */
+export const mostCounted = 10_000;

@@ -1,0 +1,31 @@
+import type { Cause } from './diagnosis.ts';
+
+/** A heading for the messages and streams of each cause, the most urgent first. */
+export const titles: Readonly<Record<Cause, string>> = {
+  'attempts-exhausted': 'Blocked streams',
+  'new-epoch': 'Streams with a new counter',
+  diverted: 'Diverted streams',
+  'queue-stopped': 'Stopped queues',
+  'not-swept': 'Streams that no sweep checks',
+  'handler-hung': 'Hung handlers',
+  'process-died': 'Runs whose process died',
+  'handler-failed': 'Failing messages',
+  'not-delivered': 'Missing messages',
+  'never-published': 'Messages that were never published',
+  unpublished: 'Messages pending in the outbox',
+  'queue-purged': 'Delayed messages without a task',
+  'release-failed': 'Delayed messages that fail to publish',
+  overdue: 'Overdue delayed messages',
+  'refused-by-topic': 'Messages refused by their topic',
+  'dead-letter': 'Dead letters',
+  'retry-requested': 'Requested retries',
+  parked: 'Parked messages',
+  undelivered: 'Messages not delivered yet',
+  'not-due': 'Delayed messages',
+  running: 'Running messages',
+  cancelled: 'Cancelled messages',
+  skipped: 'Skipped messages',
+  discarded: 'Discarded messages',
+  done: 'Done',
+  unknown: 'Unknown streams',
+};
