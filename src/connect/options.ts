@@ -2,6 +2,7 @@ import { queueName, topicName } from '../runtime/settings.ts';
 import { schemaRule } from '../runtime/validation.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { typeNameOf } from '../shared/core/message-limits.ts';
+import { releaseServiceName, releaseUrl } from '../shared/core/names.ts';
 import { checkedOptions, checkValue, type Hints, is, type Shape, shapeOf } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
@@ -41,8 +42,8 @@ const connectShape: Shape<ConnectOptions> = {
   deadLetterRetentionDays: is.integer(1, 3_650),
   queues: is.listOf(is.matching(queueName, 'a full name, projects/P/locations/L/queues/Q')),
   release: is.object({
-    service: is.matching(/^[a-z\d-]{0,63}$/i, 'the name of an App Engine service'),
-    url: is.matching(/^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/i, 'a URL such as https://shop.example.com, without a query'),
+    service: is.matching(releaseServiceName, 'the name of an App Engine service'),
+    url: is.matching(releaseUrl, 'a URL such as https://shop.example.com, without a query'),
     account,
   }),
   create: is.boolean,

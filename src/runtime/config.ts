@@ -113,6 +113,8 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
   },
 };
 
+const servicePrograms: readonly Program[] = ['connect', 'dedup', 'fifo', 'delay', 'appengine', 'release'];
+
 /** The `host:port` of each emulator; a service without one is Google Cloud's. */
 type Emulators = { readonly [Service in 'pubsub' | 'firestore' | 'tasks']: string | undefined };
 
@@ -137,6 +139,7 @@ export type Overrides = {
   readonly release?: ReleaseTarget | undefined;
   readonly create?: boolean | undefined;
   readonly relay?: boolean | undefined;
+  readonly registers?: boolean | undefined;
   readonly cpu?: 'always' | 'requests' | undefined;
   readonly numbering?: 'outbox' | 'compact' | undefined;
 };
@@ -170,13 +173,14 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const isPostgres = database === 'postgres';
   if (isPostgres && numbering === 'compact') throw invalid('numbering is "compact", which only Firestore has; remove the option');
   const hasQueue = isLocal ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0) : queues.length > 0;
-  if (program === 'delayCommand' && !isPostgres && !hasQueue)
-    throw invalid(`TASK_QUEUES is not set; ${program} needs it on Firestore. ${table.TASK_QUEUES.about}`);
   const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
   const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
   return {
     preset,
     settings,
+    /** Whether it records itself in the registry. Commands and the console never do. */
+    registers: overrides.registers ?? servicePrograms.includes(program),
+    service: { program, ...serviceNameOf(environment) },
     projectId,
     emulators,
     /** On an emulator that the runtime sets up itself. */
@@ -213,6 +217,8 @@ export function configOf(program: Program, environment: Environment, overrides: 
     },
     delays: {
       queues: queues.length === 0 && isLocal ? [`projects/${projectId}/locations/local/queues/ptk`] : queues,
+      /** The queues that a variable or an option names. */
+      namedQueues: queues,
       /** Whether it can create Cloud Tasks for its own messages. */
       hasQueue,
       /** Whether a delayed message waits in the database, for a timer or a tick. */
@@ -256,5 +262,11 @@ function platformOf({ K_SERVICE, FUNCTION_TARGET, CLOUD_RUN_WORKER_POOL }: Envir
     killsSoon: Boolean(K_SERVICE || FUNCTION_TARGET || CLOUD_RUN_WORKER_POOL),
   };
 }
+
+/** What Cloud Run, Cloud Functions and App Engine call a service and its revision; empty elsewhere. */
+const serviceNameOf = (environment: Environment) => ({
+  name: environment.K_SERVICE || environment.CLOUD_RUN_WORKER_POOL || environment.CLOUD_RUN_JOB || environment.GAE_SERVICE || '',
+  revision: environment.K_REVISION || environment.CLOUD_RUN_REVISION || environment.GAE_VERSION || '',
+});
 
 const listOf = (text: string): readonly string[] => text.split(',').filter((item) => item !== '');

@@ -6,14 +6,20 @@ import { storedDuplicates } from '../shared/dedup/duplicates.ts';
 import { notingLongRuns } from '../shared/dedup/long-runs.ts';
 import { checkStore } from '../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../shared/dedup/two-tier.ts';
+import { readRegistry } from '../shared/services/registry.ts';
 import type { KeyStore } from '../shared/store/store.ts';
 import type { Config } from './config.ts';
 import { createForwarding } from './forwarding.ts';
 import { createOwnWrites } from './own-writes.ts';
 import type { Ports } from './ports.ts';
+import { createRegistration } from './registration.ts';
+import { resolveSettings } from './resolve-settings.ts';
 import { restoringResources } from './restoring.ts';
 import { createStoreSetup } from './store-setup.ts';
 import { noTracing } from './tracing.ts';
+
+/** A command reads the whole registry, up to this many records. */
+const mostRegistrations = 1_000;
 
 export type Context<Transaction = unknown> = ReturnType<typeof createContext<Transaction>>;
 
@@ -22,10 +28,12 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
   const { keyStore, preset } = config;
   const { system, log, tracing = noTracing } = ports;
   const ownWrites = createOwnWrites();
+  let onStoreOpened = () => {};
   const store = lazy(async () => {
     const opened = await ports.store();
     if (config.mayCreate) await opened.migrate?.();
     await opened.checkSchema?.();
+    onStoreOpened();
     return preset.hasTimers ? ownWrites.recording(opened) : opened;
   });
   const redis = lazy(async () => {
@@ -44,6 +52,19 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     const truth = notingLongRuns(records, system.clock);
     return keyStore === 'two-tier' ? twoTierRecordStore({ fast: (await redis()).done, truth, system, log }) : truth;
   };
+
+  const storeSetup = createStoreSetup(config, store, system, log);
+
+  /** A registration loads no client, and asks no database, that the program would not use anyway. */
+  const registryStore = async () => {
+    if (keyStore !== 'redis' && !preset.hasTimers && !store.current()) return (await keys()).services;
+    const isThere =
+      (config.hasDatabase && preset.hasTimers) || ((await store.opened()) && (!preset.hasTimers || (await storeSetup.exists())));
+    return isThere ? (await store()).services : undefined;
+  };
+  const registration = createRegistration(config, { store: registryStore, system, log });
+  onStoreOpened = registration.touch;
+  const registry = async (limit = mostRegistrations) => readRegistry(await store(), limit);
 
   return {
     config,
@@ -72,6 +93,11 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
       log,
       meter: ports.meter,
     }),
-    storeSetup: createStoreSetup(config, store, system, log),
+    storeSetup,
+    registration,
+    /** Reads what running services have registered. @throws STORE_UNAVAILABLE */
+    registry,
+    /** The settings of an operator's tool, with the missing ones filled from the registry as it is now. @throws STORE_UNAVAILABLE */
+    resolvedSettings: async () => resolveSettings(config, await registry()),
   };
 }

@@ -36,6 +36,9 @@ export type DeadLetterSource = {
   readonly policyTopic?: string | undefined;
 };
 
+/** The topic that an option, a variable or a flag names. */
+export const namedDeadLetterTopic = (config: Context['config']): string | undefined => config.deadLetterTopic;
+
 export type DeadLetterContext = Pick<Context, 'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'records'> & {
   store(): Promise<Pick<Awaited<ReturnType<Context['store']>>, 'deadLetters' | 'payloads' | 'cursors'>>;
 };

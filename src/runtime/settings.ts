@@ -1,9 +1,13 @@
 import { invalid } from '../shared/core/errors.ts';
+import { accountName, queuePattern as queue, queueName, topicPattern as topic, topicName } from '../shared/core/names.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
 
 export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine' | 'release';
 /** A reader of these settings: a deployable, a CLI command, or the library's `connect`. */
 export type Program = Deployable | 'redrive' | 'relay' | 'fifoCommand' | 'delayCommand' | 'doctor' | 'console' | 'connect';
+
+/** As an error names a program, where that differs from its key. */
+const programNames: Partial<Record<Program, string>> = { fifoCommand: 'the fifo command', delayCommand: 'the delay command' };
 
 type Setting = {
   readonly about: string;
@@ -23,11 +27,8 @@ type Setting = {
   readonly isShared?: true;
 };
 
-/** A short or full topic name. */
-const topic = String.raw`(projects\/[^/,]+\/topics\/)?[A-Za-z][\w.~+%-]{2,254}`;
-export const topicName = new RegExp(`^${topic}$`);
-const queue = String.raw`projects\/[^/,]+\/locations\/[^/,]+\/queues\/[A-Za-z0-9-]+`;
-export const queueName = new RegExp(`^${queue}$`);
+export { queueName, topicName };
+
 const origin = /^(https:\/\/[A-Za-z0-9.-]+|http:\/\/(localhost|127\.0\.0\.1|\[::1\]))(:\d{1,5})?$/;
 
 /** Every string setting of the deployables (**wire**). Numeric settings are in the option tables of their features. */
@@ -45,7 +46,7 @@ export const settings = {
   DATABASE_SCHEMA: { about: "Postgres schema of the toolkit's tables; `pubsub_toolkit` when absent.", isShared: true },
   CONSUMER: {
     about: 'Name under which keys and positions are kept; never shared between consumers.',
-    requiredBy: ['dedup', 'fifo', 'fifoCommand'],
+    requiredBy: ['dedup', 'fifo'],
     // Normalising the name would orphan existing keys and cursors.
     isVerbatim: true,
   },
@@ -179,12 +180,12 @@ export const settings = {
   RELEASE_ACCOUNT: {
     requiredBy: ['release'],
     about: 'Service account that tasks speak for, with `RELEASE_URL` or `DELAY_MODE=handler-less`.',
-    pattern: /^[^\s@]+@[^\s@]+$/,
+    pattern: accountName,
   },
   PUSH_AUDIENCE: { about: 'Audience of the OIDC tokens that `receive` and `work` accept, with `PUSH_ACCOUNT`.', pattern: /^\S+$/ },
   PUSH_ACCOUNT: {
     about: 'Service account whose OIDC tokens `receive` and `work` accept, with `PUSH_AUDIENCE`.',
-    pattern: /^[^\s@]+@[^\s@]+$/,
+    pattern: accountName,
   },
   RELEASE_SERVICE: {
     about:
@@ -224,7 +225,8 @@ export function readSettings(program: Program, environment: Environment): Settin
   for (const [name, setting] of Object.entries<Setting>(settings)) {
     const given = environment[name] ?? '';
     const value = normalise(setting, given) || setting.default || '';
-    if (value === '' && setting.requiredBy?.includes(program)) throw invalid(`${name} is not set; ${program} needs it. ${setting.about}`);
+    if (value === '' && setting.requiredBy?.includes(program))
+      throw invalid(`${name} is not set; ${programNames[program] ?? program} needs it. ${setting.about}`);
     if (!setting.isVerbatim && !setting.isShared && trailingComment.test(value))
       throw invalid(
         `${name} is "${withoutSecret(value).replace(/#.*/s, '#…')}": what begins with # is a part of it here, and no remark; take it out`,

@@ -41,6 +41,7 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
     { ...environment, DEAD_LETTER_TOPIC: undefined },
     {
       relay: false,
+      registers: false,
       cpu: 'always',
       create: false,
       postgres,

@@ -189,7 +189,11 @@ export const created = ({ packed, beginsAtMs: _, ...wanted }: Wanted): DelayReco
   armedAtMs: wanted.instr.publishTimeMs,
 });
 
-const revised = (record: DelayRecord, changes: Partial<DelayRecord>): DelayRecord => ({ ...record, ...changes, rev: record.rev + 1 });
+function revised(record: DelayRecord, changes: Partial<DelayRecord>): DelayRecord {
+  // `null`, because an update in Firestore keeps a field that it does not name.
+  const isFailureOver = record.failure && (record.state !== 'releasing' || (changes.state ?? record.state) !== 'releasing');
+  return { ...record, ...(isFailureOver && { failure: null }), ...changes, rev: record.rev + 1 };
+}
 
 /** The record with a newer instruction in place of its own. */
 export const replaced = (record: DelayRecord, wanted: Wanted): DelayRecord =>

@@ -1,4 +1,4 @@
-import { malformed, ToolkitError } from '../core/errors.ts';
+import { type Failure, malformed, ToolkitError } from '../core/errors.ts';
 import { hash, type OutgoingMessage, type SequenceRef } from '../core/message.ts';
 import { userAttributesOf } from '../core/onward.ts';
 import type { PayloadRef, RecordStore, Recurrence, Revised, Stored } from '../core/ports.ts';
@@ -70,7 +70,13 @@ export type DelayRecord = Revised & {
   readonly owed: readonly OwedNumber[];
   /** The id of the message that was published last; empty where that became a dead letter. */
   readonly messageId: string | null;
+  /** Why the last attempt to release it failed. Read it with `releaseFailureIn`: version 0.2.0 neither writes nor clears it. */
+  readonly failure?: Failure | null;
 };
+
+/** The failure of an entry whose release is being retried, as a member to spread. */
+export const releaseFailureIn = ({ state, failure }: Pick<DelayRecord, 'state' | 'failure'>): { readonly failure?: Failure } =>
+  state === 'releasing' && failure ? { failure } : {};
 
 const mostIdBytes = 1_024;
 

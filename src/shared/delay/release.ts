@@ -11,6 +11,7 @@ import { deadLettered, lastAttempt } from './dead-letters.ts';
 import { awaitsTask, decideRelease, fired, freed, keyAtRelease, queueFor, recurring } from './decide.ts';
 import type { DispatchedTask, ReadTask, Released, ReleaseParts } from './dispatch.ts';
 import { armEntry, getEntry, publishOwed, putEntry, rearm } from './entries.ts';
+import { releaseFailureOf } from './failure.ts';
 import { type DelayRecord, owedAttributesOf, packedOf } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads, unpack } from './payloads.ts';
@@ -200,7 +201,7 @@ async function publishEntry(parts: Releasing, task: ReadTask, claim: ClaimedEntr
       end = await deadLettered(parts, task, error, message);
     } catch (failure) {
       // The next dispatch need not wait for the end of the lease then; where this write fails too, it does.
-      await putOwn(parts, claim, freed).catch((error: unknown) =>
+      await putOwn(parts, claim, (own) => freed(own, { failure: releaseFailureOf(failure) })).catch((error: unknown) =>
         log.warn({ delayId: record.id, reason: textOf(error) }, 'entry not freed; its lease will end'),
       );
       throw failure;

@@ -1,14 +1,14 @@
 import type { DocumentSnapshot } from '@google-cloud/firestore';
 import { hash, keyHashOf } from '../core/message.ts';
 import { isReadable } from '../core/records.ts';
-import type { DelayRecord } from '../delay/ledger.ts';
+import { type DelayRecord, releaseFailureIn } from '../delay/ledger.ts';
 import { readHistogram } from '../delay/status.ts';
 import type { DelayQueries, DelayRow } from '../store/inspection.ts';
 import { everyShard } from './delays.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
-const fields = ['v', 'id', 'key', 'state', 'dueAt', 'target', 'seqRef', 'messageId', 'generation', 'recurrence', 'queue'];
+const fields = ['v', 'id', 'key', 'state', 'dueAt', 'target', 'seqRef', 'messageId', 'generation', 'recurrence', 'queue', 'failure'];
 
 export function delayQueries({ collection, documents, list, some, page, count }: Reader): DelayQueries {
   const delays = collection('ptk-delays');
@@ -38,5 +38,13 @@ const isCurrent = (document: DocumentSnapshot): boolean => isReadable({ v: docum
 
 function delayRowOf(document: DocumentSnapshot): DelayRow | undefined {
   const stored = storedOf<DelayRecord>(document);
-  return stored && { ...stored.record, ...writtenOf(document, stored), version: stored.version, body: `ptk-delays/${document.id}` };
+  if (!stored) return undefined;
+  const { failure: _, ...row } = stored.record;
+  return {
+    ...row,
+    ...releaseFailureIn(stored.record),
+    ...writtenOf(document, stored),
+    version: stored.version,
+    body: `ptk-delays/${document.id}`,
+  };
 }

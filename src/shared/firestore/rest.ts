@@ -136,5 +136,9 @@ export function restKeyStore(
   prefix: string,
 ): KeyStore {
   const db = restDatabase(rest, projectId, databaseId, clock);
-  return { records: db.records(`${prefix}ptk-dedup`), duplicates: duplicatesInDocuments(db.set, prefix) };
+  return {
+    records: db.records(`${prefix}ptk-dedup`),
+    duplicates: duplicatesInDocuments(db.set, prefix),
+    services: db.records(`${prefix}ptk-services`),
+  };
 }

@@ -13,6 +13,7 @@ import { firestorePayloadStore } from './payloads.ts';
 import { firestoreProbeStore } from './probes.ts';
 import { firestoreRecordStore, storeError } from './records.ts';
 import { firestoreRetryStore } from './retries.ts';
+import { firestoreServiceStore } from './services.ts';
 import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
@@ -39,6 +40,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     delays: firestoreDelayLedger(db, clock, prefix),
     delayTransactions: firestoreDelayTransactions(db, clock, prefix),
     releases: firestoreRecordStore(db, clock, `${prefix}ptk-releases`),
+    services: firestoreServiceStore(db, clock, prefix),
     deadLetters: firestoreDeadLetterStore(db, clock, prefix),
     retries: firestoreRetryStore(db, clock, prefix),
     payloads: firestorePayloadStore(db, clock, prefix),

@@ -1,6 +1,6 @@
 import { keyHashOf } from '../core/message.ts';
 import { isReadable } from '../core/records.ts';
-import { type DelayRecord, ledgerKeyOf } from '../delay/ledger.ts';
+import { type DelayRecord, ledgerKeyOf, releaseFailureIn } from '../delay/ledger.ts';
 import { readHistogram } from '../delay/status.ts';
 import type { DelayQueries, DelayRow } from '../store/inspection.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
@@ -36,5 +36,5 @@ export function delayQueries({ first, page, count }: Reader, { delays, lateness 
 function delayRowOf(found: Found<DelayRecord>): DelayRow {
   const { id, key, state, dueAtMs, target, seqRef, messageId, generation, recurrence, queue } = found.record;
   const fields = { id, key, state, dueAtMs, target, seqRef, messageId, generation, recurrence, queue };
-  return { ...fields, ...writtenOf(found), version: found.version, body: `ptk-delays/${found.id}` };
+  return { ...fields, ...releaseFailureIn(found.record), ...writtenOf(found), version: found.version, body: `ptk-delays/${found.id}` };
 }

@@ -71,8 +71,16 @@ function first(schema: string): string[] {
   ];
 }
 
+function second(schema: string): string[] {
+  return [
+    // The registry of services.
+    table(`${schema}.services`, [], updated),
+    `CREATE INDEX services_expiry ON ${schema}.services (expires_at) WHERE expires_at IS NOT NULL`,
+  ];
+}
+
 /** The statements of each version, for a quoted schema name (**wire**). Add to the end. */
-const migrations = [first];
+const migrations = [first, second];
 
 export const latestVersion = migrations.length;
 

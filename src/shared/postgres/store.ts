@@ -11,6 +11,7 @@ import { postgresProbeStore } from './probes.ts';
 import { postgresRecordStore } from './records.ts';
 import { checkBroker, checkSchema, migrate } from './schema.ts';
 import { serverOf } from './server.ts';
+import { postgresServiceStore } from './services.ts';
 import { sql } from './sql.ts';
 import { postgresStreamStore } from './streams.ts';
 import { createTables } from './tables.ts';
@@ -41,6 +42,7 @@ export function postgresStore<Client extends Queryable>(
     delays: postgresDelayLedger(server, tables),
     delayTransactions: postgresDelayTransactions(server, tables),
     releases: postgresRecordStore(server, tables.releases),
+    services: postgresServiceStore(server, tables),
     deadLetters: postgresDeadLetterStore(server, tables),
     retries: postgresRetryStore(server, tables),
     payloads: postgresPayloadStore(server, tables),

@@ -59,8 +59,8 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
     const expiry = sql`${now} + r.keep_ms::float8 * interval '1 ms'`;
     const common = [sql`${version}::uuid`, raw('r.record'), raw("decode(r.body, 'base64')"), now, expiry];
     const values = [...common, ...derived.map(([column, [type]]) => raw(castOf(`r.${column}`, type)))];
-    // Dedup records make nothing due.
-    if (tableName !== 'dedup' && tableName !== 'duplicates') server.changes.countWrite();
+    // These records make nothing due.
+    if (!['dedup', 'duplicates', 'services'].includes(tableName)) server.changes.countWrite();
     return { from: sql`unnest(${joined(arrays.map(list))}) AS r (${names})`, values, now };
   };
 

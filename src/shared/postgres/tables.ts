@@ -9,6 +9,7 @@ import type { Cursor } from '../fifo/cursor.ts';
 import type { Parked } from '../fifo/store.ts';
 import type { Counter, Entry, RelayLease } from '../outbox/decide.ts';
 import type { RetryRecord } from '../retries/store.ts';
+import type { ServiceRecord } from '../services/store.ts';
 import type { Server } from './server.ts';
 import { createTable, type TableShape } from './table.ts';
 
@@ -63,6 +64,7 @@ export function createTables(server: Server) {
     ),
     marks: table<StoredMark>('task_marks', { due_at: ['time', ({ dueAtMs }) => dueAtMs], entry: ['text', ({ entryKey }) => entryKey] }),
     releases: table<ReleaseRecord>('releases'),
+    services: table<ServiceRecord>('services'),
     deadLetters: table<DeadLetterRecord>('dead_letters', {
       state: ['text', ({ state }) => state],
       consumer: ['text', ({ consumer }) => consumer],

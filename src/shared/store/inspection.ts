@@ -118,7 +118,7 @@ export interface OutboxQueries {
 
 type DelayFields = 'id' | 'key' | 'state' | 'dueAtMs' | 'target' | 'seqRef' | 'messageId' | 'generation' | 'recurrence' | 'queue';
 /** A form sends `version` back, so that an action changes only what its page showed. */
-export type DelayRow = Pick<DelayRecord, DelayFields> & Written & HasBody & { readonly version: Version };
+export type DelayRow = Pick<DelayRecord, DelayFields> & Written & HasBody & { readonly version: Version; readonly failure?: Failure };
 
 export interface DelayQueries {
   /** Pending delayed messages, earliest first; with `dueByMs` only those due by then. */

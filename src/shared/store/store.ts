@@ -13,6 +13,7 @@ import type { FifoStore, FifoTransactions } from '../fifo/store.ts';
 import type { RelayLease } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
 import type { RetryStore } from '../retries/store.ts';
+import type { ServiceRecord, ServiceStore } from '../services/store.ts';
 import type { Inspection } from './inspection.ts';
 import type { ProbeStore } from './probes.ts';
 
@@ -20,6 +21,8 @@ import type { ProbeStore } from './probes.ts';
 export interface KeyStore {
   readonly records: RecordStore<DedupRecord>;
   readonly duplicates: KeepDuplicates;
+  /** Absent in Redis, which holds no registry. */
+  readonly services?: RecordStore<ServiceRecord>;
 }
 
 /** Something that an operator must create in the database. `stopsRelay`: outbox entries cannot be published without it. */
@@ -45,6 +48,7 @@ export interface Store<Transaction> extends KeyStore {
   readonly delays: DelayLedger;
   readonly delayTransactions: DelayTransactions<Transaction>;
   readonly releases: RecordStore<ReleaseRecord>;
+  readonly services: ServiceStore;
   readonly deadLetters: DeadLetterStore;
   readonly retries: RetryStore;
   readonly payloads: PayloadStore;

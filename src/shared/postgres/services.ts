@@ -1,0 +1,27 @@
+import type { Stored } from '../core/ports.ts';
+import type { ServiceStore } from '../services/store.ts';
+import type { Row } from './driver.ts';
+import { postgresRecordStore } from './records.ts';
+import type { Server } from './server.ts';
+import { sql } from './sql.ts';
+import { storedOf } from './table.ts';
+import type { Tables } from './tables.ts';
+
+const unreadable: Stored<unknown> = { record: {}, version: '', writtenAtMs: 0, nowMs: 0 };
+
+/** The registry in the table `services`. */
+export function postgresServiceStore(server: Server, { services }: Tables): ServiceStore {
+  /** A row that is no JSON must not hide the others. */
+  const storedIn = (row: Row): Stored<unknown> => {
+    try {
+      return storedOf(services.found(row)) ?? unreadable;
+    } catch {
+      return unreadable;
+    }
+  };
+  return {
+    ...postgresRecordStore(server, services),
+    list: async (limit) =>
+      (await server.run(sql`SELECT ${services.fields(false)} FROM ${services.name} t ORDER BY t.id LIMIT ${limit}`)).map(storedIn),
+  };
+}

@@ -1,0 +1,66 @@
+import type { RecordStore, Revised, Stored } from '../core/ports.ts';
+import type { ReleaseTarget } from '../delay/tasks.ts';
+
+/** Where a service keeps its dedup records. `custom`: in a record store of the user's. No tool can read `redis` without its URL, or `custom` at all. */
+export type KeyPlace = 'database' | 'two-tier' | 'redis' | 'custom';
+
+/** What every registration says about its service (**wire**). A text that is not known is empty. */
+export type ServiceFacts = {
+  /** `connect`, or the name of a deployable such as `fifo`. */
+  readonly program: string;
+  /** As the platform names the service and its revision. */
+  readonly name: string;
+  readonly revision: string;
+  /** The toolkit's version. */
+  readonly version: string;
+  readonly project: string;
+  /** The full names of the Cloud Tasks queues that it was given. */
+  readonly queues: readonly string[];
+  /** The full name of the topic that gets a copy of its dead letters. */
+  readonly deadLetterTopic: string;
+};
+
+/** A subscription that a service handles (**wire**). */
+export type SubscriptionFacts = {
+  readonly consumer: string;
+  /** The short name; empty for a function that was not told its subscription. */
+  readonly name: string;
+  /** The full name; empty if the service may not read the subscription. */
+  readonly topic: string;
+  readonly delivery: 'pull' | 'push';
+  /** The full name of the topic of the subscription's own dead-letter policy. */
+  readonly policyTopic: string;
+  /** How long a stream waits for a missing sequence number before that is reported; `null` if the consumer ignores sequence numbers. */
+  readonly gapTimeoutMs: number | null;
+  readonly keys: KeyPlace;
+  /** Whether it stores its dead letters, and runs their retries. Otherwise they are only on a topic. */
+  readonly storesDeadLetters: boolean;
+};
+
+/** Where a service creates the tasks of delayed messages, and what those call (**wire**). */
+export type DelayFacts = {
+  readonly queues: readonly string[];
+  readonly drainingQueues: readonly string[];
+  readonly release: ReleaseTarget;
+};
+
+/** One role of a service: it handles a subscription, it delays or releases messages, or (with neither member) it publishes. */
+export type Registration = {
+  readonly service: ServiceFacts;
+  readonly subscription: SubscriptionFacts | null;
+  readonly delays: DelayFacts | null;
+};
+
+/**
+ * A registration as it is stored (**wire**). All instances of a service share it, and the time of its last write is their last sign of life. It is not
+ * part of the consumer's record, whose time of write says that a backlog is still being delivered.
+ */
+export type ServiceRecord = Revised & Registration & { readonly v: 1 };
+
+export interface ServiceStore extends RecordStore<ServiceRecord> {
+  /**
+   * The first records by key, expired or not. Nothing in them is validated.
+   * @throws STORE_UNAVAILABLE
+   */
+  list(limit: number): Promise<readonly Stored<unknown>[]>;
+}
