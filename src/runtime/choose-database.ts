@@ -1,7 +1,8 @@
-import { ToolkitError, textOf } from '../shared/core/errors.ts';
+import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { system, within } from '../shared/core/time.ts';
+import { readRegistry } from '../shared/services/registry.ts';
 import { type DatabaseFlags, decideDatabase, type Look, type PostgresAddress } from './decide-database.ts';
 import { postgresOf } from './open.ts';
 import { readSettings } from './settings.ts';
@@ -20,8 +21,27 @@ export async function choosePostgres(environment: Environment, flags: DatabaseFl
   return undefined;
 }
 
-async function lookInto(address: PostgresAddress, { PROBE_TIMEOUT_MS }: Environment, log: Log): Promise<Look> {
-  const timeoutMs = Number(readSettings('console', { PROBE_TIMEOUT_MS }).PROBE_TIMEOUT_MS);
+const timeoutMsOf = ({ PROBE_TIMEOUT_MS }: Environment): number => Number(readSettings('console', { PROBE_TIMEOUT_MS }).PROBE_TIMEOUT_MS);
+
+/**
+ * Postgres is found without a project, so there the registry can supply a missing GOOGLE_CLOUD_PROJECT.
+ * @throws INVALID_SETTINGS if services of several projects are registered
+ */
+export async function withRegisteredProject(environment: Environment, address: PostgresAddress | undefined, log: Log): Promise<Environment> {
+  if (!address || environment.GOOGLE_CLOUD_PROJECT?.trim()) return environment;
+  const timeoutMs = timeoutMsOf(environment);
+  const store = (await postgresOf(address)).openStore({ system, log });
+  // Whoever opens the database next reports what is wrong with it.
+  const registry = await within(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', readRegistry(store))
+    .catch(() => undefined)
+    .finally(store.close);
+  const projects = registry?.projects ?? [];
+  if (projects.length > 1) throw invalid(`services of several projects use this database (${projects.join(', ')}): set GOOGLE_CLOUD_PROJECT`);
+  return projects[0] === undefined ? environment : { ...environment, GOOGLE_CLOUD_PROJECT: projects[0] };
+}
+
+async function lookInto(address: PostgresAddress, environment: Environment, log: Log): Promise<Look> {
+  const timeoutMs = timeoutMsOf(environment);
   const database = await postgresOf(address).catch(() => undefined);
   if (!database) return 'no driver';
   const store = database.openStore({ system, log });

@@ -47,6 +47,8 @@ export type SubscriptionPass = { readonly retries: number; readonly parked: numb
 export type RunningSubscription = {
   readonly name: string;
   readonly consumer: string;
+  /** `undefined` if the subscription may not be read. */
+  readonly known?: KnownSubscription | undefined;
   readonly controls: Controls;
   readonly fifoOptions: FifoConfig['options'];
   /** Runs what a command has freed in a stream. Absent if the consumer keeps no streams in order. */
@@ -132,7 +134,7 @@ export async function openConsuming<Transaction>(
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
   const keeping = (handle: VerdictHandler) => (deadLetters.refuses ? keepingDeadLetters(context, handle) : handle);
   return {
-    described: { name, consumer: consumer.name, fifoOptions: consumer.fifo?.options },
+    described: { name, known, consumer: consumer.name, fifoOptions: consumer.fifo?.options },
     /** Takes the deliveries of the transport. */
     deliver: keeping(guardingRetention(isExpiring, waits.storing(layers))),
     sweep: layers.sweep,

@@ -11,8 +11,7 @@ import { createMissingTasks } from '../shared/delay/missing-tasks.ts';
 import { delayOptions } from '../shared/delay/options.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
 import { createRelease } from '../shared/delay/release.ts';
-import { createRepair } from '../shared/delay/repair.ts';
-import { createDelayStatus } from '../shared/delay/status.ts';
+import { createLateness } from '../shared/delay/status.ts';
 import type { ReleaseTarget } from '../shared/delay/tasks.ts';
 import { createDelaysWithin } from '../shared/delay/transactional.ts';
 import { oidcVerifier } from '../shared/google/oidc.ts';
@@ -21,6 +20,7 @@ import { createPushPlaces } from '../shared/transports/push-places.ts';
 import type { Config } from './config.ts';
 import type { Context } from './context.ts';
 import { deadLettersOf } from './dead-letters.ts';
+import { createDelayCommands } from './delay-commands.ts';
 import { type HttpHandler, httpHandlerOf } from './http.ts';
 import { checkReleaseDatabase } from './release-database.ts';
 import { type ReleaseServer, serveReleases } from './release-server.ts';
@@ -34,7 +34,7 @@ export type DelayCommands = Awaited<ReturnType<DelayParts<unknown>['commands']>>
 
 /** Everything about delayed messages: scheduling, changing and releasing them. */
 export function createDelayParts<Transaction>(context: Context<Transaction>, wake: TaskCallsParts['wake']) {
-  const { config, publisher, tasks, resources, system, log, meter } = context;
+  const { config, publisher, tasks, resources, registration, system, log, meter } = context;
   const { drainingQueues, finalTopic, targets, storesTasks, releasesByTimer } = config.delays;
   const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
   const releasedQueues = [...queues, ...drainingQueues];
@@ -71,10 +71,16 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
   const taskCalls = async (more?: Pick<ReleaseParts, 'onPublished'>): Promise<TaskCallsParts> => {
     const [parts, store] = await Promise.all([services(), context.records()]);
     const release = createRelease({ ...parts, ...more, store, meter, deadLetters: deadLettersOf(context) });
-    return { release, wake, queues: releasedQueues, verify: verifierOf(config), log, meter };
+    const touching: typeof release = (task) => {
+      registration.touch();
+      return release(task);
+    };
+    return { release: touching, wake, queues: releasedQueues, verify: verifierOf(config), log, meter };
   };
 
-  const ownCalls = lazy(() => taskCalls());
+  /** Counts how late this process has published messages, for `delay status`. */
+  const lateness = lazy(async () => createLateness({ store: (await services()).lateness, system, log }, 'debug'));
+  const ownCalls = lazy(async () => taskCalls({ onPublished: (await lateness()).add }));
 
   /** On an emulator this process stands in for App Engine. Tasks for a URL go to where the program has mounted `release`. */
   const serve = async (standby: boolean): Promise<ReleaseServer | undefined> => {
@@ -118,6 +124,7 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
     });
     const answer = createTaskCalls(await ownCalls());
     const server = config.isLocal && !storesTasks ? await serve(false) : undefined;
+    registration.delays(parts.release);
     return { transactional, answer, server, client: createDelays(parts) };
   });
   const checkRelease = lazy(async () => (storesTasks ? undefined : checkReleaseDatabase(context)));
@@ -149,10 +156,10 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
       return (await storedTasks()).start({ atOnce: releasesAtOnce, alarm }, async (task) => (await ownCalls()).release(task));
     },
     nextStoredAtMs: async () => (storesTasks ? (await storedTasks()).nextDueAtMs() : undefined),
-    /** For operators. Unlike `client` it checks no queue, and starts nothing. */
+    /** For operators, by the registry as it is now. Unlike `client` it checks no queue, and starts nothing. */
     async commands() {
-      const parts = await services();
-      return { ...createDelays(parts), status: createDelayStatus(parts), repair: createRepair(parts) };
+      const [parts, resolved, { location }] = await Promise.all([services(), context.resolvedSettings(), context.store()]);
+      return createDelayCommands(parts, resolved, (release) => schedulerOf(release, location));
     },
     client: async () => (await open()).client,
     /** Call it before a message is delayed. @throws INVALID_SETTINGS if the release would not find the message */
@@ -173,6 +180,7 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
       isClosed = true;
       await (await standby)?.close();
       await (await open.opened())?.server?.close();
+      await lateness.current()?.close();
     },
   };
 }

@@ -27,11 +27,14 @@ export type RedriveRequest = Selection &
 export function createOperations<Transaction>(context: Context<Transaction>) {
   const { broker, publisher, resources, system, log } = context;
 
-  /** A skipped message goes where the subscription's other dead letters go. The CLI and the console know a consumer, and no subscription. */
+  /** A skipped message goes where the subscription's other dead letters go. The CLI and the console find that topic in the registry. */
   const deadLettersFor = (consumer: string, subscription: string | undefined): DeadLetters => ({
     async publish(message, verdict) {
-      const isPolicyNeeded = subscription !== undefined && deadLettersOf(context).topic === undefined;
-      const policyTopic = isPolicyNeeded ? await resources.deadLetterPolicyTopic(subscription) : undefined;
+      const findTopic = async () =>
+        subscription === undefined
+          ? (await context.resolvedSettings()).deadLetterTopicOf(consumer, message.subscription)
+          : resources.deadLetterPolicyTopic(subscription);
+      const policyTopic = deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
       await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
     },
   });

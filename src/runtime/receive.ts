@@ -82,6 +82,7 @@ export async function receive<Transaction>(
 
   const take = (pushed: Message): Promise<HttpAnswer> =>
     places.inRequest(async ({ inPlace, signal }) => {
+      context.registration.touch();
       // Parked messages and dead letters belong to the name that `receive` was given, whatever Eventarc calls its subscription.
       const message = { ...pushed, subscription: ownName };
       let result = notNow;
@@ -94,6 +95,7 @@ export async function receive<Transaction>(
 
   const wake = async (wakeUp: WakeUp | undefined): Promise<HttpAnswer> => {
     if (places.isPaused() || places.isClosing()) return notNow;
+    context.registration.touch();
     await refresh(false);
     await current.passes.wake(wakeUp).finally(parts.beforeAnswer);
     return { status: 204 };

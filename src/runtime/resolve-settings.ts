@@ -78,7 +78,7 @@ function resolveDelays({ settings, emulators, isLocal, delays: own }: Given, reg
     if (other) throw invalid(`the queue ${queue} is registered with several releases (${namesOf(registered)}): ${nameRelease}`);
     if (registry.isMore) throw invalid(`the registry is too large to tell which release the queue ${queue} calls: ${nameRelease}`);
     // The console on an emulator has the defaults of `connect`.
-    if (!only && !isLocal) throw invalid(`no service has registered which release the queue ${queue} calls: ${nameRelease}`);
+    if (!only && !isLocal) throw invalid(`no service has registered which release the tasks of ${queue} call: ${nameRelease}`);
     return only ?? own.release;
   };
 

@@ -29,7 +29,7 @@ export type Runtime<Transaction = unknown> = ReturnType<typeof createRuntime<Tra
 /** Assembles the product from a configuration and its ports. Nothing is opened or sent before the first call. */
 export function createRuntime<Transaction>(config: Config, ports: Ports<Transaction>) {
   const context = createContext(config, ports);
-  const { store, records, system, log } = context;
+  const { store, records, registration, system, log } = context;
   const receivers = new Set<RunningReceiver>();
   const delays = createDelayParts(context, async (wakeUp) =>
     [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
@@ -78,7 +78,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     // A subscribe call that was in flight may have started to pull.
     await closeSubscriptions();
     await left;
-    await Promise.all([context.meter.close(), publishing.close().finally(background.stop).finally(delays.close)]);
+    await Promise.all([context.meter.close(), registration.close(), publishing.close().finally(background.stop).finally(delays.close)]);
     await ports.close?.();
     await closeClients?.();
   };
@@ -112,13 +112,15 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     write: publishing.send,
   });
 
-  const added = (running: RunningSubscription) => {
+  const added = (running: RunningSubscription, { consumer }: SubscriptionConfig, delivery: 'pull' | 'push') => {
     subscriptions.add(running);
+    const unregister = registration.handles({ name: running.name, known: running.known, consumer, delivery });
     return {
       pause: running.controls.pause,
       resume: running.controls.resume,
       async close() {
         await running.close();
+        unregister();
         subscriptions.delete(running);
         receivers.delete(running as RunningReceiver);
       },
@@ -128,7 +130,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const runTick = () =>
     whileOpen(() => {
       context.ticks.areExpected = true;
-      return tick(background.pass(), subscriptions);
+      return tick(background.pass(), subscriptions).finally(registration.renewed);
     });
 
   const probes = [async () => (await store.opened())?.ready(), async () => (await records.opened())?.get('ready')];
@@ -156,7 +158,10 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     /** Whether the stores that this runtime has opened answer. */
     isReady: createReadiness(probes, system.clock, log),
     publish: (...call: Parameters<typeof publishing.publish>) =>
-      whileOpen(() => (call[2] || platform.mayLoseCpu() !== 'certain' ? publishing.publish(...call) : publishInRequest(...call))),
+      whileOpen(() => {
+        registration.publishes();
+        return call[2] || platform.mayLoseCpu() !== 'certain' ? publishing.publish(...call) : publishInRequest(...call);
+      }),
     /** Not a call in flight: `work` is the user's, and may call `flush`. */
     async transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T> {
       checkOpen();
@@ -170,7 +175,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     subscribe: (subscription: SubscriptionConfig, sink: Sink) =>
       whileOpen(async () => {
         await platform.pulls(subscription);
-        return added(await subscribe(context, subscription, partsOf(subscription, sink)));
+        return added(await subscribe(context, subscription, partsOf(subscription, sink)), subscription, 'pull');
       }),
     /** Handles the pushes of a subscription until it is closed. */
     receive: (subscription: ReceiverConfig, sink: Sink) =>
@@ -186,7 +191,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
         receivers.add(running);
         context.ticks.areExpected = true;
         const { listener, event } = running;
-        const calls = { ...added(running), listener, fetch: listener.fetch, event };
+        const calls = { ...added(running, subscription, 'push'), listener, fetch: listener.fetch, event };
         await platform.receives(subscription);
         return calls;
       }),

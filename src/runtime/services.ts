@@ -33,7 +33,9 @@ export async function dedupService<Transaction>(runtime: Runtime<Transaction>, s
   const topic = sinkTopicOf(runtime);
   const consumer = await checkedConsumer(runtime, sink);
   const tombstones = topic && { tombstones: async (message: OutgoingMessage) => void (await runtime.publisher.publish(topic, [message])) };
-  return pushService(runtime, await runtime.consumer({ ...consumer, lease: { ...consumer.lease, ...tombstones } }, sink.handle));
+  const handle = await runtime.consumer({ ...consumer, lease: { ...consumer.lease, ...tombstones } }, sink.handle);
+  register(runtime, consumer);
+  return pushService(runtime, handle);
 }
 
 /** Runs the sink in order and once. `/relay` publishes what dead publishers left, and `/sweep` runs the parked messages of dead processes. */
@@ -59,7 +61,9 @@ export async function fifoService<Transaction>(runtime: Runtime<Transaction>, si
   if (subscription) await checkedFifoSubscription(subscription, { early: fifo.early, leaseMs: fifo.options.leaseMs, log });
   const consumer = await checkedConsumer(runtime, sink);
   const handle = await runtime.consumer({ ...consumer, fifo }, sink.handle);
-  return { ...pushService(runtime, handle), commands: { '/relay': relay, ...(handle.sweep && { '/sweep': handle.sweep }) } };
+  register(runtime, { ...consumer, fifo });
+  const relayAndRenew: typeof relay = (how) => relay(how).finally(runtime.registration.renewed);
+  return { ...pushService(runtime, handle), commands: { '/relay': relayAndRenew, ...(handle.sweep && { '/sweep': handle.sweep }) } };
 }
 
 /** Turns messages with a due time into tasks. `/relay` creates the tasks that dead publishers left. */
@@ -73,6 +77,7 @@ export async function delayService<Transaction>(runtime: Runtime<Transaction>): 
   // A handler-less function keeps the store out of a message's path, so a message that waits here may be published twice.
   const store = !handlerless && { store: (await runtime.store()).records };
   const handle = createDelay({ ...parts, ...store, ledgerAll: DELAY_LEDGER === 'all', handlerless, topicOf });
+  if (!handlerless) runtime.registration.delays(parts.release);
   return { ...pushService(runtime, handle), commands: { '/relay': async () => ({ tasks: await runtime.createMissingTasks() }) } };
 }
 
@@ -80,7 +85,8 @@ export async function delayService<Transaction>(runtime: Runtime<Transaction>): 
 export async function releaseService<Transaction>(runtime: Runtime<Transaction>) {
   const { delays, broker, tasks, system, log, isReady } = runtime;
   // Cloud Tasks is loaded by the warm-up, or by the first recurrence or hop.
-  const [{ lateness: store }] = await Promise.all([delays.services(), broker.load(), recordReleaseDatabase(runtime)]);
+  const [{ lateness: store, release }] = await Promise.all([delays.services(), broker.load(), recordReleaseDatabase(runtime)]);
+  runtime.registration.delays(release);
   const lateness = createLateness({ store, system, log });
   const warmUp = () => Promise.all([tasks.warmUp(), broker.warmUp()]);
   return { ...(await delays.taskCalls({ onPublished: lateness.add })), warmUp, isReady, flush: lateness.close };
@@ -119,13 +125,23 @@ function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared)
   return name === '' ? undefined : broker.subscription(fullSubscriptionName(name, projectId));
 }
 
+function register<Transaction>({ config, registration }: Runtime<Transaction>, consumer: ConsumerConfig): void {
+  registration.handles({ name: config.settings.SUBSCRIPTION, delivery: 'push', consumer, known: undefined });
+}
+
 function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consumer): PushService {
   const { system, log, isReady } = runtime;
   const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   const push = createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name });
   const expire = createRequestExpiry(runtime);
-  return { push: async (request) => (await Promise.all([push(request), expire()]))[0], isReady };
+  return {
+    async push(request) {
+      runtime.registration.touch();
+      return (await Promise.all([push(request), expire()]))[0];
+    },
+    isReady,
+  };
 }
 
 /** A warning and no error: with a filter such a topic works. */

@@ -189,7 +189,7 @@ export const settings = {
   },
   RELEASE_SERVICE: {
     about:
-      'App Engine service that releases; the default service when absent. `delay repair` and `delay reschedule` need it, or `RELEASE_URL`.',
+      'App Engine service that releases; the default service when absent. For commands it overrides the registered release.',
     pattern: /^[a-z][a-z0-9-]{0,62}$/,
   },
   TARGET_TOPICS: {

@@ -35,7 +35,7 @@ const groups = new Map<string, SettlingGroup>();
 
 /** A connection's part in `settled` and in the advance of manual time. It does nothing without an emulator. */
 export function createSettling<Transaction>(
-  { config, emulator, log, store, system }: Pick<Context<Transaction>, 'config' | 'emulator' | 'log' | 'store' | 'system'>,
+  { config, emulator, log, registration, store, system }: Pick<Context<Transaction>, 'config' | 'emulator' | 'log' | 'registration' | 'store' | 'system'>,
   { subscriptions, calls, runDue }: Parts,
 ) {
   const { projectId, emulators } = config;
@@ -75,7 +75,7 @@ export function createSettling<Transaction>(
     },
     writes: () =>
       Object.entries(emulator?.firestore.usage() ?? {}).reduce(
-        (sum, [name, { writes, deletes }]) => sum + (name.endsWith('ptk-dedup') ? 0 : writes + deletes),
+        (sum, [name, { writes, deletes }]) => sum + (/ptk-(dedup|lateness|services)$/.test(name) ? 0 : writes + deletes),
         store.current()?.writeCount?.() ?? 0,
       ),
     async hasWaiting() {
@@ -98,7 +98,12 @@ export function createSettling<Transaction>(
       group = groups.get(host) ?? createSettlingGroup();
       groups.set(host, group);
       group.add(member);
-      stopWaiting = emulator?.time.waitFor?.(group.advanceWaits(member));
+      const beginAdvance = group.advanceWaits(member);
+      stopWaiting = emulator?.time.waitFor?.(() => {
+        const waitAt = beginAdvance();
+        // Its timer runs in real time, and a service must not look stopped after an advance.
+        return (step) => (step === 'end' ? registration.renewed().then(() => waitAt(step)) : waitAt(step));
+      });
     },
     /** Resolves once the outbox work that a wait has started is over. */
     async leave(): Promise<void> {
@@ -132,7 +137,7 @@ export function createSettling<Transaction>(
           `settled works only on the toolkit's emulator, because Google Cloud does not report what is due: connect with emulator: true, or ${instead}`,
         );
       if (!group) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
-      await group.settled(member, timeoutMs);
+      await Promise.all([group.settled(member, timeoutMs), registration.renewed()]);
     },
   };
 }

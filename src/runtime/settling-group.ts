@@ -19,7 +19,7 @@ export type Member = {
   unfinished(): Promise<readonly Busy[]>;
   jobs(isCaller: boolean): readonly Job[];
   flush(): void;
-  /** How many writes the emulator's Firestore has had, but for dedup records, which make nothing due. */
+  /** How many writes the emulator's Firestore has had, but for those that make nothing due. */
   writes(): number;
   /** Whether its store holds outbox entries or parked messages, which time alone can make due. */
   hasWaiting(): Promise<boolean>;

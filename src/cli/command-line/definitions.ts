@@ -141,10 +141,11 @@ const fifoFlags = {
 
 const delayFlags = {
   rate: { type: 'string', value: 'R', about: 'messages a second; needed' },
-  queues: { type: 'string', value: 'N', about: 'how many there are' },
-  hours: { type: 'string', value: 'N', about: 'how far lateness is looked back, in hours (24)' },
-  state: { type: 'string', value: 'STATE', about: 'of the entries (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
-  at: { type: 'string', value: 'INSTANT', about: 'by RFC 3339, such as 2026-01-31T09:30:00Z; needed' },
+  queues: { type: 'string', value: 'N', about: 'the number of queues' },
+  hours: { type: 'string', value: 'N', about: 'how many hours of lateness to show (24)' },
+  state: { type: 'string', value: 'STATE', about: 'which messages to list (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
+  at: { type: 'string', value: 'INSTANT', about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required' },
+  generation: { type: 'string', value: 'N', about: 'refuses if the message no longer has the generation that get or list showed' },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -279,8 +280,8 @@ const delayVerb = (
   examples,
   activity: 'asking the database and the queues',
 });
-const delayReached = `${reached(...database, 'TASK_QUEUES')} Postgres needs no queue.`;
-const delayMakes = `${delayReached} With queues it makes tasks, and so needs RELEASE_SERVICE (default: the default service) or RELEASE_URL.`;
+const delayReached = `${reached(...database)} Queues come from the registered services, unless TASK_QUEUES is set. Postgres needs no queue.`;
+const delayMakes = `${delayReached} A new task calls the release that is registered for its queue, unless RELEASE_SERVICE or RELEASE_URL is set.`;
 
 /** Every command, for parsing, help and completion. */
 export const commands = {
@@ -414,58 +415,58 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     },
   },
   delay: {
-    about: 'shows and changes what is delayed',
+    about: 'shows and changes delayed messages',
     needsVerb: true,
     flags: delayFlags,
     examples: [
-      ['pubsub-toolkit delay status', 'queues, entries and lateness'],
+      ['pubsub-toolkit delay status', 'queues, counts and lateness'],
       ['pubsub-toolkit delay repair', 'after a queue was purged or deleted'],
     ],
     verbs: {
       status: delayVerb(
-        'queues, entries of the ledger by state, and how late messages were',
+        'queues, message counts by state, and lateness',
         ['hours'],
         [['pubsub-toolkit delay status --hours 2', 'lateness of the last two hours']],
-        `${delayReached}\nExit code 1: a queue does not run, or an entry is overdue by more than a minute. A lateness of null: more than a day, or with a count of 0 none.`,
+        `${delayReached}\nExit code 1: a queue is not running, a task is missing, or a message is more than a minute overdue. In JSON a lateness of null means more than a day, or no messages.`,
       ),
       repair: delayVerb(
-        'gives each entry whose task is gone a task again, but for those written in the last minute',
+        'recreates missing tasks, and lists the messages whose release fails',
         [],
-        [['pubsub-toolkit delay repair', 'all of them']],
-        `${delayMakes}\nExit code 1: some have none yet, ask again in a minute.`,
+        [['pubsub-toolkit delay repair', 'checks every pending message']],
+        `${delayMakes}\nExit code 1: a release fails, a task could not be created, or a message without a task is less than a minute old.`,
       ),
       list: delayVerb(
-        'the entries of a state, the earliest first',
+        'the messages in a state, earliest first',
         ['state'],
         [['pubsub-toolkit delay list --json', 'one line for each']],
         delayReached,
       ),
       get: delayVerb(
-        'what is delayed under an id',
+        'shows one delayed message',
         [],
         [['pubsub-toolkit delay get reminder-4', 'state, due time and target']],
         `${delayReached} Exit code 1: there is none.`,
         '<id>',
       ),
       cancel: delayVerb(
-        'cancels an id',
-        [],
-        [['pubsub-toolkit delay cancel reminder-4', 'it does not come']],
+        'cancels a delayed message',
+        ['generation'],
+        [['pubsub-toolkit delay cancel reminder-4', 'it is never published']],
         `${delayReached} Exit code 1: refused.`,
         '<id>',
       ),
       reschedule: delayVerb(
-        'gives an id another due time',
-        ['at'],
-        [['pubsub-toolkit delay reschedule reminder-4 --at 2026-01-31T09:30:00Z', 'earlier or later']],
+        'changes the due time of a message, or releases it now',
+        ['at', 'generation'],
+        [['pubsub-toolkit delay reschedule reminder-4 --at 2026-01-31T09:30:00Z', 'earlier or later'], ['pubsub-toolkit delay reschedule reminder-4 --at now --generation 1', 'now, unless it was replaced']],
         `${delayMakes} Exit code 1: refused.`,
         '<id>',
       ),
       plan: delayVerb(
-        'how many queues so many messages a second need',
+        'how many queues a message rate needs',
         ['rate', 'queues'],
         [['pubsub-toolkit delay plan --rate 2000 --queues 4', 'whether four are enough']],
-        'Asks no service. Exit code 1: so many queues are too few.',
+        'Calls no service. Exit code 1: too few queues.',
       ),
     },
   },

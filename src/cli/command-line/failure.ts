@@ -1,16 +1,10 @@
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
+import { grpcNames } from '../../shared/core/names.ts';
 
 /** The command line is invalid. */
 export class UsageError extends Error {
   readonly code = 'USAGE';
 }
-
-/** Names of the gRPC status codes, which Google's clients report as numbers. */
-const grpcNames = [
-  ...['OK', 'CANCELLED', 'UNKNOWN', 'INVALID_ARGUMENT', 'DEADLINE_EXCEEDED', 'NOT_FOUND', 'ALREADY_EXISTS', 'PERMISSION_DENIED'],
-  ...['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION', 'ABORTED', 'OUT_OF_RANGE', 'UNIMPLEMENTED', 'INTERNAL', 'UNAVAILABLE', 'DATA_LOSS'],
-  'UNAUTHENTICATED',
-];
 
 export type Failure = {
   /** `USAGE`, a code of the toolkit's errors, the name of a gRPC status, or `FAILED`. */

@@ -1,4 +1,4 @@
-import { choosePostgres } from '../../runtime/choose-database.ts';
+import { choosePostgres, withRegisteredProject } from '../../runtime/choose-database.ts';
 import { type Config, configOf } from '../../runtime/config.ts';
 import { lineLog } from '../../runtime/log.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
@@ -9,9 +9,14 @@ import { type DatabaseFlagValues, databaseFlagsOf } from './database-flags.ts';
 /** Warnings go to standard error, beside the command's own output. */
 export const commandLog = (projectId?: string) => lineLog((line) => process.stderr.write(line), 'warn', projectId);
 
-/** The configuration of a command, on the database that its flags and variables choose. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
+/**
+ * The configuration of a command, on the database that its flags and variables choose. Its runtime fills the other missing settings from the registry:
+ * see `resolveSettings`.
+ * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
+ */
 export async function commandConfig(program: Program, flags: DatabaseFlagValues, environment: Environment): Promise<Config> {
-  return configOf(program, environment, { postgres: await choosePostgres(environment, databaseFlagsOf(flags), commandLog()) });
+  const postgres = await choosePostgres(environment, databaseFlagsOf(flags), commandLog());
+  return configOf(program, await withRegisteredProject(environment, postgres, commandLog()), { postgres });
 }
 
 /** Runs a command on a runtime, and closes the runtime. */

@@ -1,5 +1,5 @@
 import type { DelayCommands } from '../../runtime/delays.ts';
-import type { Settings } from '../../runtime/settings.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
 import { queueMismatch } from '../../runtime/stored-delays.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
@@ -11,6 +11,7 @@ import {
   lineOfCancelled,
   lineOfDelayed,
   lineOfRescheduled,
+  lineOfStoppedQueue,
   lineOfTooLate,
   linesOfPlan,
   linesOfRepair,
@@ -24,8 +25,8 @@ type Report = (answer: object, lines: readonly string[]) => void;
 
 /**
  * Shows and changes what is delayed.
- * @returns the exit code: 1 where something is wrong (a queue stands still, an entry is overdue, a repair failed or has to be asked again, too few
- * queues were given) or the command was refused
+ * @returns the exit code: 1 if the command was refused, or something is wrong: a queue does not run, a message is overdue, a release fails, a repair
+ * failed or must be repeated, or too few queues were given
  */
 export async function runDelay(invocation: Invocation<'delay'>, environment: Environment, print: (line: string) => void): Promise<number> {
   const command = delayCommandOf(invocation);
@@ -39,23 +40,26 @@ export async function runDelay(invocation: Invocation<'delay'>, environment: Env
     return plan.isEnough ? 0 : 1;
   }
   const config = await commandConfig('delayCommand', invocation.flags, environment);
-  const createsTasks = command.verb === 'repair' || command.verb === 'reschedule';
-  if (createsTasks && config.delays.hasQueue) requireRelease(command.verb, config.settings);
   return withRuntime(config, async (runtime) => {
-    const mismatch = createsTasks && (await queueMismatch(runtime, 'id' in command ? command.id : undefined));
-    if (mismatch) throw invalid(mismatch);
+    await checkSettings(command.verb, runtime);
     return execute(command, await runtime.delays.commands(), report);
   });
 }
 
-/**
- * A function without these calls the default service. A command that is run elsewhere may only lack them, and would take tasks away from the
- * service that they have.
- */
-function requireRelease(verb: string, { RELEASE_SERVICE, RELEASE_URL }: Settings): void {
-  if (RELEASE_SERVICE || RELEASE_URL) return;
-  const missing = `${verb} makes tasks, and neither RELEASE_SERVICE nor RELEASE_URL says whom they call`;
-  throw invalid(`${missing}; set what the delay function has, or RELEASE_SERVICE=default`);
+/** Refuses before anything is changed if neither variables nor the registry say enough. @throws INVALID_SETTINGS */
+async function checkSettings(verb: ConnectedCommand['verb'], runtime: OpenRuntime): Promise<void> {
+  if (verb === 'list' || verb === 'get') return;
+  const { database, delays, projectId } = runtime.config;
+  const { queues, registry, releaseOf } = await runtime.resolvedSettings();
+  if (database === 'firestore' && queues.length === 0 && registry.queues.length > 0)
+    throw invalid('the registered services use Cloud Tasks, and the database is an emulator: set CLOUD_TASKS_EMULATOR_HOST');
+  if (database === 'firestore' && queues.length === 0 && registry.services.length === 0)
+    throw invalid(`TASK_QUEUES is not set, and no service is registered in the project ${projectId}: set it to the full names of the queues`);
+  if (verb !== 'repair' || registry.delays.length > 0) return;
+  // With a registry, a repair goes on and lists the messages whose service it does not know.
+  for (const queue of delays.namedQueues) releaseOf(queue);
+  const mismatch = await queueMismatch(runtime);
+  if (mismatch) throw invalid(mismatch);
 }
 
 async function execute(command: ConnectedCommand, delays: DelayCommands, report: Report): Promise<number> {
@@ -72,7 +76,7 @@ async function execute(command: ConnectedCommand, delays: DelayCommands, report:
     case 'repair': {
       const repaired = await delays.repair();
       report(repaired, linesOfRepair(repaired));
-      return repaired.failed + repaired.tooNew > 0 ? 1 : 0;
+      return repaired.failed + repaired.tooNew + (repaired.failing ?? 0) > 0 ? 1 : 0;
     }
     case 'list': {
       for await (const delayed of delays.list(command.state)) report(delayed, [lineOfDelayed(delayed)]);
@@ -87,15 +91,18 @@ async function execute(command: ConnectedCommand, delays: DelayCommands, report:
     case 'cancel': {
       // An id that was mistyped is cancelled too, so the answer says whether it was known.
       const wasKnown = (await delays.get(command.id)) !== undefined;
-      const { outcome } = await delays.cancel(command.id);
+      const { outcome } = await delays.cancelSeen(command.id, command);
       if (outcome === 'tooLate') return refused(command.id, outcome, lineOfTooLate(command.id));
+      if (outcome !== 'cancelled') return refused(command.id, outcome);
       report({ outcome, wasKnown }, [lineOfCancelled(command.id, wasKnown)]);
       return 0;
     }
     case 'reschedule': {
-      const end = await delays.reschedule(command.id, command.at);
+      const end = await delays.rescheduleSeen(command.id, command.at, command);
       if (end.outcome !== 'rescheduled') return refused(command.id, end.outcome);
-      report(end, [lineOfRescheduled(command.id, end.dueAtMs, end.generation)]);
+      const stopped = await delays.stoppedQueueOf(command.id);
+      const line = lineOfRescheduled(command.id, end.dueAtMs, end.generation);
+      report({ ...end, ...(stopped && { stoppedQueue: stopped }) }, stopped ? [line, lineOfStoppedQueue(stopped)] : [line]);
       return 0;
     }
   }

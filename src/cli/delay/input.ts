@@ -9,6 +9,7 @@ const defaultHours = 24;
 const mostHours = 7 * 24;
 const mostPerSecond = 1_000_000;
 const mostQueues = 10_000;
+const mostGenerations = 999_999_999_999_999;
 
 export type DelayCommand = { readonly json: boolean } & (
   | { readonly verb: 'plan'; readonly perSecond: number; readonly queues: number | undefined }
@@ -19,9 +20,10 @@ export type DelayCommand = { readonly json: boolean } & (
 export type ConnectedCommand =
   | { readonly verb: 'status'; readonly hours: number }
   | { readonly verb: 'repair' }
-  | { readonly verb: 'get' | 'cancel'; readonly id: string }
+  | { readonly verb: 'get'; readonly id: string }
+  | { readonly verb: 'cancel'; readonly id: string; readonly generation: number | undefined }
   | { readonly verb: 'list'; readonly state: DelayState }
-  | { readonly verb: 'reschedule'; readonly id: string; readonly at: string };
+  | { readonly verb: 'reschedule'; readonly id: string; readonly at: string; readonly generation: number | undefined };
 
 /** Validates the operands and flags of a verb; throws an error that names the invalid one and the allowed values. */
 export const delayCommandOf = (invocation: Invocation<'delay'>): DelayCommand => ({
@@ -33,17 +35,19 @@ function commandOf({ verb, operands, flags }: Invocation<'delay'>) {
   const [extra] = operands;
   switch (verb) {
     case 'get':
-    case 'cancel':
       return { verb, id: idOf(verb, operands) };
+    case 'cancel':
+      return { verb, id: idOf(verb, operands), generation: wholeNumber('generation', flags.generation, mostGenerations) };
     case 'reschedule': {
       const id = idOf(verb, operands);
-      const { at } = flags;
+      // A duration counts from the database's clock.
+      const at = flags.at === 'now' ? 'PT0S' : flags.at;
       if (at === undefined) throw new UsageError('reschedule needs --at');
       instantOf({ at }, 0);
-      return { verb, id, at };
+      return { verb, id, at, generation: wholeNumber('generation', flags.generation, mostGenerations) };
     }
   }
-  if (extra !== undefined) throw new UsageError(`"${extra}" is one word too many; ${verb} takes none`);
+  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; ${verb} takes none`);
   switch (verb) {
     case 'status':
       return { verb, hours: wholeNumber('hours', flags.hours, mostHours) ?? defaultHours };
@@ -60,7 +64,7 @@ function commandOf({ verb, operands, flags }: Invocation<'delay'>) {
 }
 
 function idOf(verb: string, [id = '', more]: readonly string[]): string {
-  if (more !== undefined) throw new UsageError(`"${more}" is one word too many; ${verb} takes one delay id`);
+  if (more !== undefined) throw new UsageError(`unexpected argument "${more}"; ${verb} takes one delay id`);
   ledgerKeyOf(id);
   return id;
 }

@@ -1,4 +1,5 @@
-import type { Recurrence } from '../../shared/core/ports.ts';
+import type { Failure } from '../../shared/core/errors.ts';
+import type { QueueState, Recurrence } from '../../shared/core/ports.ts';
 import type { Delayed } from '../../shared/delay/client.ts';
 import type { Repaired } from '../../shared/delay/repair.ts';
 import type { DelayStatus } from '../../shared/delay/status.ts';
@@ -6,34 +7,52 @@ import { hopMs } from '../../shared/delay/tasks.ts';
 import type { QueuePlan } from './plan.ts';
 
 const instant = (atMs: number): string => new Date(atMs).toISOString();
-/** An id may hold what a terminal takes for a command. */
-const quoted = (text: string): string => JSON.stringify(text);
+/** Stored text may hold the control characters of a terminal. */
+const printable = (text: string): string =>
+  text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (char) => `\\u${(char.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`);
+const quoted = (text: string): string => printable(JSON.stringify(text));
 
 const queueLines = (queues: DelayStatus['queues']): string[] => queues.map(({ queue, state }) => `queue ${queue}: ${state}`);
 
 export function linesOfStatus({ queues, ledger, tasks, lateness }: DelayStatus): string[] {
   const { pending, releasing, fired, cancelled, overdue } = ledger;
   const { fromMs, count, p50Ms, p99Ms, highestMs } = lateness;
-  const late = count === 0 ? '' : `, late at most ${atMost(p50Ms)} (p50), ${atMost(p99Ms)} (p99), ${atMost(highestMs)} (all)`;
+  const late = count === 0 ? '' : `, late by at most ${atMost(p50Ms)} (p50), ${atMost(p99Ms)} (p99), ${atMost(highestMs)} (max)`;
   return [
     ...queueLines(queues),
     `ledger: ${pending} pending, ${releasing} releasing, ${fired} fired, ${cancelled} cancelled; ${overdue} overdue`,
-    ...(tasks?.missing
-      ? [`tasks: ${tasks.missing} of ${tasks.lookedFor} pending that were looked at have none; delay repair gives them one`]
-      : []),
+    ...(overdue > 0 && releasing > 0 ? ['releases may be failing: "delay list --state releasing" shows the errors'] : []),
+    ...(tasks?.missing ? [`tasks: missing for ${tasks.missing} of ${tasks.lookedFor} sampled messages; run "delay repair"`] : []),
     `since ${instant(fromMs)}: ${count} published${late}`,
   ];
 }
 
 const atMost = (boundMs: number | null): string => (boundMs !== null && Number.isFinite(boundMs) ? `${boundMs} ms` : 'more than a day');
 
-export function linesOfRepair({ queues, checked, rearmed, overdue, tooNew, failed, failure }: Repaired): string[] {
-  const last = failure === undefined ? '' : `, the last one: ${failure}`;
-  const again = `${tooNew} have no task and were written in the last minute, so it may be under way: ask again in a minute`;
+/** What the commonest causes mean for a release. */
+const hints: Readonly<Record<string, string>> = {
+  NOT_FOUND: 'check that the topic exists',
+  PERMISSION_DENIED: "check that the release's account may publish to the topic",
+};
+
+function textOfFailure({ name, code, causes = [] }: Failure): string {
+  const hint = causes.flatMap((cause) => (Object.hasOwn(hints, cause) ? `; ${hints[cause]}` : [])).join('');
+  return printable(`${code || name}${causes.length > 0 ? `, caused by ${causes.join(', ')}` : ''}${hint}`);
+}
+
+export function linesOfRepair(repaired: Repaired): string[] {
+  const { queues, checked, rearmed, overdue, tooNew, failed, failures = [], failing = 0, failingReleases = [] } = repaired;
+  const more = (total: number, listed: readonly unknown[]) => (total > listed.length ? [`and ${total - listed.length} more`] : []);
   return [
     ...queueLines(queues),
-    `looked at ${checked}, gave ${rearmed} a task again, ${overdue} overdue though they have one, ${failed} failed${last}`,
-    ...(tooNew > 0 ? [again] : []),
+    `checked ${checked}: ${rearmed} tasks recreated, ${overdue} overdue with a task, ${failed} not repaired`,
+    ...failures.map(({ id, reason }) => `${quoted(id)}: not repaired: ${printable(reason)}`),
+    ...more(failed, failures),
+    ...failingReleases.map(
+      ({ id, target, failure }) => `${quoted(id)}: the release to ${printable(target)} failed and is retried: ${textOfFailure(failure)}`,
+    ),
+    ...more(failing, failingReleases),
+    ...(tooNew > 0 ? [`${tooNew} without a task were written in the last minute and may still get one: run this again in a minute`] : []),
   ];
 }
 
@@ -41,23 +60,25 @@ export function linesOfPlan({ perSecond, needed, queues, isEnough, ...plan }: Qu
   const hopDays = hopMs / 86_400_000;
   return [
     `${perSecond} messages a second need ${needed} ${needed === 1 ? 'queue' : 'queues'}`,
-    `of ${queues} each dispatches ${round(plan.perQueuePerSecond)} a second, ${plan.mostPerQueuePerSecond} at most: ${isEnough ? 'enough' : 'too few'}`,
-    `one more takes ${round(plan.shareOfAnother * 100)} % of what is scheduled from then on, and moves nothing that is; App Engine must know it before the function does`,
-    `App Engine: ${plan.requestsPerDay} requests a day, none with DELAY_MODE=handler-less; one more for each ${hopDays} days of a wait beyond ${hopDays}`,
+    `with ${queues}, each dispatches ${round(plan.perQueuePerSecond)} a second (limit ${plan.mostPerQueuePerSecond}): ${isEnough ? 'enough' : 'too few'}`,
+    `one more queue takes ${round(plan.shareOfAnother * 100)} % of new messages and moves no pending one; add it to the release before the delay function`,
+    `App Engine: ${plan.requestsPerDay} requests a day, none with DELAY_MODE=handler-less; a delay of more than ${hopDays} days adds one for each ${hopDays} days`,
   ];
 }
 
 const round = (value: number): number => Math.round(value * 100) / 100;
 
-export function lineOfDelayed({ id, state, dueAtMs, generation, target, key, messageId, recurrence, isDeadLetter }: Delayed): string {
+export function lineOfDelayed(delayed: Delayed): string {
+  const { id, state, dueAtMs, generation, target, key, messageId, recurrence, isDeadLetter, failure } = delayed;
   return [
     `${quoted(id)}: ${state}`,
     `due ${instant(dueAtMs)}`,
     `generation ${generation}`,
-    target !== '' && `to ${target}`,
+    target !== '' && `to ${printable(target)}`,
     key !== '' && `key ${quoted(key)}`,
     recurrence && repeated(recurrence),
     isDeadLetter ? 'as a dead letter' : messageId !== null && `last published as ${messageId}`,
+    failure && `last attempt failed: ${textOfFailure(failure)}`,
   ]
     .filter((part) => part)
     .join(', ');
@@ -69,15 +90,23 @@ const repeated = (recurrence: Recurrence): string =>
 export const lineOfRescheduled = (id: string, dueAtMs: number, generation: number): string =>
   `${quoted(id)}: rescheduled, due ${instant(dueAtMs)}, generation ${generation}`;
 
+export function lineOfStoppedQueue({ queue, state }: { readonly queue: string; readonly state: QueueState }): string {
+  const [, project, , location, , name] = queue.split('/');
+  const resume = `gcloud tasks queues resume ${name} --location=${location} --project=${project}`;
+  const fix = state === 'paused' && location !== 'local' ? `: ${resume}` : '';
+  return printable(`warning: the queue ${queue} is ${state}, so the message is not published until the queue runs${fix}`);
+}
+
 /** What a command that changed nothing says about its id. */
 export const refusals = {
-  unknown: (id: string) => `refused: the ledger has no entry of the delay id ${quoted(id)}`,
+  unknown: (id: string) => `refused: no delayed message has the id ${quoted(id)}`,
   cancelled: (id: string) => `refused: ${quoted(id)} is cancelled`,
-  tooLate: (id: string) => `refused: ${quoted(id)} was published, or will be`,
+  tooLate: (id: string) => `refused: ${quoted(id)} is already published, or is being published`,
+  changed: (id: string) => `refused: ${quoted(id)} has another generation now; "delay get" shows it`,
 } as const;
 
 /** A cancel that is too late for an occurrence has still ended those that were to follow. */
-export const lineOfTooLate = (id: string): string => `${refusals.tooLate(id)}, and comes no more after that`;
+export const lineOfTooLate = (id: string): string => `${refusals.tooLate(id)}; it will not recur`;
 
 export const lineOfCancelled = (id: string, wasKnown: boolean): string =>
-  `${quoted(id)}: cancelled${wasKnown ? '' : '; nobody knew this id, and what was published under it before now is dropped when it comes'}`;
+  `${quoted(id)}: cancelled${wasKnown ? '' : '; the id was unknown, and a message that was already published under it is discarded when it arrives'}`;

@@ -37,9 +37,9 @@ export const knownMembers = {
   createSequencer: [...relay, 'keepBodies', 'orderingKey', 'mode', 'topicOrder', 'onLeft'],
   'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters', 'own'],
   createDelay: [...delay, 'targets', 'ledgerAll', 'store', 'handlerless', 'topicOf'],
-  createDelays: [...delay, 'targets', 'calendar'],
+  createDelays: [...delay, 'targets', 'calendar', 'queueOf'],
   createRelease: [...delay, 'store', 'calendar', 'deadLetters', 'meter', 'onPublished'],
-  createRepair: ['ledger', 'scheduler', 'queues', 'system', 'options', 'payloads'],
+  createRepair: ['ledger', 'scheduler', 'queues', 'system', 'options', 'payloads', 'queueOf'],
   createDelayStatus: ['ledger', 'queues', 'system', 'options', 'lateness', 'scheduler'],
   createLateness: ['store', 'system', 'log'],
   cloudTasksScheduler: ['client', 'release', 'publishing', 'system'],
@@ -70,7 +70,7 @@ const sharedParts = new Set<string>([
   ...layer,
   ...delay,
   ...relay,
-  ...['store', 'deadLetters', 'targets', 'calendar', 'lateness', 'release', 'onPublished'],
+  ...['store', 'deadLetters', 'targets', 'calendar', 'lateness', 'release', 'onPublished', 'queueOf'],
 ]);
 
 /** Bounded, because the names in a draft may come from data. */

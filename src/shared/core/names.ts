@@ -10,3 +10,10 @@ export const accountName = /^[^\s@]+@[^\s@]+$/;
 /** An App Engine service; empty for the default one. */
 export const releaseServiceName = /^[a-z\d-]{0,63}$/i;
 export const releaseUrl = /^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/i;
+
+/** Names of the gRPC status codes, which Google's clients report as numbers. */
+export const grpcNames = [
+  ...['OK', 'CANCELLED', 'UNKNOWN', 'INVALID_ARGUMENT', 'DEADLINE_EXCEEDED', 'NOT_FOUND', 'ALREADY_EXISTS', 'PERMISSION_DENIED'],
+  ...['RESOURCE_EXHAUSTED', 'FAILED_PRECONDITION', 'ABORTED', 'OUT_OF_RANGE', 'UNIMPLEMENTED', 'INTERNAL', 'UNAVAILABLE', 'DATA_LOSS'],
+  'UNAUTHENTICATED',
+];

@@ -1,6 +1,6 @@
 import { standardCron } from '../core/cron.ts';
 import { instantOf, type When } from '../core/due.ts';
-import { errorCodeOf, malformed, ToolkitError, textOf } from '../core/errors.ts';
+import { errorCodeOf, type Failure, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { attribute, hash, sequenceRefOf } from '../core/message.ts';
@@ -11,7 +11,7 @@ import { type Draft, stamped, type WithBody } from '../core/publishing.ts';
 import { isReadable } from '../core/records.ts';
 import { pause, timed } from '../core/time.ts';
 import { contentOf, type Targets, targetOf, withoutInstructions } from './attributes.ts';
-import { becameDeadLetter, type CallDecision, decideAbandon, decideCancel, decideReschedule, neverScheduled, queueFor } from './decide.ts';
+import { becameDeadLetter, type CallDecision, decideAbandon, decideCancel, decideReschedule, neverScheduled } from './decide.ts';
 import {
   armEntry,
   armScheduled,
@@ -19,15 +19,17 @@ import {
   type DelayServices,
   deleteReplaced,
   getEntry,
+  nextQueueOf,
   publishOwed,
   putEntry,
+  type QueueChoice,
   scheduleEntry,
 } from './entries.ts';
-import { type DelayRecord, type DelayState, ledgerKeyOf, pagesOf, readable } from './ledger.ts';
+import { type DelayRecord, type DelayState, ledgerKeyOf, pagesOf, readable, releaseFailureIn } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
 
-export type DelaysParts = DelayServices & Targets & { readonly calendar: Calendar };
+export type DelaysParts = DelayServices & Targets & QueueChoice & { readonly calendar: Calendar };
 
 export type DelayedDraft = Omit<Draft, 'deliverAtMs' | 'delayMs'> & {
   /** Where it goes; one of the topics allowed. */
@@ -48,6 +50,8 @@ export type Schedule = { readonly id?: string } & (
 export type Delayed = Pick<DelayRecord, 'id' | 'state' | 'generation' | 'dueAtMs' | 'target' | 'key' | 'recurrence' | 'messageId'> & {
   /** What has `fired` could not be published, and became a dead letter. */
   readonly isDeadLetter?: true;
+  /** Why the last attempt to release it failed, while that is retried. */
+  readonly failure?: Failure;
 };
 
 /** `cancelled`: it is never published, and never was. `tooLate`: it was published, or will be; of a recurrence that was the last occurrence. */
@@ -55,6 +59,10 @@ export type Cancelled = { readonly outcome: 'cancelled' | 'tooLate' };
 export type Rescheduled =
   | { readonly outcome: 'rescheduled'; readonly dueAtMs: number; readonly generation: number }
   | { readonly outcome: 'tooLate' | 'cancelled' | 'unknown' };
+
+/** The generation that the caller has seen. If the message has another one, nothing is done and the outcome is `changed`. */
+export type Seen = { readonly generation: number | undefined };
+export type Changed = { readonly outcome: 'changed' };
 
 /** What is delayed under ids. */
 export type Delays = {
@@ -72,6 +80,12 @@ export type Delays = {
   list(state?: DelayState): AsyncIterable<Delayed>;
 };
 
+/** For operators, whose page or command may be older than the message that now has the id. */
+export type CheckedDelays = Delays & {
+  cancelSeen(id: string, seen: Seen): Promise<Cancelled | Changed | { readonly outcome: 'unknown' }>;
+  rescheduleSeen(id: string, at: number | Date | string, seen: Seen): Promise<Rescheduled | Changed>;
+};
+
 /**
  * Delays under ids, for publishers that reach Firestore and Cloud Tasks themselves.
  * @example
@@ -79,9 +93,9 @@ export type Delays = {
  * await delays.schedule({ data: 'call back' }, { id: 'order-17', inMs: 3_600_000 });
  * await delays.cancel('order-17');
  */
-export function createDelays(parts: DelaysParts): Delays {
+export function createDelays(parts: DelaysParts): CheckedDelays {
   checkParts('createDelays', parts, { ledger: 'ledger', scheduler: 'scheduler', publisher: 'publisher', system: 'system', log: 'log' });
-  const { scheduler, queues, calendar, system, log } = parts;
+  const { scheduler, calendar, system, log } = parts;
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const payloads = timedPayloads(parts.payloads, system, storeTimeoutMs);
   const entryParts = { ...parts, payloads, storeTimeoutMs };
@@ -91,8 +105,10 @@ export function createDelays(parts: DelaysParts): Delays {
   const change = async (
     current: Stored<DelayRecord> | undefined,
     decide: (current: Stored<DelayRecord>) => CallDecision | Promise<CallDecision>,
+    generation?: number,
   ) => {
     for (let stored = current; stored; ) {
+      if (generation !== undefined && readable(stored).generation !== generation) return { kind: 'changed' as const };
       const decision = await decide(stored);
       if (decision.kind !== 'write') return decision;
       const put = await putEntry(entryParts, decision.record, stored.version);
@@ -102,18 +118,20 @@ export function createDelays(parts: DelaysParts): Delays {
     return undefined;
   };
 
-  const cancel = async (id: string, decide = decideCancel): Promise<Cancelled> => {
+  const cancel = async (id: string, decide = decideCancel, generation?: number): Promise<Cancelled | Changed | { outcome: 'unknown' }> => {
     const opId = system.randomId();
     const looked = await ledger.look(ledgerKeyOf(id));
     let { stored } = looked;
     if (!stored) {
+      if (generation !== undefined) return { outcome: 'unknown' };
       const put = await putEntry(entryParts, neverScheduled(id, looked.nowMs, opId, system.randomId()), 'absent');
       if (put.kind === 'applied') return { outcome: 'cancelled' };
       stored = put.current;
     }
-    const end = await change(stored, (current) => decide(current, opId));
+    const end = await change(stored, (current) => decide(current, opId), generation);
     if (!end)
       throw new ToolkitError('STORE_UNAVAILABLE', `the entry of the delay id ${JSON.stringify(id.slice(0, 100))} was deleted meanwhile`);
+    if (end.kind === 'changed') return { outcome: end.kind };
     if (end.kind !== 'written' || end.record.state !== 'cancelled') return { outcome: 'tooLate' };
     // Its number first: a task that is left finds that it is owed.
     await publishOwed(parts, end.record.owed);
@@ -131,8 +149,36 @@ export function createDelays(parts: DelaysParts): Delays {
     }
   };
 
+  const reschedule = async (id: string, at: number | Date | string, generation?: number): Promise<Rescheduled | Changed> => {
+      const opId = system.randomId();
+      const { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
+      const dueAtMs = instantOf({ at }, nowMs);
+      const decide = async (current: Stored<DelayRecord>) => {
+        const decision = decideReschedule(current, dueAtMs, opId);
+        if (decision.kind !== 'write') return decision;
+        const { record } = decision;
+        const queue = nextQueueOf(parts, record);
+        if (record.payload)
+          await keepLonger(payloads, record.payload, keepMsUntil(dueAtMs, nowMs)).catch(async (error: unknown) => {
+            // A payload is removed once its message is published or replaced, and then this write is refused.
+            if ((await getEntry(entryParts, id))?.version === current.version) throw error;
+          });
+        return { ...decision, record: { ...record, queue } };
+      };
+      const end = await change(stored, decide, generation);
+      if (!end) return { outcome: 'unknown' };
+      if (end.kind !== 'written') return { outcome: end.kind };
+      await armEntry(scheduler, end.record);
+      await deleteReplaced(entryParts, end.record, end.before);
+      return { outcome: 'rescheduled', dueAtMs, generation: end.record.generation };
+    };
+
   return {
-    cancel: (id) => cancel(id),
+    // Without a generation there is no other outcome.
+    cancel: (id) => cancel(id) as Promise<Cancelled>,
+    reschedule: (id, at) => reschedule(id, at) as Promise<Rescheduled>,
+    cancelSeen: (id, { generation }) => cancel(id, decideCancel, generation),
+    rescheduleSeen: (id, at, { generation }) => reschedule(id, at, generation),
 
     async schedule(draft, schedule) {
       warnOfIgnored('a schedule', schedule, log);
@@ -158,28 +204,6 @@ export function createDelays(parts: DelaysParts): Delays {
         if (schedule.id === undefined && errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') await abandon(id);
         throw error;
       }
-    },
-
-    async reschedule(id, at) {
-      const opId = system.randomId();
-      const { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
-      const dueAtMs = instantOf({ at }, nowMs);
-      const end = await change(stored, async (current) => {
-        const decision = decideReschedule(current, dueAtMs, opId);
-        if (decision.kind !== 'write') return decision;
-        const { record } = decision;
-        if (record.payload)
-          await keepLonger(payloads, record.payload, keepMsUntil(dueAtMs, nowMs)).catch(async (error: unknown) => {
-            // A payload is removed once its message is published or replaced, and then this write is refused.
-            if ((await getEntry(entryParts, id))?.version === current.version) throw error;
-          });
-        return { ...decision, record: { ...record, queue: queueFor(record, queues) } };
-      });
-      if (!end) return { outcome: 'unknown' };
-      if (end.kind !== 'written') return { outcome: end.kind };
-      await armEntry(scheduler, end.record);
-      await deleteReplaced(entryParts, end.record, end.before);
-      return { outcome: 'rescheduled', dueAtMs, generation: end.record.generation };
     },
 
     async get(id) {
@@ -211,5 +235,6 @@ function timesOf(schedule: Schedule, nowMs: number, calendar: Calendar): Pick<De
 
 function delayedOf(record: DelayRecord): Delayed {
   const { id, state, generation, dueAtMs, target, key, recurrence, messageId } = record;
-  return { id, state, generation, dueAtMs, target, key, recurrence, messageId, ...(becameDeadLetter(record) && { isDeadLetter: true }) };
+  const ended = becameDeadLetter(record) && ({ isDeadLetter: true } as const);
+  return { id, state, generation, dueAtMs, target, key, recurrence, messageId, ...ended, ...releaseFailureIn(record) };
 }

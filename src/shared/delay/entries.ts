@@ -26,6 +26,12 @@ export type DelayServices = {
   readonly options?: Partial<Options<typeof delayOptions>>;
 };
 
+/** For a tool that works on the entries of several services. */
+export type QueueChoice = {
+  /** The queue for a new task of an entry; by default its own if that is one of `queues`. It may refuse by a throw, before anything is written. */
+  readonly queueOf?: (entry: Pick<DelayRecord, 'id' | 'queue'>) => string;
+};
+
 export type EntryParts = Omit<DelayServices, 'payloads' | 'scheduler' | 'options'> & {
   readonly payloads?: PayloadStore | undefined;
   readonly scheduler: Pick<Scheduler, 'schedule' | 'remove'>;
@@ -163,16 +169,19 @@ export function armEntry(
   return arm(scheduler, [queue], { ...body, ...(ledgerLocation && { ledgerLocation }) }, named);
 }
 
+export const nextQueueOf = ({ queues, queueOf }: Pick<EntryParts, 'queues'> & QueueChoice, record: DelayRecord): string =>
+  queueOf?.(record) ?? queueFor(record, queues);
+
 /**
  * Makes another task for an entry, under a name that was never used, in a queue that takes new ones.
  * @returns whether it has one: where the entry was written meanwhile, that writer makes its task
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
  */
 export async function rearm(
-  parts: StoreParts & { readonly scheduler: Pick<Scheduler, 'schedule'>; readonly queues: readonly string[] },
+  parts: StoreParts & QueueChoice & { readonly queues: readonly string[]; readonly scheduler: Pick<Scheduler, 'schedule'> },
   { record, version, nowMs }: Stored<DelayRecord>,
 ): Promise<boolean> {
-  const write = rearmed(record, queueFor(record, parts.queues), nowMs, parts.system.randomId());
+  const write = rearmed(record, nextQueueOf(parts, record), nowMs, parts.system.randomId());
   const put = await putEntry(parts, write, version);
   if (put.kind !== 'applied') return false;
   await armEntry(parts.scheduler, write);

@@ -1,15 +1,15 @@
-import { errorCodeOf, textOf } from '../core/errors.ts';
+import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { readOptions } from '../core/options.ts';
 import type { PayloadStore, QueueState } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
 import { awaitsTask } from './decide.ts';
-import { type DelayServices, getEntry, rearm, taskNamesOf } from './entries.ts';
-import { type DelayState, type Listed, pagesOf, readable } from './ledger.ts';
+import { type DelayServices, getEntry, type QueueChoice, rearm, taskNamesOf } from './entries.ts';
+import { type DelayState, type Listed, pagesOf, readable, releaseFailureIn } from './ledger.ts';
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
 
-export type RepairParts = Pick<DelayServices, 'ledger' | 'scheduler' | 'queues' | 'system' | 'options'> & {
+export type RepairParts = Pick<DelayServices, 'ledger' | 'scheduler' | 'queues' | 'system' | 'options'> & QueueChoice & {
   /** Keeps the payloads of entries that get a task again for as long as that task may be tried. */
   readonly payloads?: PayloadStore;
 };
@@ -28,7 +28,15 @@ export type Repaired = {
   readonly failed: number;
   /** Why the last of them could not. */
   readonly failure?: string;
+  /** The first 100 of them. */
+  readonly failures?: readonly { readonly id: string; readonly reason: string }[];
+  /** Entries whose last attempt to release them failed. A new task does not help: the cause must be fixed. */
+  readonly failing?: number;
+  /** The first 100 of them. */
+  readonly failingReleases?: readonly { readonly id: string; readonly target: string; readonly failure: Failure }[];
 };
+
+const mostListed = 100;
 
 /** An entry that was written so lately may still get its task from its writer, and a message that is late by so much is not reported. */
 const graceMs = 60_000;
@@ -71,8 +79,14 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
     const states = await Promise.all(queues.map(async (queue) => ({ queue, state: await scheduler.stateOf(queue) })));
     const counts = { checked: 0, rearmed: 0, overdue: 0, tooNew: 0, failed: 0 };
     let failure: string | undefined;
+    let failing = 0;
+    const failures: { id: string; reason: string }[] = [];
+    const failingReleases: { id: string; target: string; failure: Failure }[] = [];
     const count = async (entry: Listed) => {
       counts.checked += 1;
+      const { id = entry.key, target } = entry.stored.record;
+      const ofRelease = releaseFailureIn(entry.stored.record).failure;
+      if (ofRelease && ++failing <= mostListed) failingReleases.push({ id, target, failure: ofRelease });
       try {
         const outcome = await repaired(entry);
         if (outcome) counts[outcome] += 1;
@@ -80,11 +94,12 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
         if (errorCodeOf(error) === undefined) throw error;
         counts.failed += 1;
         failure = textOf(error);
+        if (counts.failed <= mostListed) failures.push({ id, reason: failure });
       }
     };
     // In this order an entry is met once, though the task that it gets here may be dispatched at once.
     for (const state of ['releasing', 'pending'] satisfies DelayState[])
       for await (const page of pagesOf(ledger, state)) await Promise.all(page.map(count));
-    return { queues: states, ...counts, ...(failure !== undefined && { failure }) };
+    return { queues: states, ...counts, ...(failure !== undefined && { failure, failures }), ...(failing > 0 && { failing, failingReleases }) };
   };
 }

@@ -86,11 +86,12 @@ const closeMs = 1_000;
 /**
  * Counts how late messages were, for `pubsub-toolkit delay status`: in memory, and every 10 s at most in the store. A process that dies
  * takes its last counts along, and a store that is down costs counts alone. A metric that is made of the log has every message.
+ * @param level of the log line for each message
  * @example
  * const lateness = createLateness({ store, system, log });
  * const release = createRelease({ ...parts, onPublished: lateness.add });
  */
-export function createLateness(parts: LatenessParts): Lateness {
+export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = 'info'): Lateness {
   warnOfIgnored('createLateness', parts);
   const { store, system, log } = parts;
   const { clock } = system;
@@ -130,7 +131,7 @@ export function createLateness(parts: LatenessParts): Lateness {
 
   return {
     add(latenessMs) {
-      log.info({ latenessMs }, 'delayed message published');
+      log[level]({ latenessMs }, 'delayed message published');
       const hourAtMs = hourOf(clock.nowMs());
       hours.set(hourAtMs, counted(hours.get(hourAtMs) ?? {}, latenessMs));
       unwritten.add(hourAtMs);
@@ -163,7 +164,7 @@ export type DelayStatus = {
    */
   readonly tasks?: { readonly lookedFor: number; readonly missing: number };
   /**
-   * How late the messages were that App Engine published in the hours from `fromMs` on: upper bounds of their buckets, `Infinity` above a day;
+   * How late the messages were that were published in the hours from `fromMs` on: upper bounds of their buckets, `Infinity` above a day;
    * null where there is no message.
    */
   readonly lateness: Readonly<{ fromMs: number; count: number } & Record<'p50Ms' | 'p99Ms' | 'highestMs', number | null>>;

@@ -60,7 +60,7 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
     const common = [sql`${version}::uuid`, raw('r.record'), raw("decode(r.body, 'base64')"), now, expiry];
     const values = [...common, ...derived.map(([column, [type]]) => raw(castOf(`r.${column}`, type)))];
     // These records make nothing due.
-    if (!['dedup', 'duplicates', 'services'].includes(tableName)) server.changes.countWrite();
+    if (!['dedup', 'duplicates', 'lateness', 'services'].includes(tableName)) server.changes.countWrite();
     return { from: sql`unnest(${joined(arrays.map(list))}) AS r (${names})`, values, now };
   };
 

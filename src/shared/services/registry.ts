@@ -28,6 +28,8 @@ export type Registry = {
   readonly delays: readonly RegisteredDelays[];
   /** One for each program, name, revision and version, the last seen first. */
   readonly services: readonly RegisteredService[];
+  /** The services' projects, sorted. Only a Postgres database can have several. */
+  readonly projects: readonly string[];
   /** The full names of all Cloud Tasks queues that get new tasks, sorted. */
   readonly queues: readonly string[];
   /** The full names of all dead-letter topics, those of Pub/Sub's own policies included, sorted. */
@@ -75,6 +77,7 @@ function registryOf(stored: readonly Stored<unknown>[]): Omit<Registry, 'isMore'
     subscriptions: subscriptions.sort((a, b) => compare(a.consumer, b.consumer) || compare(a.name, b.name)),
     delays: current.flatMap(({ delays, service }) => (delays ? [{ ...delays, service }] : [])),
     services: [...byIdentity.values()].flatMap(([latest]) => latest?.service ?? []),
+    projects: sorted(current.map(({ service }) => service.project)),
     queues: sorted(current.flatMap(({ service, delays }) => [...service.queues, ...(delays?.queues ?? [])])),
     deadLetterTopics: sorted(current.flatMap(({ service, subscription }) => [service.deadLetterTopic, subscription?.policyTopic ?? ''])),
     unreadable: stored.length - readable.length,
