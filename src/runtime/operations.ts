@@ -5,6 +5,8 @@ import { readOptions } from '../shared/core/options.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
 import { findStoredCopy } from '../shared/dead-letters/redriven.ts';
 import { consumerScope } from '../shared/dedup/run.ts';
+import { diagnoseStream } from '../shared/diagnosis/read-stream.ts';
+import { within } from '../shared/core/time.ts';
 import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../shared/redrive/parse.ts';
@@ -13,7 +15,8 @@ import type { Selection } from '../shared/redrive/scan.ts';
 import { createSendNext, type SendNext } from '../shared/redrive/send-next.ts';
 import type { Context } from './context.ts';
 import { deadLetterPartsOf, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
-import { gapsOf } from './gaps.ts';
+import type { DelayParts } from './delays.ts';
+import { sourcesOf } from './sources.ts';
 
 export type RedriveRequest = Selection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
@@ -24,7 +27,7 @@ export type RedriveRequest = Selection &
   };
 
 /** What operators do, from `connect`, the CLI or the console. */
-export function createOperations<Transaction>(context: Context<Transaction>) {
+export function createOperations<Transaction>(context: Context<Transaction>, delays: DelayParts<Transaction>) {
   const { broker, publisher, resources, system, log } = context;
 
   /** A skipped message goes where the subscription's other dead letters go. The CLI and the console find that topic in the registry. */
@@ -41,17 +44,23 @@ export function createOperations<Transaction>(context: Context<Transaction>) {
 
   return {
     /** Shows and changes where a consumer stands in its streams. `skip` throws `NoDeadLetterTopic` rather than lose a message. */
-    streamCommands: async (consumer: string, more?: Partial<FifoCommandParts>, subscription?: string): Promise<FifoCommands> =>
-      createFifoCommands({
-        consumer,
-        store: (await context.store()).cursors,
-        gaps: gapsOf(context, await context.store()),
-        system,
-        log,
+    async streamCommands(consumer: string, more?: Partial<FifoCommandParts>, subscription?: string): Promise<FifoCommands> {
+      // A process that handles the subscription knows its settings without the registry.
+      const own = more?.sweep && readOptions(fifoOptions, more.options, context.config.tuning);
+      const sources = await sourcesOf({ ...context, delays }, own && { gapTimeoutMs: own.gapTimeoutMs });
+      const { gapTimeoutMs = fifoOptions.gapTimeoutMs.default } = sources.limitsOf?.(consumer) ?? {};
+      const options = { gapTimeoutMs, ...more?.options };
+      const limited = { ...sources, limitsOf: () => ({ ...sources.limitsOf?.(consumer), gapTimeoutMs: options.gapTimeoutMs }) };
+      const { storeTimeoutMs } = readOptions(fifoOptions, options);
+      return createFifoCommands({
+        ...{ consumer, system, log, store: sources.store.cursors },
+        diagnose: (stream) =>
+          within(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the diagnosis', diagnoseStream(limited, consumer, stream)),
         deadLetters: loggingDeadLetters(deadLettersFor(consumer, subscription), log),
         ...more,
-        options: { ...readOptions({ gapTimeoutMs: fifoOptions.gapTimeoutMs }, {}, context.config.tuning), ...more?.options },
-      }),
+        options,
+      });
+    },
 
     /** Publishes a parked message to its topic again: its consumer runs it at once, and other consumers see a duplicate. */
     async redeliver(message: Message): Promise<void> {

@@ -39,7 +39,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const commits = createCommits(context, { finish: background.finish, mayLoseCpu: platform.mayLoseCpu, check: platform.check });
   const publishing = createPublishing(context, background.start, delays.transactional, commits.written);
   const callers = createCallers(context);
-  const { streamCommands, redeliver, redrive } = createOperations(context);
+  const { streamCommands, redeliver, redrive } = createOperations(context, delays);
   const handlerOf = createHandlers(context, publishing.send);
   const subscriptions = new Set<RunningSubscription>();
   const inFlight = new Set<Promise<unknown>>();

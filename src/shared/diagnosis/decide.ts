@@ -1,18 +1,18 @@
-import { errorCodeOf, errorCodes } from '../core/errors.ts';
 import type { SequenceRef } from '../core/message.ts';
 import type { QueueState, Stored } from '../core/ports.ts';
-import { endOfWait } from '../core/wait.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
+import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../dedup/retrying.ts';
 import { becameDeadLetter } from '../delay/decide.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import { heldMs, isUnderWay, restOfWaitMs, retryBackOffMs } from '../fifo/decide.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
+import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
 import type { DelayRow } from '../store/inspection.ts';
 import { described, type Finding } from './describe.ts';
 import type { Diagnosis } from './diagnosis.ts';
-import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, RunFacts, StreamFacts } from './facts.ts';
+import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, StreamFacts } from './facts.ts';
 
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */
 export const graceMs = 60_000;
@@ -20,8 +20,6 @@ export const graceMs = 60_000;
 export const sweepLateMs = 120_000;
 /** Without a stream a run holds up no other message, so it may take longer than the gap timeout. */
 const longRunMs = 600_000;
-/** Pub/Sub redelivers a nacked message within 10 minutes. */
-export const longestBackOffMs = 900_000;
 /** A published message is given up for lost after this many gap timeouts: by default, longer than any back-off of Pub/Sub. */
 const gapTimeoutsUntilLost = 3;
 
@@ -57,16 +55,6 @@ export function passedBy(cursor: Cursor, place: SequenceRef): 'done' | 'skipped'
   return place.sequence < start || skipped.includes(place.sequence) ? 'skipped' : 'done';
 }
 
-/** A record may still hold the failure of an earlier use of its key. */
-export const lastFailureOf = ({ failure, firstSeenAtMs }: Pick<DedupRecord, 'failure' | 'firstSeenAtMs'>): DedupRecord['failure'] =>
-  failure && failure.failedAtMs >= firstSeenAtMs ? failure : undefined;
-
-/** Whether the last run made its message a dead letter. */
-export function isGivenUp({ record }: RunFacts): boolean {
-  const code = errorCodeOf(lastFailureOf(record));
-  return record.state === 'failed' && code !== undefined && errorCodes[code].fate === 'deadLetter';
-}
-
 const levelIf = (isProblem: boolean): Finding['level'] => (isProblem ? 'problem' : 'waiting');
 
 function ofStream(facts: StreamFacts): Finding {
@@ -91,7 +79,7 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
   if (heldMs(cursor) > 0) {
     // Earlier versions do not record when a later attempt began.
     const sinceMs = (started > last && (tried?.attemptAtMs ?? (attempts === 0 && tried?.sinceMs))) || cursor.writtenAtMs;
-    return ofLiveRun({ sinceMs, attempts: attempts + 1 }, nowMs - sinceMs >= limits.gapTimeoutMs);
+    return ofLiveRun({ sinceMs, attempts: attempts + 1, failure: attempts > 0 ? failure : undefined, process: run?.record.process }, nowMs - sinceMs >= limits.gapTimeoutMs);
   }
   if (blocked?.lane !== undefined) {
     const { seq: sequence, sinceMs, lane, failure } = blocked;
@@ -110,12 +98,15 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
   if (runId !== '' && started > last && isRetried) return { ...ofDeadRun(cursor.writtenAtMs + leaseMs, nowMs), attempts: attempts + 1, action };
   if (!isRetried || (attempts === 0 && restMs === undefined)) return undefined;
   const dueAtMs = Math.ceil(restMs === undefined ? cursor.writtenAtMs + retryBackOffMs(attempts) : nowMs + restMs);
-  const isStalled = nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : longestBackOffMs);
+  const isStalled = nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : redeliveryMs);
   return ofRetry({ attempts, failure, dueAtMs, isStalled, action, sinceMs: tried?.sinceMs ?? cursor.writtenAtMs }, attempts > 0);
 }
 
-const ofLiveRun = (run: Partial<Finding>, isHung: boolean): Finding =>
-  isHung ? { ...run, cause: 'handler-hung', level: 'problem', action: 'restart' } : { ...run, cause: 'running', level: 'ok' };
+/** A message that has failed stays a problem while its next attempt runs. */
+const ofLiveRun = ({ process, ...run }: Partial<Finding>, isHung: boolean): Finding =>
+  isHung
+    ? { ...run, process, cause: 'handler-hung', level: 'problem', action: 'restart' }
+    : { ...run, cause: 'running', level: run.failure ? 'problem' : 'ok' };
 
 const ofDeadRun = (leaseEndedAtMs: number, nowMs: number): Finding => ({
   cause: 'process-died',
@@ -165,7 +156,8 @@ function ofMessage(facts: MessageFacts): Finding {
   const passed = place && cursor && passedBy(cursor.record, place);
   const next = stream && nextOf(stream);
   const isNext = next !== undefined && next.epoch === place?.epoch && next.seq === place.sequence;
-  const isRunning = run?.record.state === 'running';
+  const isDead = run !== undefined && isGivenUp(run.record);
+  const isRunning = run?.record.state === 'running' && !isDead;
   if (letter && letter.state !== 'closed' && !(letter.state === 'retrying' && isRunning)) return ofLetter(letter);
   if (run?.record.state === 'done') return { cause: 'done', level: 'ok' };
   if (stream && isNext) {
@@ -174,7 +166,7 @@ function ofMessage(facts: MessageFacts): Finding {
   }
   if (run && isRunning && (!passed || letter || run.writtenAtMs + run.record.leaseMs > run.nowMs)) return ofRun(run);
   if (letter) return { cause: 'discarded', level: 'ok' };
-  if (run?.record.state === 'failed' && (passed === 'done' || (!place && isGivenUp(run))))
+  if (run && (passed === 'done' ? isDead || run.record.state === 'failed' : isDead && !parked))
     return { cause: 'dead-letter', level: 'problem', attempts: run.record.attempts, failure: lastFailureOf(run.record) };
   if (passed) return { cause: passed, level: 'ok' };
   const behind = stream && !isNext ? diagnose(stream) : undefined;
@@ -183,17 +175,20 @@ function ofMessage(facts: MessageFacts): Finding {
   return ofPublisher(facts) ?? { cause: 'undelivered', level: 'waiting', sinceMs: (facts.delay ?? facts.entry)?.writtenAtMs ?? nowMs };
 }
 
-function ofRun({ record, writtenAtMs, nowMs }: RunFacts): Finding {
-  const { state, attempts, leaseMs, firstSeenAtMs, wait, rev } = record;
+function ofRun(run: Stored<DedupRecord>): Finding {
+  const { record, writtenAtMs, nowMs } = run;
+  const { state, attempts, leaseMs, firstSeenAtMs, startedAtMs: sinceMs = firstSeenAtMs, process } = record;
   const failure = lastFailureOf(record);
   if (state === 'running') {
     if (writtenAtMs + leaseMs <= nowMs) return { ...ofDeadRun(writtenAtMs + leaseMs, nowMs), attempts };
-    const sinceMs = attempts > 1 ? writtenAtMs : Math.min(firstSeenAtMs, writtenAtMs);
-    return ofLiveRun({ sinceMs, attempts }, nowMs - sinceMs >= longRunMs);
+    // Version 0.2.0 does not record when a later attempt began.
+    const isDated = attempts <= 1 || record.startedAtMs !== undefined;
+    return ofLiveRun({ sinceMs, attempts, failure, process }, nowMs - sinceMs >= (isDated ? 1 : attempts) * longRunMs);
   }
-  const dueAtMs = wait && wait.rev === rev ? endOfWait(wait, writtenAtMs) : undefined;
-  const isStalled = nowMs - (dueAtMs ?? writtenAtMs) >= longestBackOffMs;
-  return ofRetry({ attempts, failure, dueAtMs, isStalled, sinceMs: firstSeenAtMs, action: 'retry' }, failure !== undefined);
+  const dueAtMs = retryAtOf(run);
+  const isStalled = nowMs - (dueAtMs ?? writtenAtMs) >= redeliveryMs;
+  const action = retryNowRefusalOf(run) ? undefined : 'retry';
+  return ofRetry({ attempts, failure, dueAtMs, isStalled, sinceMs: firstSeenAtMs, action }, failure !== undefined);
 }
 
 function ofLetter({ id, state, reason, attempts, failure, deadAtMs }: LetterFacts): Finding {

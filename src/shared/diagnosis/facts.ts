@@ -22,17 +22,11 @@ export type DelayFacts = Pick<DelayRow, 'id' | 'generation' | 'state' | 'dueAtMs
 
 export type LetterFacts = Pick<DeadLetterRecord, 'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs'> & { readonly id: string };
 
-/** A dedup record, as far as it tells about runs. */
-export type RunFacts = Omit<Stored<unknown>, 'record' | 'version'> & {
-  readonly record: Pick<DedupRecord, 'state' | 'attempts' | 'leaseMs' | 'firstSeenAtMs'> &
-    Partial<Pick<DedupRecord, 'rev' | 'failure' | 'wait'>>;
-};
-
 /** What is stored about one message. A member is absent if nothing is stored, or if it was not read. */
 type Traces = {
   readonly entry?: EntryFacts | undefined;
   readonly delay?: DelayFacts | undefined;
-  readonly run?: RunFacts | undefined;
+  readonly run?: Stored<DedupRecord> | undefined;
   readonly letter?: LetterFacts | undefined;
   /** By the store's clock. */
   readonly nowMs: number;

@@ -33,11 +33,11 @@ export function unlessUnreadable(error: unknown): undefined {
  */
 export async function readHead(reading: Reading, { consumer, stream }: ConsumerStream, parkedLimit = 1): Promise<Head> {
   const { queries, sources } = reading;
-  const [{ counter, cursor: row }, given] = await Promise.all([queries.stream({ consumer, stream }), sources.limitsOf?.(consumer)]);
+  const { counter, cursor: row } = await queries.stream({ consumer, stream });
   const cursor = checkedCursor(row, { consumer, stream });
   const from = { consumer, stream, epoch: cursor?.record.epoch ?? 0, seq: cursor ? cursor.record.last + 1 : 0 };
   const waiting = await queries.parkedFrom(from, parkedLimit);
-  const limits = { gapTimeoutMs: given?.gapTimeoutMs ?? fifoOptions.gapTimeoutMs.default, startAt: given?.startAt ?? 1 };
+  const limits = { gapTimeoutMs: fifoOptions.gapTimeoutMs.default, startAt: 1, ...sources.limitsOf?.(consumer) };
   const [lowest] = waiting;
   const position = { of: 'stream', limits, cursor, counter, lowest, waiting, nowMs: queries.nowMs() } as const;
   const { epoch, seq } = nextOf(position);

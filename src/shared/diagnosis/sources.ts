@@ -16,7 +16,7 @@ export type Sources = {
   /** The queues of delayed messages that must exist, by full name. `stateOf` also takes the queue that a delayed message names. */
   readonly queues?: { readonly names: readonly string[]; stateOf(queue: string): Promise<QueueState>; readonly tasks?: TaskChecks };
   /** A consumer's settings, where they are not the defaults. */
-  limitsOf?(consumer: string): Partial<Limits> | Promise<Partial<Limits>>;
+  limitsOf?(consumer: string): Partial<Limits>;
 };
 
 /** Every answer reports what it cost and when it was read. */

@@ -1,9 +1,10 @@
 import type { SequenceRef } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
+import { lastFailureOf } from '../dedup/retrying.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import type { DelayRow, EntryRow, Written } from '../store/inspection.ts';
-import { lastFailureOf, passedBy } from './decide.ts';
+import { passedBy } from './decide.ts';
 
 /** What happened to a message. `written`: into the outbox, without a sequence number. */
 export type Step = {

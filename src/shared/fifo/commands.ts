@@ -4,6 +4,7 @@ import { type Options, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Stored, System, Version } from '../core/ports.ts';
 import { isReadable, settledGet, settledPut } from '../core/records.ts';
 import { atOnce, timed } from '../core/time.ts';
+import type { Diagnosis } from '../diagnosis/diagnosis.ts';
 import type { Blocked, Cursor } from './cursor.ts';
 import {
   commandedAt,
@@ -18,8 +19,7 @@ import {
   skippedNext,
 } from './cursor.ts';
 import { heldMs, restOfWaitMs, triedMs } from './decide.ts';
-import { dueAtOf } from './gaps.ts';
-import { fifoOptions, type Gaps } from './options.ts';
+import { fifoOptions } from './options.ts';
 import type { FifoStore, Place } from './store.ts';
 import type { Sweep } from './sweep.ts';
 
@@ -34,8 +34,8 @@ export type FifoCommandParts = {
   readonly sweep?: (stream: string) => Promise<Sweep>;
   /** Has a parked message delivered once more, so that its consumer runs it at once; where that fails, the next sweep does. */
   readonly bring?: (message: Message) => Promise<void>;
-  /** The outbox. With it, `blocked` leaves out streams that wait for a delayed message. */
-  readonly gaps?: Pick<Gaps, 'ledger' | 'delayOf'>;
+  /** With it each status has a `diagnosis`, and `blocked` leaves out streams that are healthy, such as one that waits for a delayed message. */
+  readonly diagnose?: (stream: string) => Promise<Diagnosis>;
   readonly options?: Partial<Options<typeof fifoOptions>>;
 };
 
@@ -59,6 +59,8 @@ export type StreamStatus = {
   readonly skipped: number;
   readonly parked: number;
   readonly lowestParked: { readonly epoch: number; readonly seq: number; readonly parkedAtMs: number } | null;
+  /** Why the stream is waiting, and which action is safe. */
+  readonly diagnosis?: Diagnosis;
 };
 
 /** Numbers that went to a lane, and stay there unless they are sent back. */
@@ -135,6 +137,10 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     return { consumer, stream, state, last, epoch, round, attempts, ...times, blocked, skipped, parked, lowestParked };
   };
 
+  const diagnosed = async (status: StreamStatus): Promise<StreamStatus> =>
+    parts.diagnose ? { ...status, diagnosis: await parts.diagnose(status.stream) } : status;
+  const statusNow = async (stream: string) => diagnosed(await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream))));
+
   /** What can run now runs here, or is delivered again; else the next sweep looks at it, wherever that runs. */
   const wake = async (stream: string): Promise<void> => {
     if (parts.sweep) return void (await parts.sweep(stream));
@@ -147,16 +153,6 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       await parts.bring?.(parked).catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'left to the next sweep'));
   };
 
-  /** Whether the next sequence number belongs to a delayed message that is not overdue. */
-  const waitsForDelay = async ({ stream, state, epoch, last, lowestParked }: StreamStatus): Promise<boolean> => {
-    const { gaps } = parts;
-    if (!gaps || !lowestParked) return false;
-    const place = { consumer, stream, epoch: state === 'unknown' ? lowestParked.epoch : epoch, seq: last + 1 };
-    const entry = await timed(gaps.ledger, clock, storeTimeoutMs).find(stream, place.epoch, place.seq);
-    const dueAtMs = entry && (await dueAtOf(gaps, place, entry));
-    return typeof dueAtMs === 'number' && clock.nowMs() < dueAtMs + gapTimeoutMs;
-  };
-
   /** Streams with parked messages that nobody has stopped, and whose next number is missing or not done for too long. */
   const stuck = async (): Promise<StreamStatus[]> => {
     const found: StreamStatus[] = [];
@@ -167,7 +163,9 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       const isMissing =
         status.retryAtMs === undefined && (status.state === 'waiting' || status.state === 'unknown') && waitsMs >= gapTimeoutMs;
       const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
-      if (!status.blocked && (isFailing || (isMissing && !(await waitsForDelay(status))))) found.push(status);
+      if (status.blocked || !(isFailing || isMissing)) return;
+      const checked = await diagnosed(status);
+      if ((checked.diagnosis?.level ?? 'problem') === 'problem') found.push(checked);
     };
     // Also those that a sweep has looked at just now, which puts them off.
     await atOnce(streamsAtOnce, store.due(consumer, clock.nowMs() + aheadMs), look, () => true);
@@ -220,11 +218,11 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     if (written.kind === 'lost') return changed;
     log.info({ consumer, stream, last: write.last, epoch: write.epoch, round: write.round }, 'stream changed by an operator');
     await wake(stream);
-    return { kind: 'done', status: await statusOf(stream, await settledGet(storeParts, key)) };
+    return { kind: 'done', status: await statusNow(stream) };
   };
 
   return {
-    status: async (stream) => statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream))),
+    status: statusNow,
 
     async blocked() {
       const all = await store.blockedStreams(consumer);
@@ -233,7 +231,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       const streams: StreamStatus[] = [];
       for (let from = 0; from < found.length; from += streamsAtOnce) {
         const some = found.slice(from, from + streamsAtOnce);
-        streams.push(...(await Promise.all(some.map(({ stream, cursor }) => statusOf(stream, cursor)))));
+        streams.push(...(await Promise.all(some.map(({ stream, cursor }) => statusOf(stream, cursor).then(diagnosed)))));
       }
       return [...streams, ...(await stuck())];
     },

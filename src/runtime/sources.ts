@@ -1,0 +1,48 @@
+import { invalid } from '../shared/core/errors.ts';
+import { readOptions } from '../shared/core/options.ts';
+import { timed } from '../shared/core/time.ts';
+import { createTaskChecks } from '../shared/delay/task-checks.ts';
+import type { Limits } from '../shared/diagnosis/facts.ts';
+import type { Sources } from '../shared/diagnosis/sources.ts';
+import { fifoOptions } from '../shared/fifo/options.ts';
+import { isStoredQueue } from '../shared/retries/stored-tasks.ts';
+import type { Context } from './context.ts';
+import type { DelayParts } from './delays.ts';
+
+type Parts<Transaction> = Pick<Context<Transaction>, 'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'> & {
+  readonly delays: Pick<DelayParts<Transaction>, 'services'>;
+};
+
+/**
+ * What the operators' tools read, with the registry as it is now. Variables override the registry.
+ * @param own the settings of the only consumer that is asked about; the registry is not read then
+ * @throws STORE_UNAVAILABLE
+ */
+export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Partial<Limits>): Promise<Sources> {
+  const { config, system } = parts;
+  const { tuning, settings, emulators } = config;
+  const [store, resolved] = await Promise.all([parts.store(), own ? undefined : parts.resolvedSettings()]);
+  const { gapTimeoutMs, storeTimeoutMs } = readOptions(fifoOptions, {}, tuning);
+  const schedulerFor = async (queue: string) => {
+    // The data of an emulator must not steer calls to Google Cloud.
+    if (!isStoredQueue(queue) && !emulators.tasks && (emulators.pubsub || emulators.firestore))
+      throw invalid('the other services are emulators, and Cloud Tasks is not: set CLOUD_TASKS_EMULATOR_HOST');
+    return (await parts.delays.services()).scheduler;
+  };
+  return {
+    store: store as Sources['store'],
+    clock: system.clock,
+    ...(config.keyStore === 'redis' && { redis: await parts.redis() }),
+    consumers: resolved?.consumers ?? [],
+    queues: {
+      names: resolved?.queues ?? [],
+      stateOf: async (queue) => (await schedulerFor(queue)).stateOf(queue),
+      tasks: createTaskChecks(timed(store.delays, system.clock, storeTimeoutMs), async (name) => (await schedulerFor(name.queue)).exists(name)),
+    },
+    limitsOf(consumer) {
+      const registered = resolved?.subscriptionsOf(consumer).flatMap((one) => one.gapTimeoutMs ?? []) ?? [];
+      const isGiven = Boolean(tuning[fifoOptions.gapTimeoutMs.env]?.trim()) || registered.length === 0;
+      return { gapTimeoutMs: isGiven ? gapTimeoutMs : Math.max(...registered), startAt: Number(settings.FIFO_START_AT) || 1, ...own };
+    },
+  };
+}
