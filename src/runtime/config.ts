@@ -243,10 +243,16 @@ export function configOf(program: Program, environment: Environment, overrides: 
 }
 
 /** No variable tells whether a Cloud Run service has instance-based billing, so only the option `cpu` can. */
-function platformOf({ K_SERVICE, FUNCTION_TARGET, CLOUD_RUN_WORKER_POOL }: Environment, { cpu }: Overrides, emulators: Emulators) {
+function platformOf(
+  { K_SERVICE, K_REVISION, FUNCTION_TARGET, CLOUD_RUN_WORKER_POOL }: Environment,
+  { cpu }: Overrides,
+  emulators: Emulators,
+) {
   const isThrottled = cpu === undefined ? Boolean(K_SERVICE || FUNCTION_TARGET) : cpu === 'requests';
   return {
     cpu,
+    /** The Cloud Run service and revision, as far as the variables tell them. */
+    deployment: [K_SERVICE || CLOUD_RUN_WORKER_POOL, K_REVISION].filter(Boolean).join(', revision '),
     isFunction: Boolean(FUNCTION_TARGET),
     /** The process has CPU only during requests, as far as is known. */
     isThrottled,

@@ -4,6 +4,7 @@ import type { RetryPolicy } from '../shared/core/retry-policy.ts';
 import { createDedup, type DedupParts, type KeyRules } from '../shared/dedup/dedup.ts';
 import { createInbox } from '../shared/dedup/inbox.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
+import type { RetryFacts } from '../shared/dedup/run.ts';
 import { retryBackOffMs } from '../shared/fifo/decide.ts';
 import { createDedupFifo } from '../shared/fifo/dedup-fifo.ts';
 import { createFifo, type FifoHandler } from '../shared/fifo/fifo.ts';
@@ -35,6 +36,8 @@ export type ConsumerConfig = {
   readonly retry?: RetryPolicy | undefined;
   /** Absent where sequence numbers are ignored. */
   readonly fifo?: FifoConfig | undefined;
+  /** Set if its subscription runs stored retries. */
+  readonly retryNow?: Pick<NonNullable<RetryFacts['retryFacts']>, 'subscription' | 'keepCopy'>;
   readonly batchLayers?: BatchLayers | undefined;
 };
 
@@ -54,12 +57,14 @@ export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 /** Puts the layers in front of a sink: each message once, and those of a stream in order. @throws INVALID_SETTINGS */
 export async function createConsumer<Transaction>(
   context: Context<Transaction>,
-  { name, mode, keys, lease, fifo, dedup, retry, batchLayers: batch }: ConsumerConfig,
+  { name, mode, keys, lease, fifo, dedup, retry, retryNow, batchLayers: batch }: ConsumerConfig,
   sink: Sink,
-  deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name }),
+  deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name, mode }),
 ): Promise<Consumer> {
   const { config, publisher, system, log, meter } = context;
-  const layer = { consumer: name, system, log, meter };
+  const streamAttempts = fifo && readOptions(fifoOptions, fifo.options, config.tuning).maxAttempts;
+  const retryFacts = { ...retryNow, streamAttempts, streamBackOffMs: retry?.attempts ? retry.maxMs : 0 };
+  const layer = { consumer: name, system, log, meter, retryFacts };
   const options = readOptions(dedupOptions, dedup, config.tuning);
   const leaseParts = async () => ({ ...layer, ...keys, ...lease, retry, options, store: await context.records() });
   if (!fifo && mode !== 'inbox') return mode === 'off' ? withoutDedup(sink) : (batch?.dedup ?? createDedup)(await leaseParts())(sink);

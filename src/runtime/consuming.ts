@@ -55,6 +55,8 @@ export type RunningSubscription = {
   offerRetry(id: string): unknown;
   /** Has a pass look for requested retries soon. It never rejects. Absent for a pull, which watches the store. */
   checkRetries?(): Promise<void>;
+  /** Has a pass run what is due. Absent for a pull too. @returns false if only a tick can do that */
+  wakeNow?(): Promise<boolean>;
   /** One pass over its stored work. A pull reports no counts. */
   tick(): Promise<SubscriptionPass | undefined>;
   /** What `settled` asks of it; absent if it never pulled. */
@@ -98,7 +100,7 @@ export async function openConsuming<Transaction>(
   const { resources } = context;
   const { known, controls } = given;
   if (known) context.forwarding.subscribed(fullSubscriptionName(name, context.config.projectId), known.topic);
-  const route = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic });
+  const route = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic, mode: consumer.mode });
   const deadLetters = keyingDeadLetters(route, consumer.keys?.keyOf);
   if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
@@ -126,7 +128,11 @@ export async function openConsuming<Transaction>(
   const shadow = withShadow(context, (...parts) => createConsumer(...parts, deadLetters));
   const layersOf = (config: ConsumerConfig) => shadow.create({ ...config, batchLayers: batches?.layers }, dueSink);
   const onDatabase = async () => void (await Promise.all([startBackground(), waits.open()]));
-  const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo, retry }, layersOf, onDatabase));
+  // In shadow mode the redelivery would run again after its copy. A pull without a retry policy gets the message again at once.
+  const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
+  const keepsCopies = isBackedOff && context.config.deadLetters.records && !consumer.lease?.shadow;
+  const retryNow = { subscription: owner.subscription, keepCopy: keepsCopies ? waits.keepCopy : undefined };
+  const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo, retry, retryNow }, layersOf, onDatabase));
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;

@@ -1,3 +1,4 @@
+import { hostname } from 'node:os';
 import { invalid } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import type { RecordStore } from '../shared/core/ports.ts';
@@ -21,6 +22,8 @@ export type Context<Transaction = unknown> = ReturnType<typeof createContext<Tra
 export function createContext<Transaction>(config: Config, ports: Ports<Transaction>) {
   const { keyStore, preset } = config;
   const { system, log, tracing = noTracing } = ports;
+  const { deployment } = config.platform;
+  const processName = `${hostname()} pid ${process.pid}${deployment && ` (Cloud Run ${deployment})`}`;
   const ownWrites = createOwnWrites();
   const store = lazy(async () => {
     const opened = await ports.store();
@@ -41,7 +44,7 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
       throw invalid(`store is "${keyStore}"; it must be firestore, postgres, redis, two-tier, or a record store`);
     const { records } = await keys();
     if (keyStore === 'redis') return records;
-    const truth = notingLongRuns(records, system.clock);
+    const truth = notingLongRuns(records, system.clock, processName);
     return keyStore === 'two-tier' ? twoTierRecordStore({ fast: (await redis()).done, truth, system, log }) : truth;
   };
 

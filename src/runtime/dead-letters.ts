@@ -1,14 +1,17 @@
 import { isPermissionDenied } from '../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
-import { traceIdOf } from '../shared/core/message.ts';
+import { keyOrIdOf, traceIdOf } from '../shared/core/message.ts';
 import { readOptions, storeTimeout } from '../shared/core/options.ts';
 import type { DeadLetters, Log } from '../shared/core/ports.ts';
 import { timed } from '../shared/core/time.ts';
 import type { DeadLetterParts } from '../shared/dead-letters/parts.ts';
-import { recordDeadLetter } from '../shared/dead-letters/record.ts';
+import { dedupIdOf, recordDeadLetter } from '../shared/dead-letters/record.ts';
+import { markingGivenUp } from '../shared/dedup/given-up.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
+import { cursorKeyOf } from '../shared/fifo/cursor.ts';
 import { grpcCode } from '../shared/google/grpc.ts';
+import { validSequenceRefOf } from '../shared/redrive/parse.ts';
 import { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 import type { Context } from './context.ts';
 import { defaultDeadLetterTopic, shortName } from './resources.ts';
@@ -34,6 +37,8 @@ export type DeadLetterSource = {
   readonly consumer?: string;
   /** The topic of the subscription's dead-letter policy. */
   readonly policyTopic?: string | undefined;
+  /** How the consumer deduplicates; absent for an operator's command. */
+  readonly mode?: 'lease' | 'inbox' | 'off';
 };
 
 export type DeadLetterContext = Pick<Context, 'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'records'> & {
@@ -45,7 +50,7 @@ export type DeadLetterContext = Pick<Context, 'config' | 'publisher' | 'resource
  * subscription's dead-letter policy, else to a topic that is created with the first dead letter. Without a store and a topic, the preset says whether the
  * message is dropped or kept.
  */
-export function deadLettersOf(context: DeadLetterContext, { consumer = '', policyTopic }: DeadLetterSource = {}): DeadLetterRoute {
+export function deadLettersOf(context: DeadLetterContext, { consumer = '', policyTopic, mode }: DeadLetterSource = {}): DeadLetterRoute {
   const { config, publisher, log, meter } = context;
   const { records, keepMs } = config.deadLetters;
   const topic = config.deadLetterTopic ?? policyTopic;
@@ -61,8 +66,7 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
   // Whoever wrote a policy has made its topic and subscriptions.
   const toCreate = config.mayCreate && (target === config.deadLetterTopic || topic === undefined) ? target : undefined;
   const create = lazy(async () => toCreate !== undefined && createWithSubscription(context, toCreate));
-  return {
-    topic,
+  const route: DeadLetters = {
     async publish(message, verdict) {
       const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
       const owner = { consumer, subscription: consumer === '' ? '' : shortName(message.subscription) };
@@ -76,6 +80,24 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
         log.debug({ topic: target }, 'dead letter stored without a copy: this account may not use the topic');
       }
       if (!records) count();
+    },
+  };
+  return { ...(consumer === '' || mode === 'off' ? route : markingRecords(context, consumer, mode === 'inbox', route)), topic };
+}
+
+/** Marks the dedup record of each dead letter. @param isTransactional a stream's transaction holds the record meanwhile, and marks it itself */
+function markingRecords(context: DeadLetterContext, consumer: string, isTransactional: boolean, route: DeadLetters): DeadLetters {
+  const { config, system, log } = context;
+  const roundOf = async (stream: string) => (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
+  return {
+    async publish(message, verdict) {
+      const stream = validSequenceRefOf(message)?.stream;
+      if (isTransactional && stream !== undefined) return route.publish(message, verdict);
+      const idOf = async () => {
+        const round = stream === undefined || !config.hasDatabase ? 0 : await roundOf(stream);
+        return dedupIdOf({ consumer, key: verdict.key ?? keyOrIdOf(message), round });
+      };
+      return markingGivenUp({ store: await context.records(), system, log }, idOf, () => route.publish(message, verdict));
     },
   };
 }

@@ -163,6 +163,7 @@ export async function receive<Transaction>(
     }),
     controls: controls.of(transport, undefined, () => current.shadowCounts(), batches),
     offerRetry: () => wakes.orNextTick(wakes.at(0)),
+    wakeNow: wakes.now,
     checkRetries: () => wakes.orNextTick(wakes.check()),
     async tick() {
       await refresh(false);

@@ -10,6 +10,7 @@ import type { Wait } from '../shared/core/wait.ts';
 import type { RetryOwner } from '../shared/dead-letters/store.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
+import { createCopies } from '../shared/retries/copies.ts';
 import { queueOf } from '../shared/retries/decide.ts';
 import type { WaitParts } from '../shared/retries/parts.ts';
 import { type QueuePlace, recordTimer, recordWait } from '../shared/retries/record.ts';
@@ -58,14 +59,25 @@ export function defaultPolicyOf(context: Pick<Context, 'emulator'>, known: Known
 
 const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
 
+/** Opens the store. */
+export async function waitPartsOf<Transaction>(
+  context: Context<Transaction>,
+  dedup?: RetryRules['dedup'],
+): Promise<Omit<WaitParts, 'owner'>> {
+  const { config, system, log } = context;
+  const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
+  const { retries, payloads } = await context.store();
+  const store = timed(retries, system.clock, storeTimeoutMs);
+  return { store, payloads: timedPayloads(payloads, system, storeTimeoutMs), system, storeTimeoutMs, checkEveryMs, log };
+}
+
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
 export function createRetries<Transaction>(
   context: Context<Transaction>,
   { owner, isOrdered, unlessPaused, hasAttemptLimit, isExpiring, dedup }: RetryRules,
 ) {
   const { config, system, log, meter, storeSetup } = context;
-  const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
-  const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
   /** Messages that go through the layers only to find out whether they are duplicates. */
   const queued = new WeakSet<Message>();
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend on the database for that, unless it asks for retries.
@@ -73,11 +85,7 @@ export function createRetries<Transaction>(
   const schedulers: Runner[] = [];
   let running: (StoredRetries & { readonly schedulerOf: RunnerOf }) | undefined;
 
-  const openParts = lazy(async (): Promise<WaitParts> => {
-    const { retries, payloads } = await context.store();
-    const store = timed(retries, system.clock, storeTimeoutMs);
-    return { owner, store, payloads: timedPayloads(payloads, system, storeTimeoutMs), system, storeTimeoutMs, checkEveryMs, log };
-  });
+  const openParts = lazy(async (): Promise<WaitParts> => ({ ...(await waitPartsOf(context, dedup)), owner }));
 
   /** `undefined` for a program with Redis alone that has no database. */
   const open = async (): Promise<WaitParts | undefined> => {
@@ -134,6 +142,7 @@ export function createRetries<Transaction>(
     );
 
   return {
+    keepCopy: createCopies({ owner, payloads: async () => (await openParts()).payloads, clock: system.clock, log }),
     /** Goes in front of the layers. */
     storing:
       (layers: VerdictHandler): VerdictHandler =>

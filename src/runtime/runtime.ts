@@ -19,6 +19,7 @@ import { createPublishing } from './publisher.ts';
 import { createReadiness } from './readiness.ts';
 import { type ReceiverConfig, type RunningReceiver, receive } from './receive.ts';
 import { shortName } from './resources.ts';
+import { createRetryNow } from './retry-now.ts';
 import { createSettling } from './settled.ts';
 import { beforeKill, shutdownLimits } from './shutdown.ts';
 import { subscribe } from './subscribe.ts';
@@ -138,6 +139,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     redeliver,
     redrive,
     deadLetterCommands: deadLetterCommandsOf(context, subscriptions),
+    /** Runs the next attempt of a retrying message without a stream now. */
+    retryNow: createRetryNow(context, delays, subscriptions),
     delays,
     whileOpen,
     subscriptions: subscriptions as ReadonlySet<RunningSubscription>,

@@ -78,6 +78,8 @@ export function createWakes<Transaction>(context: Context<Transaction>, { subscr
     },
     /** The same for work that does not need to be on time, and without the warning. */
     next: async (dueAtMs: number, isNameUsed: boolean): Promise<void> => void (await ensure(() => dueAtMs, isNameUsed)),
+    /** For work that is due. @returns whether a wake-up or a timer follows */
+    now: async (): Promise<boolean> => (await ensure(() => 0)) || timers !== undefined,
     /** For a caller whose own work is done, and must not fail for its wake-up. */
     orNextTick: (waking: Promise<void>): Promise<void> =>
       waking.catch((error: unknown) =>

@@ -56,11 +56,12 @@ export const isHandlerFailure = (error: unknown): boolean => Reflect.get(Object(
 
 /** A copy of an error, for which `isHandlerFailure` is true. Other callers may hold the original. */
 export function asHandlerFailure(error: unknown): Error {
-  const { name, message, stack, code, cause } = Object(error);
+  const { name, message, stack, code, cause, errors } = Object(error);
   const copy = new Error(message, cause === undefined ? undefined : { cause });
   if (error instanceof Error) Object.setPrototypeOf(copy, Object.getPrototypeOf(error));
   for (const [key, value] of Object.entries({ ...Object(error), name: name ?? 'Error', code, stack }))
     Object.defineProperty(copy, key, { value, writable: true, configurable: true, enumerable: key !== 'stack' });
+  if (Array.isArray(errors) && !Object.hasOwn(copy, 'errors')) Object.defineProperty(copy, 'errors', { value: errors });
   return Object.defineProperty(copy, handlerFailure, { value: true });
 }
 
@@ -108,14 +109,65 @@ function describe(thrown: object): string {
   return codes.length > 0 ? `${head} (${codes.join(', ')})` : head;
 }
 
-/** What is kept of the error of a run, never its text, which may quote a payload: class, code, and as `src/bill.ts:17` the user's line. Each may be empty. */
+/** What is stored of the error of a run. `place` is the user's line that threw it, as `src/bill.ts:17`. Class, code and place may each be empty. */
 export type Failure = {
   readonly name: string;
   readonly code: string;
   readonly place: string;
   /** The codes of its causes, outermost first; absent if none has one. */
   readonly causes?: readonly string[];
+  /** Stored only with the option `errorDetails`, since they may quote a payload. They are cut to 1,000 and 4,000 characters, and may have several lines. */
+  readonly message?: string;
+  readonly stack?: string;
 };
+
+/** A failure on one line without control characters, for every tool: `TypeError (caused by ECONNREFUSED) at src/bill.ts:17: fetch failed`. */
+export function failureLine({ name, code, place, causes = [], message }: Failure): string {
+  const codes = [code, causes.length > 0 ? `caused by ${causes.join(', ')}` : ''].filter((part) => part !== '').join(', ');
+  const text = message ? `: ${cut(message, longest.inLine)}` : '';
+  const line = `${name || 'an error without a name'}${codes && ` (${codes})`}${place ? ` at ${place}` : ''}${text}`;
+  return line.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]+/gu, ' ').trim();
+}
+
+/** A failure as a log may have it. */
+export const withoutDetails = <F extends Failure>({ message: _, stack: __, ...failure }: F): Omit<F, 'message' | 'stack'> => failure;
+
+const longest = { message: 1_000, stack: 4_000, inLine: 200 };
+
+const cut = (text: string, length: number): string => (text.length > length ? `${text.slice(0, length - 1)}…` : text).toWellFormed();
+
+/** Every database holds it, and a terminal shows it as it is. */
+const storable = (text: string, length: number): string =>
+  cut(text, length)
+    .replace(/\r/g, '')
+    .replace(/[^\P{Cc}\n\t]/gu, '\uFFFD');
+
+/** Registered, so that another copy of this package knows it too. */
+const details = Symbol.for('pubsub-toolkit.errorDetails');
+
+/** A copy of what a handler threw, whose message and stack `keptFailureOf` keeps. The original may be shared with a subscription that did not opt in. */
+export function withDetails(error: unknown): unknown {
+  const { name, message, stack, code } = Object(error);
+  const text = typeof message === 'string' ? message : textOf(error);
+  const kept = {
+    message: storable(text, longest.message),
+    // A long message must leave room for the calls.
+    ...(typeof stack === 'string' && {
+      stack: storable(
+        stack.replace(text, () => cut(text, longest.inLine)),
+        longest.stack,
+      ),
+    }),
+  };
+  const isPrimitive = typeof error !== 'object' || error === null;
+  const original: object = isPrimitive ? { message: text } : error;
+  // Getters of the original, as a `DOMException` has them, do not work on a copy.
+  const read = Object.entries({ name, message, stack, code }).flatMap(([key, value]) =>
+    value === undefined ? [] : [[key, { value, enumerable: Object.prototype.propertyIsEnumerable.call(original, key) }]],
+  );
+  const members = { ...Object.getOwnPropertyDescriptors(original), ...Object.fromEntries(read), [details]: { value: kept } };
+  return Array.isArray(error) || ArrayBuffer.isView(error) ? error : Object.create(Object.getPrototypeOf(original), members);
+}
 
 /** A name or a code is one word; what is not may be data. */
 const wordOf = (value: unknown = ''): string => (typeof value !== 'object' && /^[\w.-]{1,64}$/.test(String(value)) ? String(value) : '');
@@ -128,14 +180,24 @@ export function keptFailureOf(error: unknown): Failure {
   // The text stands in front of the calls, and may look like one.
   const calls = String(stack).split(`${message}\n`).slice(1).join('\n');
   const causes = causeCodesOf(error);
-  return { name: wordOf(name), code: wordOf(code), place: ownCall.exec(calls)?.[1] ?? '', ...(causes.length > 0 && { causes }) };
+  const place = storable(ownCall.exec(calls)?.[1] ?? '', longest.inLine);
+  return { name: wordOf(name), code: wordOf(code), place, ...(causes.length > 0 && { causes }), ...Object(error)[details] };
 }
 
+/** Also of the members of an `AggregateError`, as a connection to several addresses throws it. Each code is told once. */
 function causeCodesOf(error: unknown): string[] {
-  const codes: string[] = [];
-  for (let { cause } = Object(error); cause && codes.length < mostCauses; cause = cause.cause) codes.push(wordOf(cause.code));
-  return codes.filter((code) => code !== '');
+  const errors = [error];
+  for (const one of errors) {
+    const { cause, errors: members } = Object(one);
+    const inner = [cause, ...(Array.isArray(members) ? members.slice(0, mostSearched) : [])].filter(Boolean);
+    errors.push(...inner.slice(0, mostSearched - errors.length));
+  }
+  const codes = errors.slice(1).map((one) => wordOf(Object(one).code));
+  return [...new Set(codes)].filter((code) => code !== '').slice(0, mostCauses);
 }
+
+/** Causes may form a cycle. */
+const mostSearched = 20;
 
 /** Causes that are told of one error. */
 const mostCauses = 3;

@@ -5,6 +5,7 @@ import { Lease } from '../core/lease.ts';
 import { attribute, type Message, traceIdOf } from '../core/message.ts';
 import type { RecordStore, SweepPlaces } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import { markingGivenUp } from '../dedup/given-up.ts';
 import { decideRedrive, decideResend } from '../dedup/redrive.ts';
 import { evidenceOf } from '../redrive/parse.ts';
 import { withoutSequence } from '../redrive/restore.ts';
@@ -155,7 +156,9 @@ async function run(parts: RetryParts, id: string, lease: Lease<DeadLetterRecord>
     const last = afterRetry(record, verdict, failure, nowMs);
     const keepMs = last.keepMs + (last.state === 'retrying' ? Math.max(last.dueAtMs - nowMs, 0) : 0);
     if (last.state !== 'closed') await extendBody(parts.payloads, { ...record, keepMs });
-    if ((await lease.end(({ rev }) => ({ ...last, rev }), keepMs)) === 'lost') return;
+    const end = () => lease.end(({ rev }) => ({ ...last, rev }), keepMs);
+    const ending = last.state === 'dead' ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), end) : end();
+    if ((await ending) === 'lost') return;
     if (last.state === 'dead') reportDeadAgain(parts, id, last);
     if (last.state === 'closed') parts.log.info({ id, ...parts.owner, key: record.key, result: verdict.reason }, 'retry succeeded');
   } finally {

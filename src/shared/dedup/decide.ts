@@ -1,6 +1,6 @@
 import type { Failure } from '../core/errors.ts';
 import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
-import type { Stored, Version } from '../core/ports.ts';
+import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
 import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
 
@@ -34,6 +34,39 @@ export type DedupRecord = {
   readonly failure?: Failure & { readonly failedAtMs: number };
   /** The key must not run before this is over. It counts only while the record has the revision `rev`, so any later write ends it. */
   readonly wait?: Wait & { readonly rev: number };
+  /** Its message became a dead letter; the next run clears this. See `isGivenUp`. A write to Firestore keeps absent fields, so `null` stands for absent. */
+  readonly givenUp?: true | null;
+  /** Written by a run that failed or asked for a wait; `null` if no attempt follows. See `isRetrying`. */
+  readonly retrying?: Retrying | null;
+  /** When the latest attempt began, by its worker's clock. Absent for the first one, which began at `firstSeenAtMs`. */
+  readonly startedAtMs?: number;
+  /** The process of a long run, for an operator: host name and pid, and the Cloud Run revision. */
+  readonly process?: string;
+};
+
+/** How tools find a message that waits for its next attempt, and run it early (**wire**). */
+export type Retrying = {
+  readonly consumer: string;
+  /** Spreads the index on `untilAtMs`, whose values grow. */
+  readonly shard: number;
+  /** By then it has run again, unless its service is down or Pub/Sub has dropped it. */
+  readonly untilAtMs: number;
+  /** The short name of the subscription that can run it on request: from a stored retry, or else from `copy`. */
+  readonly subscription?: string;
+  /** A copy of a message that waits in Pub/Sub's back-off. */
+  readonly copy?: PayloadRef;
+  /** Its next delivery makes it a dead letter. */
+  readonly isExhausted?: true;
+};
+
+/** What all claims of a consumer's layers share. */
+export type ClaimScope = {
+  readonly consumer: string;
+  /** See `Retrying`. */
+  readonly subscription?: string | undefined;
+  /** The attempt limit and the longest back-off of a message in a stream. */
+  readonly streamAttempts?: number | undefined;
+  readonly streamBackOffMs?: number | undefined;
 };
 
 /** One delivery that asks for a key. */
@@ -47,6 +80,7 @@ export type Claim = Pick<DedupRecord, 'runId' | 'key' | 'seqRef' | 'messageId' |
     readonly seenAtMs: number;
     /** A run whose claim was given up with its outcome open, and that never began: its key is free. */
     readonly forsaken?: string;
+    readonly scope?: ClaimScope;
   };
 
 export type ClaimDecision =
@@ -75,7 +109,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   const found = formatFault(record);
   if (found !== undefined) return { kind: 'unreadable', found };
   const isOver = record.state !== 'running' && nowMs >= writtenAtMs + record.ttlMs;
-  if (isOver) return { kind: 'run', write: running(claim, { rev: record.rev }, 1) };
+  if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
   const isUsedUp = claim.maxAttempts > 0 && record.attempts >= claim.maxAttempts;
   if (record.state === 'running') {
@@ -119,7 +153,7 @@ export function decideInbox(current: Stored<DedupRecord> | undefined, claim: Cla
   const { record, writtenAtMs, nowMs } = current;
   const found = formatFault(record);
   if (found !== undefined) return { kind: 'unreadable', found };
-  if (nowMs >= writtenAtMs + record.ttlMs) return { kind: 'run', write: { ...running(claim, { rev: record.rev }, 1), state: 'done' } };
+  if (nowMs >= writtenAtMs + record.ttlMs) return { kind: 'run', write: { ...running(claim, leftBy(record), 1), state: 'done' } };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
   if (record.state !== 'done') {
     const leftMs = record.state === 'running' && record.runId !== claim.runId ? writtenAtMs + record.leaseMs - nowMs : 0;
@@ -167,7 +201,14 @@ export function decideAttempt(current: Stored<DedupRecord> | undefined, claim: C
   return { kind: 'count', write: { ...decision.write, state, attempts: Math.max(attempts + change, 0), ...why } };
 }
 
-/** @param before what the key's life so far leaves to this run; of a life that is over, the revision alone */
+/** Of a life that is over: the revision, and the marks that are to be cleared. */
+const leftBy = ({ rev, givenUp, retrying }: DedupRecord): Partial<DedupRecord> => ({
+  rev,
+  ...(givenUp && { givenUp }),
+  ...(retrying && { retrying: null }),
+});
+
+/** @param before what the key's life so far leaves to this run */
 function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempts: number): DedupRecord {
   const { runId, key, seqRef, messageId, originId, leaseMs, ttlMs, seenAtMs } = claim;
   return {
@@ -187,9 +228,16 @@ function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempt
     originId,
     firstSeenAtMs: before?.firstSeenAtMs ?? seenAtMs,
     result: null,
-    ...(before?.failure && { failure: before.failure }),
+    ...(before && carriedOver(before, claim)),
   };
 }
+
+const carriedOver = ({ failure, givenUp, retrying }: Partial<DedupRecord>, { seenAtMs }: Claim): Partial<DedupRecord> => ({
+  startedAtMs: seenAtMs,
+  ...(failure && { failure }),
+  ...(givenUp && { givenUp: null }),
+  ...(retrying !== undefined && { retrying }),
+});
 
 /**
  * The idempotency key for the handler: the dedup key; or a new one where `redrive --as accept-new` let this message run in place of another, since other

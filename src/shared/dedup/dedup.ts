@@ -19,11 +19,12 @@ import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore, System } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
 import { decideRetry, type RetryPolicy } from '../core/retry-policy.ts';
-import type { Claim, DedupRecord } from './decide.ts';
+import type { Claim, DedupRecord, Retrying } from './decide.ts';
 import { dedupOptions } from './options.ts';
 import type { Delivery } from './outcomes.ts';
 import { duplicateOf, isSameNumber, keptResult, numberPassedOn, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
-import type { Effects, HeldKey, KeyedWork, RunOutcome, StandIn, WorkEnd } from './run.ts';
+import { type RunEnd, retryingAfter } from './retrying.ts';
+import type { Effects, HeldKey, KeyedWork, RetryFacts, RunOutcome, StandIn, WorkEnd } from './run.ts';
 import { createClaims, createRunner } from './run.ts';
 
 /** How a message is told from others. */
@@ -40,6 +41,7 @@ export type KeyRules = {
 
 export type DedupParts = LayerParts &
   Effects &
+  RetryFacts &
   KeyRules & {
     readonly store: RecordStore<DedupRecord>;
     /** A message without the key that `keyOf` looks for: a dead letter (default), or run without dedup, with a warning. */
@@ -155,19 +157,23 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
       const { message, context, claim } = delivery;
       const signal = () => (held ? anySignal(context.signal, held.signal()) : context.signal);
       const attempt = attemptOf(context, held?.record().attempts ?? 1);
+      const noted = async (end: WorkEnd<Verdict>): Promise<WorkEnd<Verdict>> => {
+        const hasFailed = end.failure !== undefined;
+        return held ? { ...end, retrying: await nextAttemptOf(parts, delivery, { verdict: end.value, attempt, hasFailed }) } : end;
+      };
       try {
         const returned = await handle(
           message,
           lazyContext(signal, { idempotencyKey: effectKey, fence: held ? held.fence : context.fence, attempt }),
         );
         const value = verdictOf(returned);
-        if (value.kind !== 'ack') return { value, state: 'released', result: null, wait: ownWaitOf(value, context) };
+        if (value.kind !== 'ack') return await noted({ value, state: 'released', result: null, wait: ownWaitOf(value, context) });
         count('ptk.dedup.handled', { outcome: 'processed' });
         return { value, state: 'done', result: replay && returned !== value ? keptResult(outcomeParts, returned, claim) : null };
       } catch (error) {
         count('ptk.dedup.handled', { outcome: 'failed' });
         log.warn({ ...about(delivery), ...failureOf(error) }, 'handler failed');
-        return afterFailure(error, context, attempt);
+        return noted(afterFailure(error, context, attempt));
       }
     };
     /** At most once for a delivery, whether it holds its key or goes without. */
@@ -218,6 +224,22 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
 
 const isCountedOutside = (context: Context): boolean => context.attempt !== undefined;
 const ownWaitOf = (verdict: Verdict, context: Context) => (isCountedOutside(context) ? undefined : waitOf(verdict));
+
+/**
+ * What a record is to say about the next attempt, after a run that is not done. A message that goes back to Pub/Sub is copied first.
+ * @returns `undefined` for a nack that is neither a failure nor a wait
+ */
+export async function nextAttemptOf(
+  { retryFacts, system }: RetryFacts & Pick<LayerParts, 'system'>,
+  { claim, message, context }: Pick<Delivery, 'claim' | 'message' | 'context'>,
+  end: Pick<RunEnd, 'verdict' | 'attempt' | 'hasFailed'>,
+): Promise<Retrying | null | undefined> {
+  const isInStream = isCountedOutside(context);
+  const isNacked = end.verdict.kind === 'nack' && !waitOf(end.verdict);
+  if (isNacked && !end.hasFailed) return undefined;
+  const copy = isNacked && !isInStream ? await retryFacts?.keepCopy?.(message) : undefined;
+  return retryingAfter(claim, { ...end, isInStream, copy }, system.clock.nowMs());
+}
 
 /** @param recorded the attempt by the dedup record */
 export const attemptOf = (context: Context, recorded: number): number => context.attempt ?? Math.max(recorded, (context.failures ?? 0) + 1);

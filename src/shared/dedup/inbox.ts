@@ -19,12 +19,13 @@ import {
   decideAttempt,
   effectKeyOf,
   inboxAttemptOf,
+  type Retrying,
   withWaitRecorded,
 } from './decide.ts';
-import { attemptOf, claimedBy, createJoining, type KeyRules, limitedBy } from './dedup.ts';
+import { attemptOf, claimedBy, createJoining, type KeyRules, limitedBy, nextAttemptOf } from './dedup.ts';
 import { dedupOptions } from './options.ts';
 import { type Delivery, keptResult, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
-import { createClaims, unreadableRecord } from './run.ts';
+import { createClaims, type RetryFacts, unreadableRecord } from './run.ts';
 import { decideInShadow, isCaught, reportShadowed, type Shadowed } from './shadow-inbox.ts';
 
 type Work<Transaction> = (marker: Stored<DedupRecord> | undefined, transaction: Transaction) => Promise<DedupRecord | undefined>;
@@ -51,6 +52,7 @@ export interface InboxStore<Transaction> {
 }
 
 export type InboxParts<Transaction> = LayerParts &
+  RetryFacts &
   KeyRules & {
     readonly store: InboxStore<Transaction>;
     /** Only for handlers that send. */
@@ -139,12 +141,13 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
   };
 
   /** @returns what the marker says where nothing is to run */
-  const count = async (delivery: Delivery, attempt: Attempt, wait?: Wait): Promise<Ending | undefined> => {
+  const count = async (delivery: Delivery, attempt: Attempt, wait?: Wait, retrying?: Retrying | null): Promise<Ending | undefined> => {
     const found: Found = {};
     const nowMs = system.clock.nowMs();
     const work: Work<Transaction> = async (marker) => {
       const decision = decideAttempt(marker, delivery.claim, attempt);
-      if (decision.kind === 'count') return withWaitRecorded(decision.write, wait, nowMs);
+      if (decision.kind === 'count')
+        return withWaitRecorded({ ...decision.write, ...(retrying !== undefined && { retrying }) }, wait, nowMs);
       found.ending = decision;
       return undefined;
     };
@@ -207,6 +210,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
   const deliver = async (handle: Handler<InboxContext<Transaction>>, delivery: Delivery): Promise<Verdict> => {
     const isLimited = delivery.claim.maxAttempts > 0;
     const begun = { attempt: attemptOf(delivery.context, 1), hasRun: false };
+    const next = (verdict: Verdict, hasFailed: boolean) => nextAttemptOf(parts, delivery, { verdict, attempt: begun.attempt, hasFailed });
     try {
       const ending = isLimited ? await count(delivery, 1) : undefined;
       if (ending && !(parts.shadow && isCaught(ending))) return settled(ending, delivery);
@@ -214,7 +218,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
       // Given back by the handler's own verdict, or never begun: that is no failure.
       const wait = begun.hasRun ? waitOf(verdict) : undefined;
       // A wait that is not recorded here is still stored with its message.
-      if (wait) await count(delivery, -1, wait).catch(() => undefined);
+      if (wait) await count(delivery, -1, wait, await next(verdict, false)).catch(() => undefined);
       else if (isLimited && verdict.kind !== 'ack') await count(delivery, verdict.kind === 'nack' ? -1 : 0);
       return verdict;
     } catch (error) {
@@ -226,7 +230,8 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
         throw error;
       }
       const verdict = decideRetry(parts.retry, verdictOfError(error), begun.attempt, system.random());
-      await count(delivery, { ...keptFailureOf(error), failedAtMs: system.clock.nowMs() }, waitOf(verdict)).catch(() => undefined);
+      const failure = { ...keptFailureOf(error), failedAtMs: system.clock.nowMs() };
+      await count(delivery, failure, waitOf(verdict), await next(verdict, true)).catch(() => undefined);
       if (!parts.retry) throw error;
       const { message, claim } = delivery;
       log.warn({ key: claim.key, messageId: message.messageId, traceId: traceIdOf(message), ...failureOf(error) }, 'handler failed');

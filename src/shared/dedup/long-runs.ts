@@ -1,25 +1,32 @@
 import type { Clock, RecordStore } from '../core/ports.ts';
 import type { DedupRecord } from './decide.ts';
 
-/** `renewedAtMs`: when the lease of a long run was last renewed, by the worker's clock. */
+/** `renewedAtMs`: when the lease of a long run was last renewed, by the worker's clock; 0 once its message is given up. */
 export type LongRun = DedupRecord & { readonly renewedAtMs?: number };
 
 /** Just under a third, because a lease is renewed each time a third of it has elapsed. */
 const longRunFraction = 1 / 4;
 
-export const markIfLong = (record: DedupRecord, nowMs: number): LongRun =>
-  record.state === 'running' && nowMs - record.firstSeenAtMs >= record.leaseMs * longRunFraction
-    ? { ...record, renewedAtMs: nowMs }
-    : record;
+/** A later attempt is marked from its claim on: on Firestore it would otherwise keep the marks of the attempt before it. */
+export function markIfLong(record: DedupRecord, nowMs: number, process: string): LongRun {
+  if (record.state !== 'running') return record;
+  if (record.leaseMs === 0) return { ...record, renewedAtMs: 0 };
+  const isLong = record.startedAtMs !== undefined || nowMs - record.firstSeenAtMs >= record.leaseMs * longRunFraction;
+  return isLong ? { ...record, renewedAtMs: nowMs, process } : record;
+}
 
-/** Wraps a store to mark long runs, so that the console can find stuck runs. The field is indexed, but short runs never have it and so pay no index cost. */
-export function notingLongRuns(store: RecordStore<DedupRecord>, clock: Pick<Clock, 'nowMs'>): RecordStore<DedupRecord> {
+/**
+ * Wraps a store to mark long runs, so that tools can find those that hang. The field is indexed, but a short first attempt never has it and so pays no
+ * index cost.
+ * @param process names this process for an operator
+ */
+export function notingLongRuns(store: RecordStore<DedupRecord>, clock: Pick<Clock, 'nowMs'>, process: string): RecordStore<DedupRecord> {
   /** A retry after a lost response must send an identical record. */
   const sent = new WeakMap<DedupRecord, LongRun>();
   return {
     get: store.get,
     put(key, record, expected, keepMs) {
-      const write = sent.get(record) ?? markIfLong(record, clock.nowMs());
+      const write = sent.get(record) ?? markIfLong(record, clock.nowMs(), process);
       sent.set(record, write);
       return store.put(key, write, expected, keepMs);
     },

@@ -28,7 +28,7 @@ export function decideRedrive(
   const { record } = current;
   const { fingerprint } = content;
   const isSame = isSameContent(record, content);
-  const next = { ...record, rev: record.rev + 1, runId };
+  const next = revised(record, runId);
   if (as === 'keep-old') {
     if (record.state !== 'running') return { kind: 'settled' };
     return { kind: 'write', write: { ...next, state: 'done' }, runs: false };
@@ -55,8 +55,15 @@ export function decideResend(current: Stored<DedupRecord> | undefined, runId: st
   const { record } = current;
   // Its lease is over, and must not begin again by being written.
   const leaseMs = record.state === 'running' ? 0 : record.leaseMs;
-  return { kind: 'write', write: { ...record, rev: record.rev + 1, runId, attempts: 0, leaseMs }, runs: true };
+  return { kind: 'write', write: { ...revised(record, runId), attempts: 0, leaseMs }, runs: true };
 }
+
+const revised = (record: DedupRecord, runId: string): DedupRecord => ({
+  ...record,
+  rev: record.rev + 1,
+  runId,
+  ...(record.givenUp && { givenUp: null }),
+});
 
 function hindranceOf({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): RedriveDecision | undefined {
   const found = formatFault(record);

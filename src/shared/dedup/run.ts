@@ -2,19 +2,21 @@ import type { LayerParts, Telemetry } from '../core/delivery.ts';
 import { errorCodeOf, type Failure, keptFailureOf, ToolkitError, textOf } from '../core/errors.ts';
 import { createLateClaims, type FreeClaim } from '../core/late-claims.ts';
 import { type ClaimedRecord, Lease, type LeaseEnd, type Longest } from '../core/lease.ts';
-import { encodeName, hash } from '../core/message.ts';
+import { encodeName, hash, type Message } from '../core/message.ts';
 import type { Options } from '../core/options.ts';
-import type { Stored } from '../core/ports.ts';
+import type { PayloadRef, Stored } from '../core/ports.ts';
 import { type StoreParts, settledPut, writtenLater } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';
 import {
   type Claim,
   type ClaimDecision,
+  type ClaimScope,
   type Content,
   type DedupRecord,
   decideClaim,
   effectKeyOf,
   isSameContent,
+  type Retrying,
   withWaitRecorded,
 } from './decide.ts';
 import type { dedupOptions } from './options.ts';
@@ -25,6 +27,14 @@ export type Effects = {
   readonly effects?: 'internal' | 'external';
   /** With `external`: says what became of a run that died; without it its message is a dead letter. */
   readonly reconcile?: Reconcile;
+};
+
+/** Given by the runtime, so that tools can tell whether a message that has failed runs again, and can run it early. */
+export type RetryFacts = {
+  readonly retryFacts?: Omit<ClaimScope, 'consumer'> & {
+    /** Stores a copy of a message that is nacked. It never rejects. */
+    readonly keepCopy?: ((message: Message) => Promise<PayloadRef | undefined>) | undefined;
+  };
 };
 
 /** What one run claims, and under which document id, which ends in the key's digest. */
@@ -46,14 +56,15 @@ const consumerBytes = 256;
  * @throws INVALID_SETTINGS for a consumer that has no name or too long a one
  */
 export function createClaims(
-  { consumer, system, effects = 'internal' }: Pick<LayerParts, 'consumer' | 'system'> & Pick<Effects, 'effects'>,
+  { consumer, system, effects = 'internal', retryFacts }: Pick<LayerParts, 'consumer' | 'system'> & Pick<Effects, 'effects'> & RetryFacts,
   { leaseMs, ttlSeconds, maxAttempts }: Pick<Options<typeof dedupOptions>, 'leaseMs' | 'ttlSeconds' | 'maxAttempts'>,
 ): (keyed: KeyedWork, round?: number) => DedupClaim {
-  const scope = consumerScope(consumer);
+  const idPrefix = consumerScope(consumer);
+  const scope = { ...retryFacts, consumer };
   return ({ key, fingerprint, formerFingerprints, seqRef = null, messageId = '', originId = messageId }, round) => {
     const keyHash = hash(key);
     return {
-      documentId: recordIdOf(scope, keyHash, round),
+      documentId: recordIdOf(idPrefix, keyHash, round),
       keyHash,
       claim: {
         runId: system.randomId(),
@@ -68,6 +79,7 @@ export function createClaims(
         maxAttempts,
         effects,
         seenAtMs: system.clock.nowMs(),
+        scope,
       },
     };
   };
@@ -101,6 +113,8 @@ export type WorkEnd<T> = {
   readonly failure?: Failure;
   /** No delivery may run the key before this is over. */
   readonly wait?: Wait | undefined;
+  /** Absent if what the record says of the next attempt still holds. */
+  readonly retrying?: Retrying | null | undefined;
 };
 
 export type RunOutcome<T> =
@@ -173,11 +187,11 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     const { claim } = asked;
     const lease = new Lease(parts, log, claimed, longest);
     if (lease.isOver() && !(await renewed(lease, claimed, claim))) return { kind: 'leaseLost' };
-    const free = (attemptsBack: number, why?: Failure, wait?: Wait) => {
+    const free = (attemptsBack: number, { failure: why, wait, retrying }: Pick<WorkEnd<T>, 'failure' | 'wait' | 'retrying'>) => {
       const nowMs = parts.system.clock.nowMs();
-      const failure = why && { failure: { ...why, failedAtMs: nowMs } };
+      const told = { ...(why && { failure: { ...why, failedAtMs: nowMs } }), ...(retrying !== undefined && { retrying }) };
       const freed = (record: DedupRecord) =>
-        withWaitRecorded({ ...record, state: 'failed', attempts: record.attempts - attemptsBack, ...failure }, wait, nowMs);
+        withWaitRecorded({ ...record, state: 'failed', attempts: record.attempts - attemptsBack, ...told }, wait, nowMs);
       return lease
         .end(freed, freed(claimed.record).ttlMs)
         .catch((error: unknown) => log.warn({ key: claim.key, reason: textOf(error) }, 'key not freed; its lease will end'));
@@ -186,11 +200,11 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     try {
       ended = await work(asked, lease, effectKeyOf(claimed.record));
     } catch (error) {
-      await free(0, keptFailureOf(error));
+      await free(0, { failure: keptFailureOf(error), retrying: null });
       return { kind: 'threw', error };
     }
     if (ended.state !== 'done') {
-      const freed = await free(ended.state === 'released' ? 1 : 0, ended.failure, ended.wait);
+      const freed = await free(ended.state === 'released' ? 1 : 0, ended);
       return { kind: 'ended', ended, isOutlived: freed === 'lost' };
     }
     const { result } = ended;

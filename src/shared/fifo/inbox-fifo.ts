@@ -1,4 +1,4 @@
-import { type Handler, telemetry, verdictOf, verdictOfError } from '../core/delivery.ts';
+import { type Handler, telemetry, type Verdict, verdictOf, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import type { LeaseLock } from '../core/lease.ts';
@@ -6,15 +6,16 @@ import { dedupKeyOf, hash, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import { isWrite, settledGet } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
-import { decideAttempt, effectKeyOf } from '../dedup/decide.ts';
-import { claimedBy, isNumberedOnce, type KeyRules } from '../dedup/dedup.ts';
+import { type Attempt, decideAttempt, effectKeyOf } from '../dedup/decide.ts';
+import { claimedBy, isNumberedOnce, type KeyRules, nextAttemptOf } from '../dedup/dedup.ts';
 import { contentionPauseMs, contentionTries, createInbox, type InboxContext, type InboxStore, sendingOf } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
 import { type OutcomeParts, verdictOfOutcome } from '../dedup/outcomes.ts';
-import { consumerScope, createClaims, recordIdOf, type StandIn, unreadableRecord } from '../dedup/run.ts';
+import { consumerScope, createClaims, type RetryFacts, recordIdOf, type StandIn, unreadableRecord } from '../dedup/run.ts';
 import { decideInShadow, reportShadowed } from '../dedup/shadow-inbox.ts';
 import type { Outbox } from '../outbox/outbox.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
+import { isUsedUp } from './decide.ts';
 import { type FifoHandler, fifoNeeds, fifoWith } from './fifo.ts';
 import type { FifoLayer, FifoParts } from './options.ts';
 import { type Commit, createPerform, createRunBy, type GroupEnd, lost, notParked, performGroup, planCommit } from './run.ts';
@@ -22,6 +23,7 @@ import { performInSteps, type StepHandler } from './steps.ts';
 import type { CursorWrite, FifoTransactions, Steps } from './store.ts';
 
 export type InboxFifoParts<Transaction> = FifoParts &
+  RetryFacts &
   KeyRules & {
     readonly transactions: FifoTransactions<Transaction>;
     /** Handles messages without a stream. */
@@ -75,11 +77,12 @@ export function createInboxCommits<Transaction>(
   };
 
   const once =
-    (handle: Handler<InboxContext<Transaction>>): Once<Transaction> =>
+    (layer: FifoLayer, handle: Handler<InboxContext<Transaction>>): Once<Transaction> =>
     (following, standIn) =>
     async (inStep, message, context) => {
       const { documentId, keyHash, claim } = claimOf(claimedBy(message, parts), context.round);
       let hasRun = false;
+      let hasMarker = false;
       const run = inStep(async (step, keep) => {
         const marker = await step.marker(documentId, () => following().flatMap((one) => recordIdsOf(one, context.round)));
         const decision = decideInShadow(marker, claim, parts.shadow);
@@ -90,6 +93,7 @@ export function createInboxCommits<Transaction>(
         const idempotencyKey = decision.shadowed?.idempotencyKey ?? effectKeyOf(decision.write);
         const { send, write } = sendingOf({ consumer, ...(outbox && { outbox }) }, step.transaction, idempotencyKey);
         hasRun = true;
+        hasMarker = marker !== undefined;
         const verdict = verdictOf(await handle(message, { ...context, idempotencyKey, transaction: step.transaction, send }));
         if (verdict.kind !== 'ack') return verdict;
         await write();
@@ -100,21 +104,34 @@ export function createInboxCommits<Transaction>(
         if (needsNoMarker) standIn();
         return verdict;
       });
-      return run.catch((error: unknown) => {
-        if (!hasRun) throw error;
-        return inStep(async (step, keep) => {
+      /** The dead letter is stored while this transaction holds the marker, so only this transaction can mark it as given up. */
+      const recorded = (verdict: Verdict, ended: Attempt, result: () => Verdict) =>
+        inStep(async (step, keep) => {
           // Read again: the rollback may have released the marker's lock.
-          const marker = await step.marker(documentId);
-          const attempt = decideAttempt(marker, claim, { ...keptFailureOf(error), failedAtMs: parts.system.clock.nowMs() });
-          if (attempt.kind === 'count') await step.mark(documentId, attempt.write, claim.ttlMs);
+          const decision = decideAttempt(await step.marker(documentId), claim, ended);
+          const { attempt = 1 } = context;
+          const retrying = (await nextAttemptOf(parts, { claim, message, context }, { verdict, attempt, hasFailed: true })) ?? null;
+          const marks = { retrying, ...(endsInDeadLetter(layer, verdict, attempt) && { givenUp: true as const }) };
+          if (decision.kind === 'count') await step.mark(documentId, { ...decision.write, ...marks }, claim.ttlMs);
           await keep();
-          throw error;
+          return result();
         });
-      });
+      return run.then(
+        (verdict) => (verdict.kind === 'deadLetter' && hasMarker ? recorded(verdict, 0, () => verdict) : verdict),
+        (error: unknown) => {
+          if (!hasRun) throw error;
+          return recorded(verdictOfError(error), { ...keptFailureOf(error), failedAtMs: parts.system.clock.nowMs() }, () => {
+            throw error;
+          });
+        },
+      );
     };
 
-  return (layer, handle) => createInboxCommit(layer, parts.transactions, once(handle));
+  return (layer, handle) => createInboxCommit(layer, parts.transactions, once(layer, handle));
 }
+
+const endsInDeadLetter = ({ maxAttempts, onPoison, blocksOnDeadLetter }: FifoLayer, { kind, reason }: Verdict, attempt: number): boolean =>
+  kind === 'deadLetter' ? !blocksOnDeadLetter : reason === 'failed' && onPoison === 'deadLetter' && isUsedUp(attempt, maxAttempts);
 
 /** Runs the user's handler in a step, unless the message is a duplicate. A failure is recorded in a second step. */
 type Once<Transaction> = (following: () => readonly Message[], standIn: StandIn | undefined) => StepHandler<Transaction>;

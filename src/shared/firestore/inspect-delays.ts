@@ -10,17 +10,26 @@ import { storedOf } from './records.ts';
 
 const fields = ['v', 'id', 'key', 'state', 'dueAt', 'target', 'seqRef', 'messageId', 'generation', 'recurrence', 'queue'];
 
-export function delayQueries({ collection, documents, list, some, page, count }: Reader): DelayQueries {
+export const waitingStates: readonly DelayRecord['state'][] = ['pending', 'releasing'];
+
+export function delayQueries({ collection, documents, list, some, pageByTime, count }: Reader): DelayQueries {
   const delays = collection('ptk-delays');
-  const pending = delays.where('state', '==', 'pending').where('shard', 'in', everyShard).orderBy('dueAt');
+  // One query for both states would have more than the 30 disjunctions that Firestore allows.
+  const waiting = waitingStates.map((state) => delays.where('state', '==', state).where('shard', 'in', everyShard).orderBy('dueAt'));
   return {
     pendingDelays(limit, { after, dueByMs } = {}) {
-      const due = dueByMs === undefined ? pending : pending.where('dueAt', '<=', new Date(dueByMs));
-      return page(due.select(...fields), ['dueAt'], limit, after, (document) => (isCurrent(document) ? delayRowOf(document) : undefined));
+      const due = waiting.map((all) => (dueByMs === undefined ? all : all.where('dueAt', '<=', new Date(dueByMs))).select(...fields));
+      return pageByTime(due, 'dueAt', limit, after, (document) => (isCurrent(document) ? delayRowOf(document) : undefined));
     },
-    countDelays(fromMs, untilMs, limit) {
-      const from = pending.where('dueAt', '>=', new Date(fromMs));
-      return count(Number.isFinite(untilMs) ? from.where('dueAt', '<', new Date(untilMs)) : from, limit);
+    async countDelays(fromMs, untilMs, limit) {
+      let sum = 0;
+      for (const all of waiting) {
+        const from = all.where('dueAt', '>=', new Date(fromMs));
+        const found = await count(Number.isFinite(untilMs) ? from.where('dueAt', '<', new Date(untilMs)) : from, limit - sum);
+        if (found.isMore) return { count: limit, isMore: true };
+        sum += found.count;
+      }
+      return { count: sum, isMore: false };
     },
     delayById: async (id) => (await documents([delays.doc(hash(id))], fields)).map(delayRowOf)[0],
     async delaysOfKey(key, limit) {

@@ -62,22 +62,32 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
     return { rows: found.slice(0, limit).flatMap((document) => rowOf(document) ?? []), isMore: found.length > limit };
   }
 
-  /** @param orders the fields that the query orders by; the id follows them */
-  async function page<Row>(query: Query, orders: string[], limit: number, after: string | undefined, rowOf: RowOf<Row>) {
+  function listAfter(query: Query, orders: string[], limit: number, after: string | undefined) {
     const ordered = query.orderBy(idField);
-    const from = after === undefined ? ordered : ordered.startAfter(...decodePageCursor(db, after, orders.length + 1));
-    const found = await list(from.limit(limit + 1));
-    const last = found.length > limit ? found[limit - 1] : undefined;
-    const rows = found.slice(0, limit).flatMap((document) => rowOf(document) ?? []);
-    const next = last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
-    return { rows, next, isMore: next !== undefined } satisfies Slice<Row>;
+    return list((after === undefined ? ordered : ordered.startAfter(...decodePageCursor(db, after, orders.length + 1))).limit(limit + 1));
   }
 
-  async function count(query: Query, limit: number): Promise<Count> {
-    const counted = await run(query.limit(limit + 1).count(), (found) => Math.ceil(found.data().count / countedPerRead));
-    const { count } = counted?.data() ?? { count: 0 };
-    return { count: Math.min(count, limit), isMore: count > limit };
+  /** @param orders the fields that the query orders by; the id follows them */
+  const page = async <Row>(query: Query, orders: string[], limit: number, after: string | undefined, rowOf: RowOf<Row>) =>
+    sliceOf(await listAfter(query, orders, limit, after), orders, limit, rowOf);
+
+  /** One page of several queries that order by the same instant. Each may read a whole page. */
+  async function pageByTime<Row>(queries: Query[], order: string, limit: number, after: string | undefined, rowOf: RowOf<Row>) {
+    const found = (await Promise.all(queries.map((query) => listAfter(query, [order], limit, after)))).flat();
+    // A document that changes between the queries may be in two of them.
+    const once = [...new Map(found.map((document) => [document.id, document])).values()];
+    once.sort((one, other) => one.get(order).toMillis() - other.get(order).toMillis() || (one.id < other.id ? -1 : 1));
+    return sliceOf(once, [order], limit, rowOf);
   }
+
+  /** `undefined` without its index. */
+  async function countIfIndexed(query: Query, limit: number): Promise<Count | undefined> {
+    const counted = await run(query.limit(limit + 1).count(), (found) => Math.ceil(found.data().count / countedPerRead));
+    const count = counted?.data().count;
+    return count === undefined ? undefined : { count: Math.min(count, limit), isMore: count > limit };
+  }
+
+  const count = async (query: Query, limit: number): Promise<Count> => (await countIfIndexed(query, limit)) ?? { count: 0, isMore: false };
 
   /** Ids begin with the consumer, so this jumps from one consumer to the next, for one read each. */
   async function consumers(name: 'ptk-cursors' | 'ptk-dedup', limit: number): Promise<readonly string[]> {
@@ -100,7 +110,14 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   }
 
   const summary = (): Summary => ({ reads, nowMs: nowMs(), lacksIndex });
-  return { collection, documents, list, some, page, count, consumers, nowMs, fetchNowMs, summary };
+  return { collection, documents, list, some, page, pageByTime, count, countIfIndexed, consumers, nowMs, fetchNowMs, summary };
+}
+
+function sliceOf<Row>(found: QueryDocumentSnapshot[], orders: string[], limit: number, rowOf: RowOf<Row>): Slice<Row> {
+  const last = found.length > limit ? found[limit - 1] : undefined;
+  const rows = found.slice(0, limit).flatMap((document) => rowOf(document) ?? []);
+  const next = last && JSON.stringify([...orders.map((name) => encodeValue(last.get(name))), last.id]);
+  return { rows, next, isMore: next !== undefined };
 }
 
 export const writtenOf = (document: DocumentSnapshot, { writtenAtMs }: Stored<unknown>): Written => ({

@@ -1,18 +1,63 @@
-import type { DocumentSnapshot } from '@google-cloud/firestore';
-import { consumerIn } from '../core/message.ts';
-import { isReadable } from '../core/records.ts';
+import type { Query, QueryDocumentSnapshot } from '@google-cloud/firestore';
+import type { Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
-import type { DuplicatesRow, FailedRow, RecordQueries } from '../store/inspection.ts';
+import { redeliveryMs, retryingShards } from '../dedup/retrying.ts';
+import type { DuplicatesRow, RecordQueries, RetryingRow, Some } from '../store/inspection.ts';
+import { failedRowOf, retryingRowOf, runningRowOf } from '../store/run-rows.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
-const runFields = ['v', 'key', 'seqRef', 'attempts', 'leaseMs', 'firstSeenAt', 'failure'];
 /** All but `result`. */
-const recordFields = [...runFields, 'rev', 'state', 'runId', 'ttlMs', 'fingerprint', 'messageId', 'originId'];
+const recordFields = [
+  ...['v', 'rev', 'state', 'runId', 'key', 'seqRef', 'attempts', 'leaseMs', 'ttlMs', 'fingerprint', 'messageId', 'originId'],
+  ...['firstSeenAt', 'startedAt', 'renewedAt', 'process', 'failure', 'wait', 'givenUp', 'retrying'],
+];
 
-export function recordQueries({ collection, documents, some, consumers }: Reader): RecordQueries {
+/** A record that has never failed or waited has no `retrying`, and so no entry in the indexes of this query. */
+export const retryingIn = (records: Query, shards: readonly number[], nowMs: number): Query =>
+  records
+    .where('state', 'in', ['failed', 'running'])
+    .where('retrying.shard', 'in', shards)
+    .where('retrying.untilAt', '>', new Date(nowMs))
+    .orderBy('retrying.untilAt');
+
+const by =
+  <Row>(rowOf: (id: string, stored: Stored<DedupRecord>) => Row | undefined) =>
+  (document: QueryDocumentSnapshot) => {
+    const stored = storedOf<DedupRecord>(document);
+    return stored && rowOf(document.id, stored);
+  };
+
+export function recordQueries({ collection, documents, list, some, consumers, fetchNowMs }: Reader): RecordQueries {
   const records = collection('ptk-dedup');
-  const inState = (state: DedupRecord['state']) => records.where('state', '==', state).select(...runFields, 'renewedAt');
+  const selected = records.select(...recordFields);
+  const byError = selected.where('state', '==', 'failed').orderBy('failure.name').orderBy('failure.code');
+  const renewedAfter = (state: DedupRecord['state'], afterMs: number) =>
+    selected.where('state', '==', state).where('renewedAt', '>', new Date(afterMs)).orderBy('renewedAt');
+
+  async function retryingRuns(limit: number): Promise<Some<RetryingRow>> {
+    const nowMs = await fetchNowMs();
+    const queries = [
+      retryingIn(selected, retryingShards.failed, nowMs),
+      retryingIn(selected, retryingShards.waiting, nowMs),
+      // These two find the records of version 0.2.0, and stand in while the index of the first two is missing. A failure keeps the `renewedAt` of its claim.
+      renewedAfter('failed', nowMs - redeliveryMs),
+      byError,
+    ];
+    const rows = new Map<string, RetryingRow>();
+    let left = limit + 1;
+    for (const query of queries) {
+      if (left === 0) break;
+      const found = await list(query.limit(left));
+      left -= found.length;
+      for (const document of found) {
+        const row = by(retryingRowOf)(document);
+        if (row) rows.set(document.id, row);
+      }
+    }
+    return { rows: [...rows.values()].slice(0, limit), isMore: rows.size > limit };
+  }
+
   return {
     async records(keys) {
       const refs = keys.map((key) => records.doc(key));
@@ -26,22 +71,12 @@ export function recordQueries({ collection, documents, some, consumers }: Reader
       return document?.exists ? { result: document.get('result') } : undefined;
     },
     recordConsumers: (limit) => consumers('ptk-dedup', limit),
-    failedRuns: (limit) => some(inState('failed').orderBy('failure.name').orderBy('failure.code'), limit, failedRowOf),
-    longRuns: (limit) => some(inState('running').orderBy('renewedAt'), limit, runOf),
+    failedRuns: (limit) => some(byError, limit, by(failedRowOf)),
+    retryingRuns,
+    longRuns: (limit) => some(renewedAfter('running', 0), limit, by(runningRowOf)),
     duplicates(afterMs, limit) {
       const hours = collection('ptk-duplicates').where('hourAt', '>', new Date(afterMs)).orderBy('hourAt', 'desc');
       return some(hours, limit, (document) => storedOf<DuplicatesRow>(document)?.record);
     },
   };
-}
-
-function runOf(document: DocumentSnapshot) {
-  const [stored, consumer] = [storedOf<DedupRecord>(document), consumerIn(document.id)];
-  if (!stored || !isReadable(stored.record) || consumer === undefined) return undefined;
-  return { ...stored, record: { ...stored.record, consumer, stream: stored.record.seqRef?.stream } };
-}
-
-function failedRowOf(document: DocumentSnapshot): FailedRow | undefined {
-  const run = runOf(document)?.record;
-  return run?.failure && { consumer: run.consumer, key: run.key, stream: run.stream, attempts: run.attempts, failure: run.failure };
 }

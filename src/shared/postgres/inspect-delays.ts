@@ -4,24 +4,23 @@ import { type DelayRecord, ledgerKeyOf } from '../delay/ledger.ts';
 import { readHistogram } from '../delay/status.ts';
 import type { DelayQueries, DelayRow } from '../store/inspection.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
-import { instant, sql } from './sql.ts';
+import { instant, raw, sql } from './sql.ts';
 import { type Found, hasId } from './table.ts';
 import type { Tables } from './tables.ts';
+
+/** The predicate of two partial indexes. */
+export const isWaiting = raw("t.state IN ('pending', 'releasing')");
 
 export function delayQueries({ first, page, count }: Reader, { delays, lateness }: Tables): DelayQueries {
   return {
     pendingDelays(limit, { after, dueByMs = Number.POSITIVE_INFINITY } = {}) {
-      const where = sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)}`;
+      const where = sql`${isWaiting} AND t.due_at <= ${instant(dueByMs)}`;
       return page(delays, { where, order: [['due_at', 'time']], limit, after }, (found) =>
         isReadable(found.record) ? delayRowOf(found) : undefined,
       );
     },
     countDelays: (fromMs, untilMs, limit) =>
-      count(
-        delays,
-        sql`t.state = 'pending' AND t.due_at >= ${instant(fromMs)} AND t.due_at < ${instant(untilMs)} ORDER BY t.due_at`,
-        limit,
-      ),
+      count(delays, sql`${isWaiting} AND t.due_at >= ${instant(fromMs)} AND t.due_at < ${instant(untilMs)} ORDER BY t.due_at`, limit),
     delayById: async (id) => (await first(delays, hasId([ledgerKeyOf(id)]), 1, delayRowOf))[0],
     delaysOfKey: async (key, limit) =>
       (await first(delays, sql`t.key_hash = ${keyHashOf(key)}`, limit, delayRowOf)).filter((delay) => delay.key === key),

@@ -2,6 +2,7 @@ import { malformed } from '../core/errors.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef } from '../core/ports.ts';
 import type { Inspection, Queries } from '../store/inspection.ts';
+import { countQueries } from './inspect-counts.ts';
 import { delayQueries } from './inspect-delays.ts';
 import { readHealth } from './inspect-health.ts';
 import { outboxQueries } from './inspect-outbox.ts';
@@ -22,6 +23,7 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
       ...outboxQueries(reader, tables),
       ...delayQueries(reader, tables),
       ...recordQueries(reader, tables),
+      ...countQueries(reader, tables),
     };
     return { ...lists, nowMs, fetchNowMs, summary, message: (body) => readMessage(tables, body) };
   },

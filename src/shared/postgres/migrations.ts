@@ -71,8 +71,30 @@ function first(schema: string): string[] {
   ];
 }
 
+function second(schema: string): string[] {
+  return [...inspectionColumns(schema)];
+}
+
+/** For the lists of retrying messages, and the counts of the overview. */
+function inspectionColumns(schema: string): string[] {
+  const isWaiting = "state IN ('pending', 'releasing')";
+  // Without its escapes a record is still JSON, and has none that Postgres refuses.
+  const json = String.raw`regexp_replace(record, E'\\\\.', '', 'g')::json`;
+  return [
+    `ALTER TABLE ${schema}.dedup ADD ${name('retrying_consumer')}, ADD ${name('retrying_kind')}, ADD retrying_until timestamptz`,
+    `UPDATE ${schema}.dedup SET retrying_kind = 'failed', retrying_until = written_at + interval '15 minutes'
+      WHERE failure IS NOT NULL AND written_at > now() - interval '15 minutes'`,
+    `CREATE INDEX dedup_retrying ON ${schema}.dedup (retrying_kind, retrying_until) WHERE retrying_kind IS NOT NULL`,
+    `CREATE INDEX dedup_retrying_consumer ON ${schema}.dedup (retrying_consumer, retrying_until) WHERE retrying_consumer IS NOT NULL`,
+    `ALTER TABLE ${schema}.delays ADD ${name('target')}`,
+    `UPDATE ${schema}.delays SET target = ${json} ->> 'target' WHERE ${isWaiting}`,
+    `CREATE INDEX delays_waiting ON ${schema}.delays (due_at, id) WHERE ${isWaiting}`,
+    `CREATE INDEX delays_target ON ${schema}.delays (target) WHERE ${isWaiting} AND target IS NOT NULL`,
+  ];
+}
+
 /** The statements of each version, for a quoted schema name (**wire**). Add to the end. */
-const migrations = [first];
+const migrations = [first, second];
 
 export const latestVersion = migrations.length;
 

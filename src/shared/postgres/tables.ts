@@ -1,6 +1,7 @@
 import { hash, keyHashOf } from '../core/message.ts';
 import type { DeadLetterRecord, RetryOwner } from '../dead-letters/store.ts';
 import type { LongRun } from '../dedup/long-runs.ts';
+import { retryingShards } from '../dedup/retrying.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { ReleaseRecord } from '../delay/release-record.ts';
 import type { TaskMark } from '../delay/transactional.ts';
@@ -21,6 +22,10 @@ export type HourlyCounts = { readonly v: 1; readonly hourAtMs: number; readonly 
 /** Consumer and subscription in one short column (**wire**). */
 export const ownerOf = ({ consumer, subscription }: RetryOwner): string => hash(JSON.stringify([consumer, subscription])).slice(0, 32);
 
+const retryingIn = ({ state, retrying }: LongRun) => (state === 'done' ? undefined : retrying);
+const kindOf = (retrying: LongRun['retrying']) =>
+  retrying ? (retryingShards.failed.includes(retrying.shard) ? 'failed' : 'waiting') : null;
+
 export type Tables = ReturnType<typeof createTables>;
 
 /** The tables of `migrations.ts`, with how their indexed columns follow from a record (**wire**). */
@@ -31,7 +36,10 @@ export function createTables(server: Server) {
   return {
     dedup: table<LongRun>('dedup', {
       failure: ['text', ({ state, failure }) => (state === 'failed' && failure ? `${failure.name} ${failure.code}` : null)],
-      renewed_at: ['time', ({ state, renewedAtMs }) => (state === 'running' ? (renewedAtMs ?? null) : null)],
+      renewed_at: ['time', ({ state, renewedAtMs }) => (state === 'running' && renewedAtMs) || null],
+      retrying_consumer: ['text', (record) => retryingIn(record)?.consumer ?? null],
+      retrying_kind: ['text', (record) => kindOf(retryingIn(record))],
+      retrying_until: ['time', (record) => retryingIn(record)?.untilAtMs ?? null],
     }),
     cursors: table<Cursor>('cursors', { blocked_at: ['time', ({ blocked }) => blocked?.sinceMs ?? null] }),
     parked: table<Parked>('parked', {
@@ -57,6 +65,7 @@ export function createTables(server: Server) {
       {
         state: ['text', ({ state }) => state],
         due_at: ['time', ({ dueAtMs }) => dueAtMs],
+        target: ['text', ({ target }) => target],
         key_hash: ['text', ({ key }) => keyHashOf(key)],
       },
       true,

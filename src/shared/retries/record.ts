@@ -4,7 +4,7 @@ import type { Stored } from '../core/ports.ts';
 import { firstRev, refuseUnreadable, settledPut } from '../core/records.ts';
 import { endOfWait, type Wait } from '../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
-import { queuedSlackMs, rescheduled, retryIdOf, timerIdOf, withCheck } from './decide.ts';
+import { copyIdOf, queuedSlackMs, rescheduled, retryIdOf, timerIdOf, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -75,6 +75,22 @@ export async function recordOnce(parts: WaitParts, message: Message, verdict: Ve
   };
   const put = await settledPut(parts, id, record, 'absent', 'forever');
   return { id, record, earlier: put.kind === 'lost' ? put.current : undefined };
+}
+
+/** Stores the copy of a message as due, unless it is stored already. @throws STORE_UNAVAILABLE */
+export async function recordCopy(parts: WaitParts, message: Message): Promise<void> {
+  const id = copyIdOf(parts.owner, message);
+  // The query also tells the store its clock.
+  await parts.store.nextDueAtMs(parts.owner);
+  const nowMs = Math.floor(parts.store.nowMs());
+  const stored = await storeMessage(parts.payloads, `retry-${id}`, message, bodyKeepMs(nowMs, nowMs));
+  await settledPut(
+    parts,
+    id,
+    { ...fresh(parts, nowMs), message: stored, agedFromMs: message.publishTimeMs ?? nowMs, isCopy: true },
+    'absent',
+    'forever',
+  );
 }
 
 /** Sets the timer of a stream. @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */

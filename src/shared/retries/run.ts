@@ -93,7 +93,7 @@ async function postponed(
 async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Promise<RunEnd> {
   const record = lease.record();
   const verdict = await verdictOfRun(parts, lease, (message, context) => parts.handle(message, context, record.agedFromMs));
-  if (verdict.kind !== 'nack') return finish(parts, id, lease);
+  if (verdict.kind !== 'nack' || (record.isCopy && verdict.reason !== 'storeUnavailable')) return finish(parts, id, lease);
   const nowMs = parts.store.nowMs();
   const schedule = rescheduled(record, verdict, nowMs, parts.system.random());
   return free(parts, lease, schedule.dueAtMs, nextCheckMs(parts, record, verdict), { ...schedule, waitsUntilMs: schedule.dueAtMs });
@@ -146,7 +146,8 @@ async function verdictOfRun(parts: RunParts, lease: Lease<RetryRecord>, handle: 
   const verdict = isWhole
     ? await handle(message, lazyContext(signal, { failures: record.failures }))
     : deadLetter('payloadMissing', 'its body is no longer stored');
-  if (verdict.kind !== 'deadLetter') return verdict;
+  // Only the original becomes a dead letter, which also takes it off its subscription.
+  if (verdict.kind !== 'deadLetter' || record.isCopy) return verdict;
   const about = { messageId: message.messageId, traceId: traceIdOf(message) };
   try {
     await parts.deadLetters.publish(message, verdict);

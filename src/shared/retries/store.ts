@@ -1,7 +1,7 @@
 import type { RecordStore, Stored, Version } from '../core/ports.ts';
 import type { RetryOwner, StoredMessage } from '../dead-letters/store.ts';
 
-/** An acked message that waits for its next attempt, or the timer of a stream whose parked message does (**wire**). Every field is always present. */
+/** An acked message that waits for its next attempt, or the timer of a stream whose parked message does (**wire**). Every field but `isCopy` is always present. */
 export type RetryRecord = RetryOwner & {
   readonly v: 1;
   readonly rev: number;
@@ -29,6 +29,8 @@ export type RetryRecord = RetryOwner & {
   readonly position: number;
   /** It waits only for the messages before it in its queue. */
   readonly isQueued: boolean;
+  /** Pub/Sub still has the message. This copy is for one attempt that an operator requested. */
+  readonly isCopy?: true;
 };
 
 export type ListedRetry = Stored<RetryRecord> & { readonly id: string };

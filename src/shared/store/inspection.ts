@@ -43,7 +43,7 @@ export type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
  * The cost of a query depends on its limit, never on how much is stored. Only `message` and `result` return users' data. A row in a later format fails no
  * query, and a list may leave it out. Every query throws STORE_UNAVAILABLE, and MALFORMED_MESSAGE for an invalid name or an `after` that no page returned.
  */
-export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries {
+export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries, CountQueries {
   /** The store's clock at the latest read; the local clock before the first. */
   nowMs(): number;
   /** The store's clock; reads it if nothing has been read yet. */
@@ -121,9 +121,9 @@ type DelayFields = 'id' | 'key' | 'state' | 'dueAtMs' | 'target' | 'seqRef' | 'm
 export type DelayRow = Pick<DelayRecord, DelayFields> & Written & HasBody & { readonly version: Version };
 
 export interface DelayQueries {
-  /** Pending delayed messages, earliest first; with `dueByMs` only those due by then. */
+  /** Delayed messages that are `pending` or `releasing`, earliest first; with `dueByMs` only those due by then. */
   pendingDelays(limit: number, from?: { readonly after?: string | undefined; readonly dueByMs?: number }): Promise<Slice<DelayRow>>;
-  /** Pending delayed messages due from `fromMs` on and before `untilMs`, which may be infinite. */
+  /** The number of those that are due from `fromMs` on and before `untilMs`, which may be infinite. */
   countDelays(fromMs: number, untilMs: number, limit: number): Promise<Count>;
   delayById(id: string): Promise<DelayRow | undefined>;
   /** Each id has its own row, so a key may have several. */
@@ -133,8 +133,20 @@ export interface DelayQueries {
 }
 
 type RunRow = Pick<DedupRecord, 'key' | 'attempts'> & { readonly consumer: string; readonly stream: string | undefined };
-export type FailedRow = RunRow & { readonly failure: Failure & { readonly failedAtMs: number } };
-export type RunningRow = Stored<RunRow & Pick<DedupRecord, 'leaseMs' | 'firstSeenAtMs'>>;
+export type FailedRow = RunRow & { readonly failure: Failure & { readonly failedAtMs: number }; readonly givenUp?: true };
+export type RetryingRow = RunRow & {
+  /** `undefined` if it has never failed, and only asked for a wait. */
+  readonly failure: FailedRow['failure'] | undefined;
+  /** When the next attempt is due; `undefined` if Pub/Sub or its stream decides that. */
+  readonly retryAtMs: number | undefined;
+  readonly firstSeenAtMs: number;
+  /** The next attempt has begun. */
+  readonly isRunning: boolean;
+  /** Whether "Retry now" can run it; see `retryNowRefusalOf`. */
+  readonly canRetryNow: boolean;
+};
+/** `startedAtMs`: when this attempt began; `firstSeenAtMs`: when the first one did. Version 0.2.0 recorded only the latter, and no `process`. */
+export type RunningRow = Stored<RunRow & Pick<DedupRecord, 'leaseMs' | 'firstSeenAtMs' | 'process'> & { readonly startedAtMs: number }>;
 /** What one process gave to `KeepDuplicates` for one hour; not validated. */
 export type DuplicatesRow = { readonly v?: number; readonly hourAtMs: number; readonly counts: unknown };
 
@@ -147,8 +159,27 @@ export interface RecordQueries {
   recordConsumers(limit: number): Promise<readonly string[]>;
   /** Keys whose last run failed, by the name and code of the error. */
   failedRuns(limit: number): Promise<Some<FailedRow>>;
-  /** Running records with a `renewedAtMs` (see `notingLongRuns`), the least recently renewed first. */
+  /**
+   * Messages that are expected to run again (see `isRetrying`), however many dead letters and older failures there are: first those that have failed, the
+   * longest waiting first, then those that only asked for a wait. It reads at most `limit` + 4 rows. Of version 0.2.0 it finds the messages that have
+   * been failing for more than 15 s, and others only if few records have failed.
+   */
+  retryingRuns(limit: number): Promise<Some<RetryingRow>>;
+  /** Runs whose lease has been renewed, and later attempts (see `notingLongRuns`), the least recently renewed first. */
   longRuns(limit: number): Promise<Some<RunningRow>>;
   /** The hours that begin after `afterMs`, latest first. */
   duplicates(afterMs: number, limit: number): Promise<Some<DuplicatesRow>>;
+}
+
+/** Each count costs one read for each 1,000 that it finds, and is `undefined` if its index is missing. Without `of` it covers the whole store. */
+export interface CountQueries {
+  /** The rows of `retryingRuns`, without those of version 0.2.0. */
+  countRetrying(limit: number, of?: { readonly consumer: string }): Promise<Count | undefined>;
+  countAllParked(limit: number, of?: { readonly consumer: string }): Promise<Count | undefined>;
+  /** `pending` and `releasing`. @param of every name by which a publisher may have called the topic */
+  countDelayed(limit: number, of?: { readonly topics: readonly string[] }): Promise<Count | undefined>;
+  /** Stored dead letters that wait for an operator. */
+  countDeadLetters(limit: number, of?: { readonly consumer: string; readonly subscription?: string }): Promise<Count | undefined>;
+  /** When the message was parked that a sweep of this consumer checks first; that is its oldest, or close to it. One read. */
+  firstParkedAtMs(consumer: string): Promise<number | undefined>;
 }

@@ -167,6 +167,9 @@ export const soundResources = {
   'google_firestore_index.d': index('ptk-parked', 'consumer', 'stream', 'epoch', 'seq'),
   'google_firestore_index.failures': index('ptk-dedup', 'state', 'failure.name', 'failure.code'),
   'google_firestore_index.runs': index('ptk-dedup', 'state', 'renewedAt'),
+  'google_firestore_index.retrying': index('ptk-dedup', 'state', 'retrying.shard', 'retrying.untilAt'),
+  'google_firestore_index.retrying_of': index('ptk-dedup', 'retrying.consumer', 'state', 'retrying.shard', 'retrying.untilAt'),
+  'google_firestore_index.targets': index('ptk-delays', 'state', 'target'),
   'google_redis_instance.main': { redis_configs: { 'maxmemory-policy': 'noeviction' } },
   'google_storage_bucket_object.code': { name: `code-${'a'.repeat(64)}.zip` },
 } as const satisfies Readonly<Record<string, Fields>>;

@@ -1,0 +1,36 @@
+import { textOf } from '../core/errors.ts';
+import type { Log } from '../core/ports.ts';
+import { type StoreParts, settledGet } from '../core/records.ts';
+import { within } from '../core/time.ts';
+import { type DedupRecord, formatFault } from './decide.ts';
+import { markedGivenUp } from './retrying.ts';
+
+/** Only tools read the mark, so a dead letter does not wait long for it. */
+const markTimeoutMs = 3_000;
+
+/**
+ * Stores a dead letter, and then marks the dedup record of its message as given up. The record is read first, so a retry that runs in between keeps its
+ * own state. A mark that cannot be written is only logged.
+ * @param idOf finds the id of the dedup record
+ */
+export async function markingGivenUp<T>(
+  given: Omit<StoreParts<DedupRecord>, 'storeTimeoutMs'> & { readonly log: Log },
+  idOf: () => Promise<string>,
+  storeDeadLetter: () => Promise<T>,
+): Promise<T> {
+  const { store, system, log } = given;
+  const bounded = <R>(work: Promise<R>) =>
+    within(system.clock, markTimeoutMs, 'STORE_UNAVAILABLE', 'the dedup record', work).catch((error: unknown) =>
+      log.warn({ reason: textOf(error) }, 'dead letter not marked in its dedup record; tools may list it as retrying for a while'),
+    );
+  const read = async () => {
+    const id = await idOf();
+    const current = await settledGet({ ...given, storeTimeoutMs: markTimeoutMs }, id);
+    return current && formatFault(current.record) === undefined ? { id, current } : undefined;
+  };
+  const found = await bounded(read());
+  const result = await storeDeadLetter();
+  const marked = found && markedGivenUp(found.current);
+  if (found && marked) await bounded(store.put(found.id, marked, found.current.version, marked.ttlMs));
+  return result;
+}

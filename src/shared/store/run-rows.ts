@@ -1,0 +1,41 @@
+import { consumerIn } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
+import { isReadable } from '../core/records.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
+import { isGivenUp, isRetrying, lastFailureOf, retryAtOf } from '../dedup/retrying.ts';
+import { retryNowRefusalOf } from '../retries/decide-now.ts';
+import type { FailedRow, RetryingRow, RunningRow } from './inspection.ts';
+
+// The rows that `RecordQueries` makes of dedup records, on every database.
+
+function runOf(id: string, record: DedupRecord) {
+  const consumer = consumerIn(id);
+  if (!isReadable(record) || consumer === undefined) return undefined;
+  return { consumer, key: record.key, stream: record.seqRef?.stream, attempts: record.attempts };
+}
+
+export function failedRowOf(id: string, { record }: Stored<DedupRecord>): FailedRow | undefined {
+  const [run, { failure }] = [runOf(id, record), record];
+  return run && failure ? { ...run, failure, ...(isGivenUp(record) && { givenUp: true }) } : undefined;
+}
+
+export function retryingRowOf(id: string, stored: Stored<DedupRecord>): RetryingRow | undefined {
+  const { record } = stored;
+  const run = runOf(id, record);
+  if (!run || !isRetrying(stored)) return undefined;
+  return {
+    ...run,
+    failure: lastFailureOf(record),
+    retryAtMs: retryAtOf(stored),
+    firstSeenAtMs: record.firstSeenAtMs,
+    isRunning: record.state === 'running',
+    canRetryNow: retryNowRefusalOf(stored) === undefined,
+  };
+}
+
+export function runningRowOf(id: string, { record, version, writtenAtMs, nowMs }: Stored<DedupRecord>): RunningRow | undefined {
+  const { leaseMs, firstSeenAtMs, startedAtMs = firstSeenAtMs, process } = record;
+  const run = runOf(id, record);
+  if (!run || isGivenUp(record)) return undefined;
+  return { record: { ...run, leaseMs, firstSeenAtMs, startedAtMs, ...(process && { process }) }, version, writtenAtMs, nowMs };
+}
