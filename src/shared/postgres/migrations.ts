@@ -72,7 +72,12 @@ function first(schema: string): string[] {
 }
 
 function second(schema: string): string[] {
-  return [...inspectionColumns(schema)];
+  return [
+    // The registry of services.
+    table(`${schema}.services`, [], updated),
+    `CREATE INDEX services_expiry ON ${schema}.services (expires_at) WHERE expires_at IS NOT NULL`,
+    ...inspectionColumns(schema),
+  ];
 }
 
 /** For the lists of retrying messages, and the counts of the overview. */
