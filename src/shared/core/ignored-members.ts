@@ -9,7 +9,7 @@ const effects = ['effects', 'reconcile'] as const;
 const fifo = [
   ...layer,
   ...(['store', 'deadLetters', 'blocksOnDeadLetter', 'isExpiring', 'early', 'bursts', 'onPoison', 'onNewEpoch', 'startAt'] as const),
-  ...(['gaps', 'backOffMs', 'owns', 'receives', 'retry', 'wake', 'onHolds'] as const),
+  ...(['gaps', 'backOffMs', 'owns', 'receives', 'retry', 'retryFacts', 'wake', 'onHolds'] as const),
 ] as const;
 const inboxFifo = [...fifo, ...keyRules, 'transactions', 'inbox', 'outbox', 'dedup'] as const;
 const delay = ['ledger', 'payloads', 'scheduler', 'queues', 'publisher', 'system', 'log', 'options', 'finalTopic'] as const;
@@ -17,7 +17,7 @@ const relay = ['streams', 'leases', 'publisher', 'system', 'log', 'options'] as 
 
 /** The members that each call reads. `test/unit/core/ignored-members.test.ts` holds them to the types. */
 export const knownMembers = {
-  createDedup: [...layer, ...effects, ...keyRules, 'store', 'onMissingKey', 'onOutage', 'shadow', 'replay', 'tombstones', 'retry'],
+  createDedup: [...layer, ...effects, ...keyRules, 'store', 'onMissingKey', 'onOutage', 'shadow', 'replay', 'tombstones', 'retry', 'retryFacts'],
   createIdempotent: [...layer, ...effects, 'store'],
   // `createInboxFifo` hands its parts on.
   createInbox: [...inboxFifo, 'replay', 'shadow'],
@@ -37,9 +37,9 @@ export const knownMembers = {
   createSequencer: [...relay, 'keepBodies', 'orderingKey', 'mode', 'topicOrder', 'onLeft'],
   'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters', 'own'],
   createDelay: [...delay, 'targets', 'ledgerAll', 'store', 'handlerless', 'topicOf'],
-  createDelays: [...delay, 'targets', 'calendar'],
+  createDelays: [...delay, 'targets', 'calendar', 'queueOf'],
   createRelease: [...delay, 'store', 'calendar', 'deadLetters', 'meter', 'onPublished'],
-  createRepair: ['ledger', 'scheduler', 'queues', 'system', 'options', 'payloads'],
+  createRepair: ['ledger', 'scheduler', 'queues', 'system', 'options', 'payloads', 'queueOf'],
   createDelayStatus: ['ledger', 'queues', 'system', 'options', 'lateness', 'scheduler'],
   createLateness: ['store', 'system', 'log'],
   cloudTasksScheduler: ['client', 'release', 'publishing', 'system'],
@@ -70,7 +70,7 @@ const sharedParts = new Set<string>([
   ...layer,
   ...delay,
   ...relay,
-  ...['store', 'deadLetters', 'targets', 'calendar', 'lateness', 'release', 'onPublished'],
+  ...['store', 'deadLetters', 'targets', 'calendar', 'lateness', 'release', 'onPublished', 'queueOf'],
 ]);
 
 /** Bounded, because the names in a draft may come from data. */
