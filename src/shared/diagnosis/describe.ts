@@ -1,4 +1,3 @@
-import type { QueueState } from '../core/ports.ts';
 import { type Cause, type Diagnosis, stateOfCause } from './diagnosis.ts';
 
 type Decided = Omit<Diagnosis, 'state' | 'cause' | 'level' | 'summary' | 'advice'>;
@@ -10,12 +9,11 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & { readonly [Name in k
   readonly isStalled?: boolean;
   readonly isRepublished?: boolean;
   readonly lane?: string;
-  readonly queueState?: QueueState;
 };
 
 /** Adds the state and the words. They do not depend on the time of reading, so every tool prints the same ones. */
 export function described(finding: Finding): Diagnosis {
-  const { isStream, isStalled, isRepublished, lane, queueState, ...decided } = finding;
+  const { isStream, isStalled, isRepublished, lane, ...decided } = finding;
   const subject = finding.sequence === undefined ? 'The message' : `Sequence number ${finding.sequence}`;
   const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) => (text ? [printable(text)] : []));
   const members = Object.entries(decided).filter(([, value]) => value !== undefined);

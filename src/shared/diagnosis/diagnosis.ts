@@ -1,4 +1,5 @@
 import type { Failure } from '../core/errors.ts';
+import type { QueueState } from '../core/ports.ts';
 
 /**
  * What a message, or the next message of a stream, is doing.
@@ -91,6 +92,8 @@ export type Diagnosis = {
   readonly behind?: Diagnosis;
   /** For `resume-queue` and `repair`: the full name of the queue. */
   readonly queue?: string;
+  /** For `resume-queue`: a missing queue must be created. */
+  readonly queueState?: QueueState;
 };
 
 /** What a diagnosis is about: a stream if `stream` is set, or else a message, or else a queue. */
