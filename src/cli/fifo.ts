@@ -1,44 +1,57 @@
+import { findConsumer, findConsumers } from '../runtime/find-consumer.ts';
 import { topicName } from '../runtime/settings.ts';
+import { failureLine } from '../shared/core/errors.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
+import type { Diagnosis } from '../shared/diagnosis/diagnosis.ts';
 import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
-import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
+import { quoted } from './command-line/quoted.ts';
+import { commandsOf, type Shell } from './diagnosis/commands.ts';
+import { detailsOf, fixLines } from './diagnosis/lines.ts';
+import { withShell } from './diagnosis/session.ts';
 
 /** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
 export async function runFifo(invocation: Invocation<'fifo'>, environment: Environment, print: (line: string) => void): Promise<number> {
-  const { flags } = invocation;
-  const act = checkedVerb(invocation);
+  const { flags, verb, operands } = invocation;
+  const [stream = '', extra] = operands;
+  if (extra !== undefined) throw new UsageError(`unexpected argument "${extra}"; a command takes one stream`);
+  const act = verb === 'blocked' ? undefined : checkedVerb(invocation, stream);
   const topic = flags['dead-letter-topic'] ?? bare(environment.DEAD_LETTER_TOPIC ?? '');
-  if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is no name of a topic`);
-  const config = await commandConfig('fifoCommand', flags, {
-    ...environment,
-    ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }),
-    DEAD_LETTER_TOPIC: topic,
+  if (topic !== '' && !topicName.test(topic)) throw new UsageError(`--dead-letter-topic is "${topic}", which is not a valid topic name`);
+  const report = (answer: object, lines: readonly string[]) => {
+    for (const line of flags.json ? [JSON.stringify({ fifo: answer })] : lines) print(line);
+  };
+  return withShell('fifoCommand', flags, { ...environment, DEAD_LETTER_TOPIC: topic }, async (runtime, shell) => {
+    const commandsFor = (consumer: string) => runtime.streamCommands(consumer, { bring: runtime.redeliver });
+    if (!act) {
+      const consumers = await findConsumers(runtime);
+      const streams: StreamStatus[] = [];
+      for (const consumer of consumers) streams.push(...(await (await commandsFor(consumer)).blocked()));
+      const none = consumers.length > 0 ? 'no stream is blocked' : `no consumer was found in project ${shell.projectId}`;
+      report({ streams, consumers }, streams.length > 0 ? streams.map(listLineOf) : [none]);
+      return 0;
+    }
+    const answer = await act(await commandsFor(await findConsumer(runtime, stream)), runtime.config.settings.CONSUMER !== '');
+    if (answer.kind === 'refused') {
+      report({ refused: answer.reason }, [`refused: ${answer.reason}`]);
+      return 1;
+    }
+    const { status, inLane, warning } = answer;
+    if (warning && flags.json) runtime.log.warn({}, warning);
+    report({ streams: [status], ...(inLane && { inLane }), ...(warning && { warning }) }, [
+      ...(warning ? [`warning: ${warning}`] : []),
+      ...statusLinesOf(status, verb === 'status' ? shell : undefined),
+      ...(inLane ? [`sequence numbers ${inLane.from} to ${inLane.to} were diverted to ${inLane.topic}, and are not handled here`] : []),
+    ]);
+    return 0;
   });
-  const answer = await withRuntime(config, async ({ streamCommands, redeliver }) =>
-    act(await streamCommands(config.settings.CONSUMER, { bring: redeliver })),
-  );
-  if ('kind' in answer && answer.kind === 'refused') {
-    print(flags.json ? JSON.stringify({ fifo: { refused: answer.reason } }) : `refused: ${answer.reason}`);
-    return 1;
-  }
-  const streams = Array.isArray(answer)
-    ? answer
-    : ['kind' in answer ? (answer as Extract<CommandOutcome, { kind: 'done' }>).status : answer];
-  const inLane = 'kind' in answer && 'inLane' in answer ? answer.inLane : undefined;
-  if (flags.json) print(JSON.stringify({ fifo: { streams, ...(inLane && { inLane }) } }));
-  else for (const line of linesOf(streams as readonly StreamStatus[])) print(line);
-  if (inLane && !flags.json) print(`numbers ${inLane.from} to ${inLane.to} went to ${inLane.topic}, and are not handled here`);
-  return 0;
 }
 
-type Answer = StreamStatus | CommandOutcome | readonly StreamStatus[];
+type Outcome = CommandOutcome & { readonly warning?: string };
+type Act = (commands: FifoCommands, isConsumerNamed: boolean) => Promise<Outcome>;
 
-function checkedVerb({ verb, operands, flags }: Invocation<'fifo'>): (commands: FifoCommands) => Promise<Answer> {
-  const [stream = '', extra] = operands;
-  if (extra !== undefined) throw new UsageError(`"${extra}" is one word too many; a command takes one stream`);
-  if (verb === 'blocked') return (commands) => commands.blocked();
+function checkedVerb({ verb, flags }: Invocation<'fifo'>, stream: string): Act {
   if (stream === '') throw new UsageError(`${verb} needs a stream`);
   const how = { force: flags.force };
   const number = (flag: 'number' | 'from' | 'to' | 'epoch', least: number): number | undefined => {
@@ -54,12 +67,9 @@ function checkedVerb({ verb, operands, flags }: Invocation<'fifo'>): (commands: 
     if (value === undefined) throw new UsageError(`${verb} needs --${flag}`);
     return value;
   };
-  if (verb === 'status') return (commands) => commands.status(stream);
+  if (verb === 'status') return async (commands) => ({ kind: 'done', status: await commands.status(stream) });
   if (verb === 'resume') return (commands) => commands.resume(stream, how);
-  if (verb === 'skip') {
-    const seq = needed('number');
-    return (commands) => commands.skip(stream, seq, how);
-  }
+  if (verb === 'skip') return skipping(stream, needed('number'), flags.force);
   if (verb === 'replay') {
     const from = needed('from');
     return (commands) => commands.replay(stream, from, how);
@@ -68,24 +78,47 @@ function checkedVerb({ verb, operands, flags }: Invocation<'fifo'>): (commands: 
   return (commands) => commands.reset(stream, { ...how, ...(epoch !== undefined && { epoch }), ...(to !== undefined && { to }) });
 }
 
-function linesOf(streams: readonly StreamStatus[]): string[] {
-  if (streams.length === 0) return ['no stream stands still'];
-  return streams.map(
-    ({ stream, state, last, epoch, attempts, heldMs, triedMs, retryAtMs, blocked, parked, lowestParked, skipped, round }) =>
-      [
-        `${stream}: ${state}`,
-        `last ${last} of epoch ${epoch}`,
-        blocked && `stopped at ${blocked.seq} (${blocked.reason}) since ${new Date(blocked.sinceMs).toISOString()}`,
-        blocked?.lane !== undefined && `goes to ${blocked.lane}`,
-        heldMs > 0 && `held for ${heldMs} ms more`,
-        triedMs >= 60_000 && `number ${last + 1} is tried for ${Math.round(triedMs / 60_000)} min`,
-        retryAtMs !== undefined && `number ${last + 1} is retried at ${new Date(retryAtMs).toISOString()}`,
-        attempts > 0 && `${attempts} attempts`,
-        parked > 0 && `${parked} parked, the lowest ${lowestParked?.seq} of epoch ${lowestParked?.epoch}`,
-        skipped > 0 && `${skipped} skipped`,
-        round > 0 && `round ${round}`,
-      ]
-        .filter((part) => part)
-        .join(', '),
-  );
+/** Scripts of earlier versions always name their consumer, so there an unsafe skip is a warning and not a refusal. */
+const skipping =
+  (stream: string, seq: number, force: boolean): Act =>
+  async (commands, isConsumerNamed) => {
+    const { diagnosis } = await commands.status(stream);
+    const risk = diagnosis && riskOfSkipping(diagnosis, seq);
+    if (risk && !force && !isConsumerNamed) return { kind: 'refused', reason: `${risk} Give --force to skip it anyway.` };
+    const outcome = await (diagnosis?.resetTo === seq && diagnosis.epoch !== undefined
+      ? commands.reset(stream, { epoch: diagnosis.epoch, to: seq, isFirst: true })
+      : commands.skip(stream, seq, { force }));
+    return risk ? { ...outcome, warning: risk } : outcome;
+  };
+
+function riskOfSkipping({ sequence, summary, action, otherActions, resetTo }: Diagnosis, seq: number): string | undefined {
+  const isOffered = action === 'skip' || otherActions.includes('skip') || resetTo !== undefined;
+  return sequence !== seq || isOffered
+    ? undefined
+    : `${summary} After a skip, later messages run without it, and it becomes a dead letter unless it is handled first.`;
+}
+
+const headOf = ({ stream, consumer, state, diagnosis }: StreamStatus): string =>
+  `${quoted(stream)}: ${diagnosis?.state ?? state}, consumer ${quoted(consumer)}. ${diagnosis?.summary ?? ''}`;
+
+/** One line for each stream, so that the list can be counted and filtered. */
+function listLineOf(status: StreamStatus): string {
+  const failure = status.diagnosis?.failure;
+  return `${headOf(status)} ${status.parked} parked.${failure ? ` Last error: ${failureLine(failure)}` : ''}`;
+}
+
+/** @param shell absent after a change, when the stream has not had time to move and advice would be premature */
+function statusLinesOf(status: StreamStatus, shell: Shell | undefined): string[] {
+  const { consumer, stream, last, epoch, heldMs, parked, lowestParked, skipped, round, diagnosis } = status;
+  const position = [
+    `Position: sequence number ${last} of epoch ${epoch}`,
+    parked > 0 && `${parked} parked from ${lowestParked?.seq}${lowestParked?.epoch === epoch ? '' : ` of epoch ${lowestParked?.epoch}`}`,
+    heldMs > 0 && `lease ends in ${Math.ceil(heldMs / 1_000)} s`,
+    skipped > 0 && `${skipped} skipped`,
+    round > 0 && `replay ${round}`,
+  ];
+  const details = [position.filter(Boolean).join(', ')];
+  if (!shell || !diagnosis) return [headOf(status), ...fixLines({ details })];
+  const commands = commandsOf({ consumer, stream, diagnosis }, shell);
+  return [headOf(status), ...fixLines({ details: [...details, ...detailsOf({ diagnosis })], ...commands })];
 }

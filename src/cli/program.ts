@@ -14,6 +14,8 @@ type Runners = { readonly [Name in CommandName]: (invocation: Invocation<Name>, 
 // Commands load lazily, so that the emulator does not wait for the imports of the others.
 const runners: Runners = {
   doctor: async (call, { environment, print, say }) => (await import('./doctor/command.ts')).runDoctor(call, environment, print, say),
+  status: async (call, { environment, print }) => (await import('./status.ts')).runStatus(call, environment, print),
+  message: async (call, { environment, print }) => (await import('./message.ts')).runMessage(call, environment, print),
   migrate: async (call, { environment, print }) => (await import('./migrate.ts')).runMigrate(call, environment, print),
   emulator: async (call, { environment, print }) => (await import('./emulator.ts')).runEmulator(call, environment, print),
   console: async (call, { environment, print }) => (await import('./console.ts')).runConsole(call, environment, print),
@@ -30,7 +32,7 @@ const runners: Runners = {
 };
 
 /** Their output has colours or line breaks. Every line of another command is escaped, since it may hold keys, stream names or errors. */
-const formatsOwnText: readonly CommandName[] = ['doctor', 'migrate', 'emulator', 'plan', 'completion', 'demo'];
+const formatsOwnText: readonly CommandName[] = ['doctor', 'status', 'migrate', 'emulator', 'plan', 'completion', 'demo'];
 
 /**
  * Parses the arguments and runs the command. Resolves to the exit code, and rejects if the command could not run.

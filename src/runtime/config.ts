@@ -101,6 +101,10 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
     preset: { ...presets.function, recordsDeadLetters: true },
     variables: [...command, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
   },
+  statusCommand: {
+    preset: { ...presets.function, recordsDeadLetters: true },
+    variables: [...command, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
+  },
   // It reports a store that does not answer, and goes on.
   doctor: { preset: { ...presets.function, checksStores: false }, variables: all },
   connect: {

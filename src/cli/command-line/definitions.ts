@@ -133,7 +133,7 @@ const fifoFlags = {
   'dead-letter-topic': { type: 'string', value: 'TOPIC', about: 'or DEAD_LETTER_TOPIC: also publish the skipped message to this topic' },
   force: {
     type: 'boolean',
-    about: 'take the stream from the process that holds it; its handler may already have had its effect',
+    about: 'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost',
   },
   ...databaseFlags,
   json,
@@ -298,6 +298,32 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
       ['pubsub-toolkit doctor --live --topic orders --subscription billing', 'test a deployment with probe messages'],
     ],
     activity: 'checking',
+  },
+  status: {
+    about: 'shows each subscription with its counts, and the current problems',
+    flags: { consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: show only this consumer' }, ...databaseFlags, json },
+    notes: `A count with + is a lower bound, and ? one that cannot be read. Running counts only retries and handlers that have run for about 20 s. Pub/Sub's own backlog is not shown. ${reached(...database)}
+Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could not run, or found no data of the toolkit.`,
+    examples: [['pubsub-toolkit status', 'running, retrying, parked and delayed messages, and dead letters']],
+    activity: 'reading the database',
+  },
+  message: {
+    about: 'shows why the message with a key or delay id is waiting, or retries it now',
+    operands: '<key>',
+    flags: {
+      consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: only this consumer' },
+      stream: { type: 'string', value: 'NAME', about: 'only the message in this stream' },
+      retry: { type: 'boolean', about: 'run the next attempt of a failed message without a stream now' },
+      ...databaseFlags,
+      json,
+    },
+    notes: `It never prints a body. ${reached(...database)}
+Exit code 1: nothing is stored under the key, or the retry was refused; 2: it could not run.`,
+    examples: [
+      ['pubsub-toolkit message invoice-9', 'its state, history and last error at each consumer'],
+      ['pubsub-toolkit message invoice-9 --retry', 'after fixing the cause'],
+    ],
+    activity: 'reading the database',
   },
   migrate: {
     about: "creates or upgrades the toolkit's schema in Postgres",

@@ -3,8 +3,8 @@ import { type Location, located } from '../command-line/location.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { queueFixesFor } from '../doctor/fixes.ts';
 
-/** Where a printed command runs, and when its diagnosis was read. */
-export type Shell = { readonly projectId: string; readonly tasksEmulator: string | undefined; readonly location?: Location; readonly nowMs: number };
+/** Where a printed command runs. */
+export type Shell = { readonly projectId: string; readonly tasksEmulator: string | undefined; readonly location?: Location };
 
 export type Commands = {
   /** Of the recommended action. */
@@ -12,13 +12,14 @@ export type Commands = {
   readonly otherCommands: readonly { readonly action: string; readonly command: string }[];
 };
 
-type FlagValues = Readonly<Record<string, string | number | undefined>>;
+type FlagValues = Readonly<Record<string, string | number | true | undefined>>;
 
 /** A command of the toolkit. A value or operand that starts with a dash is written so that it is not taken for a flag. */
 export function toolkitCommand(words: string, flags: FlagValues = {}, operand?: string): string {
-  const given = Object.entries(flags).flatMap(([name, value]) =>
-    value === undefined || value === '' ? [] : [`--${name}${String(value).startsWith('-') ? '=' : ' '}${quoted(String(value))}`],
-  );
+  const given = Object.entries(flags).flatMap(([name, value = '']) => {
+    if (value === '') return [];
+    return value === true ? `--${name}` : `--${name}${String(value).startsWith('-') ? '=' : ' '}${quoted(String(value))}`;
+  });
   const last = operand === undefined ? [] : [...(operand.startsWith('-') ? ['--'] : []), quoted(operand)];
   return ['npx pubsub-toolkit', words, ...given, ...last].join(' ');
 }
@@ -41,7 +42,7 @@ function commandOf(action: SafeAction, { consumer, stream, key, diagnosis }: Pro
   const { sequence, epoch, resetTo, deadLetter, delay, queue = '', queueState } = diagnosis;
   switch (action) {
     case 'retry':
-      if (deadLetter) return toolkitCommand('dead-letters retry', { id: deadLetter.id });
+      if (deadLetter) return toolkitCommand('dead-letters retry', {}, deadLetter.id);
       return stream ? toolkitCommand('fifo resume', { consumer }, stream) : toolkitCommand('message --retry', { consumer }, key);
     case 'skip':
       return toolkitCommand('fifo skip', { number: sequence, consumer }, stream);
@@ -52,7 +53,7 @@ function commandOf(action: SafeAction, { consumer, stream, key, diagnosis }: Pro
     case 'relay':
       return toolkitCommand('relay --once');
     case 'release':
-      return toolkitCommand('delay reschedule', { at: new Date(shell.nowMs).toISOString() }, delay?.id);
+      return toolkitCommand('delay reschedule', { at: 'now', generation: delay?.generation }, delay?.id);
     case 'repair':
       return toolkitCommand('delay repair');
     case 'resume-queue':

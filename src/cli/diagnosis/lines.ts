@@ -1,15 +1,9 @@
-import type { Failure } from '../../shared/core/errors.ts';
+import { failureLine } from '../../shared/core/errors.ts';
 import type { Problem, Subject } from '../../shared/diagnosis/diagnosis.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Commands } from './commands.ts';
 
 export const instant = (atMs: number): string => new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
-
-/** Such as `TypeError, caused by ECONNREFUSED, at src/bill.ts:17`. */
-export const errorText = ({ name, code, causes = [], place }: Failure): string =>
-  [[name || 'Error', code].filter(Boolean).join(' '), causes.length > 0 && `caused by ${causes.join(', ')}`, place && `at ${place}`]
-    .filter(Boolean)
-    .join(', ');
 
 export function subjectText({ stream, key, queue }: Subject): string {
   if (stream) return `stream ${quoted(stream)}`;
@@ -25,7 +19,7 @@ export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
     sinceMs !== undefined && `since ${instant(sinceMs)}`,
     dueAtMs !== undefined && `${state === 'retrying' ? 'next attempt' : 'due'} ${instant(dueAtMs)}`,
   ];
-  return [facts.filter(Boolean).join(', '), failure ? `Last error: ${errorText(failure)}` : '', advice].filter(Boolean);
+  return [facts.filter(Boolean).join(', '), failure ? `Last error: ${failureLine(failure)}` : '', advice].filter(Boolean);
 }
 
 /** Only the recommended command has a line to itself. */

@@ -10,10 +10,10 @@ import type { Place, PostgresPlace, Reach, ServiceName, Told } from './facts.ts'
 export type Asking = Place & { readonly timeoutMs: number };
 
 export function placeOf(settings: Settings, environment: Environment, folder: string, postgres?: PostgresPlace): Place {
-  const { GOOGLE_CLOUD_PROJECT: projectId, FIRESTORE_DATABASE: database, COLLECTION_PREFIX: prefix, CONSUMER: consumer } = settings;
+  const { GOOGLE_CLOUD_PROJECT: projectId, FIRESTORE_DATABASE: database, COLLECTION_PREFIX: prefix } = settings;
   const { PUBSUB_EMULATOR_HOST: pubsub, FIRESTORE_EMULATOR_HOST: firestore, CLOUD_TASKS_EMULATOR_HOST: tasks } = environment;
   const emulators = { ...(pubsub && { pubsub }), ...(firestore && !postgres && { firestore }), ...(tasks && { tasks }) };
-  return { projectId, database, prefix, consumer, emulators, folder, ...(postgres && { postgres }) };
+  return { projectId, database, prefix, emulators, folder, ...(postgres && { postgres }) };
 }
 
 export const timed = <T>({ timeoutMs }: Asking, work: () => Promise<T>): Promise<T> =>

@@ -1,3 +1,5 @@
+import { withRegisteredProject } from '../../runtime/choose-database.ts';
+import { configOf } from '../../runtime/config.ts';
 import { decideDatabase } from '../../runtime/decide-database.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
@@ -5,19 +7,23 @@ import { bare } from '../../shared/core/options.ts';
 import { databaseFlagsOf } from '../command-line/database-flags.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import { databaseWordsOf } from '../command-line/location.ts';
+import { printable } from '../command-line/printable.ts';
+import { quoted } from '../command-line/quoted.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
-import { diagnose } from './decide.ts';
+import { diagnose, isLocal } from './decide.ts';
 import { checkedIn } from './decide-checked.ts';
-import { withDatabaseFlags } from './decide-postgres.ts';
 import { scopeOf } from './decide-scope.ts';
 import { gatherFacts } from './gather.ts';
-import { coloured, exitCodeOf, problemLines, summaryLines } from './lines.ts';
+import { checkedLines, exitCodeOf, locatedOutcome, placeLine, problemLines, summaryLines, whereOf } from './lines.ts';
 import { postgresTargetOf } from './read-postgres.ts';
 import { soundSettings } from './sound-settings.ts';
 import { readTerraformOutput } from './terraform-output.ts';
 
 const liveFlags = ['topic', 'probe-topic', 'timeout', 'impersonate-service-account'] as const;
+/** A printed command needs these too, if only `--terraform` has them. */
+const locationVariables = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX', 'DATABASE_SCHEMA'];
 
 /**
  * Checks the toolkit's settings and cloud resources, and prints each finding with the command that fixes it.
@@ -42,6 +48,11 @@ export async function runDoctor(
   const choice = decideDatabase(given, databaseFlagsOf(flags));
   if (choice.database === 'firestore' && choice.warning) commandLog().warn({}, choice.warning);
   const postgres = postgresTargetOf(choice, databaseFlagsOf(flags));
+  const fromTerraform = locationVariables.filter((name) => given[name] && given[name] !== shell[name]);
+  const location = {
+    variables: fromTerraform.map((name) => `${name}=${quoted(given[name] ?? '')}`).join(' '),
+    flags: databaseWordsOf(postgres?.address, databaseFlagsOf(flags)),
+  };
   const scope = scopeOf(given, output?.root?.features);
   // Doctor never opens Redis, so it can do without the secret.
   const environment = scope.isFunctions && scope.usesRedis && !given.REDIS_URL ? { ...given, STORE: undefined } : given;
@@ -49,10 +60,11 @@ export async function runDoctor(
   const applied = (live ? output : (output?.root ?? output))?.subscriptions ?? [];
   const named = subscription.length > 0 ? subscription : applied;
   const subscriptions = [...new Set([...named, bare(environment.SUBSCRIPTION ?? '')])].filter((name) => name !== '');
-  if (live) return (await import('./live.ts')).runLive({ flags, environment, scope, subscriptions, postgres, print, say });
+  if (live) return (await import('./live.ts')).runLive({ flags, environment, scope, subscriptions, postgres, location, print, say });
 
+  const sound = soundSettings(await withRegisteredProject(environment, postgres?.address, commandLog()));
   const facts = await gatherFacts({
-    sound: soundSettings(environment),
+    sound,
     scope,
     subscriptions,
     postgres,
@@ -66,13 +78,15 @@ export async function runDoctor(
       'SERVICE_UNAVAILABLE',
       `neither Pub/Sub (${pubsub.unchecked}) nor Firestore (${firestore.unchecked}) can be asked`,
     );
-  const diagnosis = withDatabaseFlags(diagnose(facts), postgres?.place);
+  const diagnosis = locatedOutcome(diagnose(facts), location);
   const outcome = { ...diagnosis, checked: checkedIn(facts, diagnosis.findings) };
+  const place = whereOf(configOf('doctor', sound.environment, { postgres: postgres?.address }));
   const lines = () => [
+    placeLine(place),
     ...problemLines(outcome),
-    ...outcome.checked.map(({ what, found }) => `${coloured('ok')}  ${what}: ${found}`),
-    ...summaryLines(outcome, Object.keys(facts.place.emulators).length > 0),
+    ...checkedLines(outcome),
+    ...summaryLines(outcome, isLocal(facts.place), 'value' in facts.attention),
   ];
-  for (const line of json ? [JSON.stringify({ doctor: outcome })] : lines()) print(line);
+  for (const line of json ? [printable(JSON.stringify({ doctor: { ...outcome, place } }))] : lines()) print(line);
   return exitCodeOf(outcome);
 }

@@ -1,25 +1,27 @@
+import { decideAttention } from '../diagnosis/decide.ts';
+import { isLocal, shellOf } from './decide.ts';
 import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';
 import type { Checked, Facts, Finding } from './facts.ts';
 
-/** What was read from the services and has no finding. It is empty if every call was refused. */
+/** What was read and has no finding. It is empty if every call was refused, or if the project holds nothing of the toolkit. */
 export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[] {
-  const { topics, subscriptions, fields, place, postgres, outbox, blocked, delay, unlimitedQueues = [] } = facts;
-  const read: Checked[] = [
-    ...((postgres && place.postgres && decidePostgres(postgres, place.postgres).checked) ?? []),
+  const { topics, subscriptions, fields, place, postgres, attention, without, unlimitedQueues = [] } = facts;
+  const applies = ({ what }: Checked) => !(what === 'relay' && without.outbox) && !(what === 'streams' && without.streams);
+  const own: Checked[] = [
+    ...((postgres && place.postgres && decidePostgres(postgres, place.postgres, isLocal(place)).checked) ?? []),
     ...topics.flatMap(({ name, subscriptions }) => ('value' in subscriptions ? [{ what: `topic ${name}`, found: 'it exists' }] : [])),
-    ...subscriptions.flatMap(({ name, found }) =>
-      'value' in found && found.value
-        ? [{ what: `subscription ${name}`, found: `its settings fit${found.value.expires ? '' : ', and it never expires'}` }]
-        : [],
-    ),
-    ...checkedIndexes(facts),
-    ...((fields && decideFields(fields, place).checked) ?? []),
-    ...('value' in outbox ? [{ what: 'relay', found: 'no message of the outbox is overdue' }] : []),
-    ...('value' in blocked && blocked.value.length === 0 ? [{ what: 'streams', found: 'none is blocked' }] : []),
-    ...(postgres && 'value' in delay && delay.value.ledger.overdue === 0 ? [{ what: 'delayed messages', found: 'none is overdue' }] : []),
+    ...subscriptions.flatMap(({ name, found, registeredTopic }) => {
+      if (!('value' in found && found.value)) return [];
+      const state = registeredTopic === undefined ? 'its settings fit' : 'it exists';
+      return [{ what: `subscription ${name}`, found: `${state}${found.value.expires ? '' : ', and it never expires'}` }];
+    }),
+    ...('value' in attention ? decideAttention(attention.value, shellOf(place)).checked.filter(applies) : []),
     ...unlimitedQueues.map(soundQueue),
   ];
+  // An emulator serves the toolkit's queries in any project, so that does not show that this is the right one.
+  if (own.length === 0 && 'value' in attention) return [];
+  const read = [...own, ...checkedIndexes(facts), ...((fields && decideFields(fields, place).checked) ?? [])];
   return read.filter(({ what }) => !findings.some((finding) => finding.what === what));
 }
 

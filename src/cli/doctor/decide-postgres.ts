@@ -1,6 +1,6 @@
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import { quoted } from '../command-line/quoted.ts';
-import type { Finding, Outcome, PostgresFacts, PostgresPlace } from './facts.ts';
+import { type Finding, merged, type Outcome, type PostgresFacts, type PostgresPlace } from './facts.ts';
 
 /** What is wrong with the server, the schema, the privileges, autovacuum and durability, and what is sound. */
 export function decidePostgres(facts: PostgresFacts, place: PostgresPlace, isLocal: boolean): Outcome {
@@ -21,13 +21,7 @@ export function decidePostgres(facts: PostgresFacts, place: PostgresPlace, isLoc
     : { checked: [{ what: 'Postgres', found: `version ${health.server} answers` }] };
   const hasTables = health.version === health.neededVersion || health.version === undefined;
   const ofTables = hasTables ? [privilegesOf(health, place), autovacuumOf(health, place)] : [];
-  const parts = [server, schemaOf(health, place, hint), ...ofTables, durabilityOf(health, place, isLocal)];
-  return {
-    findings: parts.flatMap(({ findings = [] }) => findings),
-    notChecked: parts.flatMap(({ notChecked = [] }) => notChecked),
-    checked: parts.flatMap(({ checked = [] }) => checked),
-    notes: parts.flatMap(({ notes = [] }) => notes),
-  };
+  return merged([server, schemaOf(health, place, hint), ...ofTables, durabilityOf(health, place, isLocal)]);
 }
 
 /** Whether the toolkit's tables can be read. */

@@ -1,18 +1,17 @@
-import type { DelayStatus } from '../../shared/delay/status.ts';
-import type { Blocked } from '../../shared/fifo/cursor.ts';
-import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
 import { checkFifoSubscription, checkSubscription } from '../../shared/transports/subscription.ts';
 import { quoted } from '../command-line/quoted.ts';
+import { type Shell, toolkitCommand } from '../diagnosis/commands.ts';
+import { decideAttention } from '../diagnosis/decide.ts';
 import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';
+import { merged } from './facts.ts';
 import type {
   Client,
+  Outcome,
   Facts,
   Finding,
   FoundSubscription,
   Index,
-  OutboxStream,
-  ParkedStream,
   Place,
   Reach,
   ServiceName,
@@ -21,7 +20,7 @@ import type {
 } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
-export type Diagnosis = { readonly findings: readonly Finding[]; readonly notChecked: readonly Unchecked[] };
+export type Diagnosis = Omit<Required<Outcome>, 'checked'>;
 
 /** The findings with their fixes, and what could not be checked. Each cause has one finding. */
 export function diagnose(facts: Facts): Diagnosis {
@@ -29,19 +28,17 @@ export function diagnose(facts: Facts): Diagnosis {
     settingsOf(facts),
     clientsOf(facts),
     servicesOf(facts),
-    facts.postgres && facts.place.postgres ? decidePostgres(facts.postgres, facts.place.postgres) : {},
+    facts.postgres && facts.place.postgres ? decidePostgres(facts.postgres, facts.place.postgres, isLocal(facts.place)) : {},
     topicsOf(facts),
     subscriptionsOf(facts),
-    lettersOf(facts),
     indexesOf(facts),
     fieldSettingsOf(facts),
-    outboxOf(facts),
-    streamsOf(facts),
-    delayOf(facts),
+    attentionOf(facts),
     limitsOf(facts),
     redisOf(facts),
   ];
-  return { findings: once(parts.flatMap(({ findings = [] }) => findings)), notChecked: parts.flatMap(({ notChecked = [] }) => notChecked) };
+  const { findings, notChecked, notes } = merged(parts);
+  return { findings: once(findings), notChecked, notes };
 }
 
 type Part = Partial<Diagnosis>;
@@ -163,15 +160,15 @@ export function usableSubscriptionsOf(
 ): Part {
   const fixes = fixesFor(place);
   const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
-  for (const { name, found } of subscriptions) {
+  for (const { name, found, registeredTopic } of subscriptions) {
     const what = `subscription ${name}`;
     if ('unchecked' in found) notChecked.push({ what, why: found.unchecked });
     else if (found.value === undefined)
       findings.push({
         level: 'error',
         what,
-        why: 'it does not exist. Check the topic's name in this command',
-        command: fixes.createSubscription(name, shortOf(name)),
+        why: `it does not exist${registeredTopic ? '' : ". Check the topic's name in this command"}`,
+        command: fixes.createSubscription(name, registeredTopic || shortOf(name)),
       });
     else if (found.value.topic === deletedTopic)
       findings.push({
@@ -180,7 +177,7 @@ export function usableSubscriptionsOf(
         why: 'its topic was deleted, so it gets no new messages. This command also deletes its backlog',
         command: fixes.deleteSubscription(name),
       });
-    else findings.push(...check(name, found.value));
+    else if (registeredTopic === undefined) findings.push(...check(name, found.value));
   }
   return { findings, notChecked };
 }
@@ -217,18 +214,15 @@ export function changeFor(
   return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, shortOf(topic))}`;
 }
 
-/** Pub/Sub tells how many letters lie somewhere to nobody but those who pull them. */
-function lettersOf({ topics }: Facts): Part {
+function unpulled(topics: Facts['topics']): Unchecked[] {
   const boxes = topics.flatMap(({ isForLetters, subscriptions }) =>
     isForLetters && 'value' in subscriptions ? (subscriptions.value ?? []) : [],
   );
-  return {
-    notChecked: [...new Set(boxes)].map((name) => ({
-      what: `dead letters in ${name}`,
-      why: 'doctor does not pull from subscriptions. This command lists them',
-      command: `npx pubsub-toolkit redrive --subscription ${quoted(name)} --list`,
-    })),
-  };
+  return [...new Set(boxes)].map((subscription) => ({
+    what: `dead letters in ${subscription}`,
+    why: 'they were not pulled. This command lists them',
+    command: toolkitCommand('redrive', { subscription, list: true }),
+  }));
 }
 
 export function indexesOf({ indexes, place }: Pick<Facts, 'indexes' | 'place'>): Part {
@@ -260,104 +254,25 @@ function fieldSettingsOf({ fields, indexes, place }: Facts): Part {
   return { findings: [{ level: 'warning', what: 'TTL policies and index exemptions of the emulator', why, command }] };
 }
 
-/** What runs every minute or so is late by this much only if it does not run. */
-const graceMs = 120_000;
-const instant = (atMs: number): string => new Date(atMs).toISOString();
+export const isLocal = ({ emulators }: Place): boolean => Object.keys(emulators).length > 0;
+export const shellOf = ({ projectId, emulators }: Place): Shell => ({ projectId, tasksEmulator: emulators.tasks });
 
-/** Entries that no relay has taken. */
-const leftByRelays = ({ outbox, consuming, nowMs }: Facts): readonly OutboxStream[] =>
-  'value' in outbox ? outbox.value.filter(({ dueAtMs }) => dueAtMs < nowMs - graceMs - consuming.relayPollMs) : [];
-
-function outboxOf(facts: Facts): Part {
-  if ('unchecked' in facts.outbox) return { notChecked: [{ what: 'outbox', why: facts.outbox.unchecked }] };
-  const left = leftByRelays(facts);
-  if (left.length === 0) return {};
-  const since = instant(Math.min(...left.map(({ dueAtMs }) => dueAtMs)));
-  const where = named(left.map(({ stream }) => (stream === '' ? 'no stream' : quoted(stream))));
-  return {
-    findings: [
-      {
-        level: 'error',
-        what: 'relay',
-        why: `none runs: messages of ${where} wait in the outbox since ${since}. This makes one pass; without --once it goes on`,
-        command: 'npx pubsub-toolkit relay --once',
-      },
-    ],
-  };
+function attentionOf({ attention, without, topics, place }: Facts): Part {
+  const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(([what, why]) => (why ? [{ what, why }] : []));
+  const unread = (whats: readonly string[], why: string) =>
+    whats.filter((what) => !absent.some((one) => one.what === what)).map((what) => ({ what, why }));
+  if ('unchecked' in attention) {
+    const stored = unread(['outbox', 'streams', 'delayed messages', 'handlers', 'dead letters'], attention.unchecked);
+    return { notChecked: [...absent, ...stored, ...unpulled(topics)] };
+  }
+  const { findings, notChecked } = decideAttention(attention.value, shellOf(place));
+  // A deployment without the outbox lacks the indexes of its lists.
+  return { findings, notChecked: [...absent, ...notChecked.filter(({ what }) => !(without.outbox && what === 'some lists'))] };
 }
 
 const mostNamed = 3;
 const named = (streams: readonly string[]): string =>
   [...streams.slice(0, mostNamed), ...(streams.length > mostNamed ? [`${streams.length - mostNamed} more`] : [])].join(', ');
-
-function streamsOf(facts: Facts): Part {
-  const { blocked, parked, place } = facts;
-  if ('unchecked' in blocked) return { notChecked: [{ what: 'streams', why: blocked.unchecked }] };
-  const stopped = blocked.value.flatMap((status) => (status.blocked ? [stoppedAt(status.blocked, status.stream, place)] : []));
-  if ('unchecked' in parked) return { findings: stopped, notChecked: [{ what: 'parked messages', why: parked.unchecked }] };
-  const others = parked.value.filter(({ status }) => status.blocked === null);
-  return { findings: [...stopped, ...sweepOf(others, facts), ...gapsIn(others, facts)] };
-}
-
-function stoppedAt({ seq, reason, sinceMs, lane }: Blocked, stream: string, place: Place): Finding {
-  const stands = lane === undefined ? 'it stands still' : `its messages go to ${lane}`;
-  const [command, does] =
-    reason === 'epoch'
-      ? ['fifo reset', "its publisher's counter was made anew, and this follows the new one"]
-      : ['fifo resume', `this tries it again, once its cause is mended; fifo skip --number ${seq} passes over it`];
-  return {
-    level: lane === undefined ? 'error' : 'warning',
-    what: `stream ${quoted(stream)}`,
-    why: `${stands} since ${instant(sinceMs)}, at number ${seq}: ${does}`,
-    command: consumerCommand(command, place, stream),
-  };
-}
-
-/** Whether a sweep should have looked at the stream long ago. */
-const isForgotten = ({ dueAtMs }: ParkedStream, { consuming, nowMs }: Facts): boolean => dueAtMs < nowMs - graceMs - consuming.sweepEveryMs;
-
-function sweepOf(parked: readonly ParkedStream[], facts: Facts): Finding[] {
-  const left = parked.filter((found) => isForgotten(found, facts));
-  if (left.length === 0) return [];
-  const where = named(left.map(({ status }) => quoted(status.stream)));
-  const isLocal = Object.keys(facts.place.emulators).length > 0;
-  const who = `A consumer that pulls sweeps by itself while it runs; this calls the sweep of the fifo function, ${isLocal ? 'at its PORT on this machine' : 'by the name that Terraform gives it'}`;
-  return [
-    {
-      level: 'error',
-      what: 'sweep',
-      why: `none runs: nobody looks at the parked messages of ${where}. ${who}`,
-      command: fixesFor(facts.place).sweep(),
-    },
-  ];
-}
-
-/** Streams that wait for a number. One that is still in the outbox comes with the relay, and a sweep looks for it, too. */
-function gapsIn(parked: readonly ParkedStream[], facts: Facts): Finding[] {
-  const { consuming, nowMs, place } = facts;
-  const relayed = new Set(leftByRelays(facts).map(({ stream }) => stream));
-  return parked.flatMap((found): Finding[] => {
-    const { stream, state, last, epoch, parked: count, lowestParked } = found.status;
-    if (!lowestParked || isForgotten(found, facts) || relayed.has(stream)) return [];
-    const isKnown = state !== 'unknown';
-    const next = isKnown ? last + 1 : consuming.startAt;
-    const isGap = lowestParked.seq > next && (!isKnown || lowestParked.epoch === epoch);
-    if (!isGap || nowMs - lowestParked.parkedAtMs <= consuming.gapTimeoutMs) return [];
-    const command = isKnown ? `fifo skip --number ${next}` : `fifo reset --epoch ${lowestParked.epoch} --to ${lowestParked.seq - 1}`;
-    return [
-      {
-        level: 'error',
-        what: `stream ${quoted(stream)}`,
-        why: `number ${next} has not come, and ${count} wait behind it since ${instant(lowestParked.parkedAtMs)}: this goes on without it`,
-        command: consumerCommand(command, place, stream),
-      },
-    ];
-  });
-}
-
-function consumerCommand(words: string, { consumer }: Place, stream: string): string {
-  return `npx pubsub-toolkit ${words} --consumer ${quoted(consumer)} ${stream.startsWith('-') ? '-- ' : ''}${quoted(stream)}`;
-}
 
 export function stoppedQueue(queue: string, state: string, place: Place): Finding {
   const fixes = fixesFor(place);
@@ -367,41 +282,8 @@ export function stoppedQueue(queue: string, state: string, place: Place): Findin
   return { level: 'error', what: `queue ${queue}`, why, command: isMissing ? fixes.createQueue(queue) : fixes.resumeQueue(queue) };
 }
 
-function delayOf({ delay, place, hasRelease }: Facts): Part {
-  if ('unchecked' in delay) return { notChecked: [{ what: 'delayed messages', why: delay.unchecked }] };
-  const { queues, ledger, tasks } = delay.value;
-  if (queues.some(({ queue }) => isStoredQueue(queue))) return storedDelaysOf(delay.value);
-  const still = queues.filter(({ state }) => state !== 'running');
-  const findings = still.map(({ queue, state }) => stoppedQueue(queue, state, place));
-  // A queue that is missing takes no new tasks either.
-  if (still.some(({ state }) => state === 'missing')) return { findings };
-  const faults = [
-    // They leave with the queue, or need to be looked at again then.
-    ...(ledger.overdue > 0 && still.length === 0 ? [`${ledger.overdue} are overdue by more than a minute`] : []),
-    ...(tasks && tasks.missing > 0 ? [`${tasks.missing} of ${tasks.lookedFor} that were looked at have no task, and would not come`] : []),
-  ];
-  if (faults.length === 0) return { findings };
-  const why = `${faults.join('; ')}: this gives those a task again whose task is gone, and tells whose release fails`;
-  const command = `${hasRelease ? '' : 'RELEASE_SERVICE=default '}npx pubsub-toolkit delay repair`;
-  return { findings: [...findings, { level: 'error', what: 'delayed messages', why, command }] };
-}
-
-/** Without a queue, delayed messages wait in the database for a worker, a tick or a relay. */
-function storedDelaysOf({ ledger, tasks }: DelayStatus): Part {
-  const finding = (why: string, words: string): Part => ({
-    findings: [{ level: 'error', what: 'delayed messages', why, command: `npx pubsub-toolkit ${words}` }],
-  });
-  if (tasks && tasks.missing > 0)
-    return finding(`${tasks.missing} of ${tasks.lookedFor} that were looked at have no task, and would not come`, 'delay repair');
-  if (ledger.overdue === 0) return {};
-  return finding(
-    `${ledger.overdue} are overdue by more than a minute: no worker runs, or their topic fails. This publishes them, or says why not`,
-    'relay --once',
-  );
-}
-
 /** Defaults of Google Cloud that drop messages after days, which no emulator runs long enough to reach. */
-const limitsOf = (facts: Facts): Part => (Object.keys(facts.place.emulators).length > 0 ? {} : lossyDefaultsOf(facts));
+const limitsOf = (facts: Facts): Part => (isLocal(facts.place) ? {} : lossyDefaultsOf(facts));
 
 export function lossyDefaultsOf({
   subscriptions,

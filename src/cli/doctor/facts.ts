@@ -1,8 +1,10 @@
-import type { DelayStatus } from '../../shared/delay/status.ts';
-import type { StreamStatus } from '../../shared/fifo/commands.ts';
+import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
 import type { FieldSetting } from '../../shared/google/admin.ts';
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import type { FifoSubscriptionRules, SubscriptionFacts } from '../../shared/transports/subscription.ts';
+import type { Commands } from '../diagnosis/commands.ts';
+import type { Attention } from '../diagnosis/read-attention.ts';
+import type { Scope } from './decide-scope.ts';
 
 /** What a service answered, or why that could not be found out. */
 export type Told<T> = { readonly value: T } | { readonly unchecked: string };
@@ -12,8 +14,6 @@ export type Place = {
   readonly projectId: string;
   readonly database: string;
   readonly prefix: string;
-  /** Empty where nobody named one. */
-  readonly consumer: string;
   /** Address of each service that is an emulator. */
   readonly emulators: { readonly [Name in ServiceName]?: string };
   /** Folder of this package. */
@@ -71,6 +71,8 @@ export type Subscription = {
   readonly name: string;
   /** `undefined` where there is none of the name. */
   readonly found: Told<FoundSubscription | undefined>;
+  /** Set if only the registry names it. Its service checks it against its own settings, which doctor does not know. */
+  readonly registeredTopic?: string;
 };
 
 export type Index = { readonly collection: string; readonly fields: readonly string[]; readonly isThere: Told<boolean> };
@@ -78,14 +80,7 @@ export type Index = { readonly collection: string; readonly fields: readonly str
 /** The TTL policies and single-field indexes that the toolkit ships, and those that the database has. */
 export type Fields = { readonly wanted: readonly FieldSetting[]; readonly found: Told<readonly FieldSetting[]> };
 
-/** A stream with outbox entries, whose name is empty for those that have none: the topic of the first, and when a relay should have looked at it. */
-export type OutboxStream = { readonly stream: string; readonly topic: string; readonly dueAtMs: number };
-
-/** A stream with parked messages, and when a sweep should have looked at the lowest. */
-export type ParkedStream = { readonly status: StreamStatus; readonly dueAtMs: number };
-
 export type Facts = {
-  readonly nowMs: number;
   readonly place: Place;
   readonly settings: readonly WrongSetting[];
   readonly clients: readonly Client[];
@@ -95,40 +90,36 @@ export type Facts = {
   readonly postgres?: PostgresFacts;
   readonly topics: readonly Topic[];
   readonly subscriptions: readonly Subscription[];
-  /** How the consumer, its relays and sweeps are set. */
+  /** The consumer's settings. */
   readonly consuming: {
     readonly leaseMs: number;
     readonly ttlSeconds: number;
-    readonly gapTimeoutMs: number;
-    /** The first number of a stream; infinite where any may be. */
-    readonly startAt: number;
-    readonly sweepEveryMs: number;
-    readonly relayPollMs: number;
     /** Undefined where nothing says that it is a fifo consumer. */
     readonly fifo: FifoSubscriptionRules | undefined;
   };
   readonly indexes: readonly Index[];
   /** Absent if Firestore was not reached. */
   readonly fields?: Fields;
-  readonly outbox: Told<readonly OutboxStream[]>;
-  readonly blocked: Told<readonly StreamStatus[]>;
-  readonly parked: Told<readonly ParkedStream[]>;
-  readonly delay: Told<DelayStatus>;
+  readonly attention: Told<Attention>;
+  readonly without: Scope['without'];
   /** The queues that drop a task after so many attempts. */
   readonly attemptLimits?: readonly { readonly queue: string; readonly maxAttempts: number }[];
   /** The queues that never drop a task. */
   readonly unlimitedQueues?: readonly string[];
   readonly usesRedis: boolean;
-  /** Whether a setting says whom tasks call. */
-  readonly hasRelease: boolean;
 };
 
-export type Finding = {
+/** One about messages also has their subject and diagnosis. */
+export type Finding = Partial<Problem> & {
   readonly level: 'error' | 'warning';
   readonly what: string;
   readonly why: string;
-  /** The shell command that fixes the problem. */
+  /** The shell command that fixes the problem; if none can, one that shows it. */
   readonly command: string;
+  readonly otherCommands?: Commands['otherCommands'];
+  /** Lines with the last error and the advice. */
+  readonly details?: readonly string[];
+  readonly deadLetters?: { readonly reason: string; readonly count: number; readonly isMore: boolean };
 };
 
 /** What nobody may take for fine; the command, where there is one, shows it. */
@@ -142,4 +133,14 @@ export type Outcome = {
   readonly findings?: readonly Finding[];
   readonly notChecked?: readonly Unchecked[];
   readonly checked?: readonly Checked[];
+  /** Warnings that do not change the exit code. */
+  readonly notes?: readonly Finding[];
 };
+
+/** Several outcomes as one. */
+export const merged = (outcomes: readonly Outcome[]): Required<Outcome> => ({
+  findings: outcomes.flatMap(({ findings = [] }) => findings),
+  notChecked: outcomes.flatMap(({ notChecked = [] }) => notChecked),
+  checked: outcomes.flatMap(({ checked = [] }) => checked),
+  notes: outcomes.flatMap(({ notes = [] }) => notes),
+});

@@ -128,9 +128,6 @@ export function fixesFor(place: Place) {
     useEmulator: (service: ServiceName) => `export ${names[service].variable}=127.0.0.1:${emulatorFlags[names[service].flag].default}`,
 
     login: () => 'gcloud auth application-default login',
-
-    sweep: () =>
-      Object.keys(emulators).length > 0 ? 'curl -sS -X POST http://127.0.0.1:$PORT/sweep' : gcloud('scheduler jobs run ptk-fifo-sweep'),
   };
 }
 

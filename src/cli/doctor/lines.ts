@@ -1,30 +1,68 @@
 import { styleText } from 'node:util';
-import type { Outcome } from './facts.ts';
+import type { Config } from '../../runtime/config.ts';
+import { publicUrlOf } from '../../runtime/decide-database.ts';
+import { type Location, located } from '../command-line/location.ts';
+import { printable } from '../command-line/printable.ts';
+import { fixLines } from '../diagnosis/lines.ts';
+import type { Finding, Outcome, Unchecked } from './facts.ts';
 
 const colours = { ok: 'green', error: 'red', failed: 'red', warning: 'yellow', 'not checked': 'gray' } as const;
 
 /** Coloured on a terminal, and not where NO_COLOR is set. */
 export const coloured = (level: keyof typeof colours): string => styleText(colours[level], level, { stream: process.stdout });
 
-/** Each finding and each thing that was not checked, with its command below it. */
-export const problemLines = ({ findings = [], notChecked = [] }: Outcome): string[] => [
-  ...findings.flatMap(({ level, what, why, command }) => [`${coloured(level)}  ${what}: ${why}`, `    ${command}`]),
-  ...notChecked.flatMap(({ what, why, command }) => [
-    `${coloured('not checked')}  ${what}: ${why}`,
-    ...(command === undefined ? [] : [`    ${command}`]),
-  ]),
+/** The project and database that a command looks at. It holds no password. */
+export function whereOf({ projectId, settings, postgres, emulators }: Config) {
+  const database = postgres
+    ? { kind: 'Postgres', name: publicUrlOf(postgres.url) ?? 'DATABASE_URL', schema: postgres.schema }
+    : { kind: 'Firestore', name: settings.FIRESTORE_DATABASE, prefix: settings.COLLECTION_PREFIX };
+  return { project: projectId, database, isEmulator: Boolean(emulators.pubsub || (!postgres && emulators.firestore)) };
+}
+
+export type Where = ReturnType<typeof whereOf>;
+
+export function placeLine({ project, database: { kind, name, schema, prefix }, isEmulator }: Where): string {
+  const parts = [`project ${project}${isEmulator ? ' (emulator)' : ''}`, `${kind} database ${name}`, schema && `schema ${schema}`, prefix && `prefix ${prefix}`];
+  return printable(parts.filter(Boolean).join(', '));
+}
+
+/** Makes the toolkit's commands in an outcome reach the data that was checked. */
+export function locatedOutcome<Part extends Outcome>(outcome: Part, location: Location): Part {
+  const add = <One extends Partial<Pick<Finding, 'command' | 'otherCommands'>>>(one: One): One => ({
+    ...one,
+    ...(one.command !== undefined && { command: located(one.command, location) }),
+    ...(one.otherCommands && { otherCommands: one.otherCommands.map(add) }),
+  });
+  return { ...outcome, findings: (outcome.findings ?? []).map(add), notChecked: (outcome.notChecked ?? []).map(add) };
+}
+
+const linesOf = (level: keyof typeof colours, one: Finding | Unchecked): string[] => [
+  `${coloured(level)}  ${printable(`${one.what}: ${one.why}`)}`,
+  ...fixLines(one).map(printable),
 ];
 
-export function summaryLines({ findings, notChecked, checked }: Required<Outcome>, isLocal: boolean): string[] {
+/** Each finding and each thing that was not checked, with its command below it. */
+export const problemLines = ({ findings = [], notes = [], notChecked = [] }: Outcome): string[] => [
+  ...[...findings, ...notes].flatMap((one) => linesOf(one.level, one)),
+  ...notChecked.flatMap((one) => linesOf('not checked', one)),
+];
+
+export const checkedLines = ({ checked = [] }: Outcome): string[] =>
+  checked.map(({ what, found }) => `${coloured('ok')}  ${printable(`${what}: ${found}`)}`);
+
+/** @param isReadable the account was allowed to read, so nothing was checked because nothing is there */
+export function summaryLines({ findings, notChecked, checked }: Required<Outcome>, isLocal: boolean, isReadable = false): string[] {
+  const left = notChecked.length === 0 ? '' : `; ${notChecked.length} not checked`;
   if (findings.length > 0)
     return [
-      `${findings.length} to mend, each by the command below it`,
-      ...(isLocal
-        ? []
-        : ['What Terraform made is mended by its inputs, or the next apply undoes it; so are settings of what is deployed.']),
+      `${findings.length} ${findings.length === 1 ? 'problem' : 'problems'} found${left}`,
+      ...(isLocal ? [] : ['If Terraform manages a resource or a setting, change its inputs instead: the next apply undoes a manual fix.']),
     ];
-  if (checked.length === 0) return ['nothing could be checked: this account needs roles/datastore.viewer and roles/pubsub.viewer'];
-  return [notChecked.length === 0 ? 'nothing is wrong' : `nothing is wrong with what was checked; ${notChecked.length} not checked`];
+  if (checked.length > 0) return [`nothing is wrong with what was checked${left}`];
+  const fix = isReadable
+    ? 'check the project, the database and the consumer, or start a service'
+    : 'this account needs roles/datastore.viewer and roles/pubsub.viewer';
+  return [`nothing could be checked: ${fix}`];
 }
 
 /** 1 for a finding, and 2 if nothing could be checked. */

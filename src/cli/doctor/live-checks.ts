@@ -5,7 +5,7 @@ import { isReleaseRecorded } from '../../shared/delay/release-record.ts';
 import { grpcCode } from '../../shared/google/grpc.ts';
 import { attemptLimitOf } from '../../shared/google/safe-resources.ts';
 import { type Asking, nameIn, statusOf, told } from './ask.ts';
-import { indexesOf as decideIndexes, lossyDefaultsOf, stoppedQueue, topicsOf, usableSubscriptionsOf } from './decide.ts';
+import { indexesOf as decideIndexes, isLocal, lossyDefaultsOf, stoppedQueue, topicsOf, usableSubscriptionsOf } from './decide.ts';
 import { checkedIndexes, soundQueue } from './decide-checked.ts';
 import { decideFields } from './decide-fields.ts';
 import { decideForwarding, decideGrants, decidePush, needsNoGrants, type Permission } from './decide-live.ts';
@@ -43,7 +43,7 @@ export async function checkDatabase({ place, account, runtime, admin }: Live): P
 }
 
 export const checkPostgres = async ({ place, runtime }: Live, postgres: PostgresPlace): Promise<Outcome> =>
-  decidePostgres(await readPostgres(runtime, place), postgres);
+  decidePostgres(await readPostgres(runtime, place), postgres, isLocal(place));
 
 /** Whether Pub/Sub is an emulator that enforces no grants. Only a strict one lists its accounts. */
 export async function isPermissiveEmulator(place: Asking): Promise<boolean> {

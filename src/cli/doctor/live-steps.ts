@@ -1,5 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { pause, system } from '../../shared/core/time.ts';
+import { printable } from '../command-line/printable.ts';
 import type { Finding, Outcome } from './facts.ts';
 import { coloured, problemLines } from './lines.ts';
 
@@ -54,9 +55,9 @@ export function createSteps({ timeoutMs, signal, explain, amend = (outcome) => o
     if (signal.aborted && mayInterrupt) return false;
     onStart(name);
     const startMs = clock.monotonicMs();
-    const { findings = [], notChecked = [], checked = [] } = amend(await bounded(name, work, mayInterrupt));
+    const { findings = [], notChecked = [], checked = [], notes = [] } = amend(await bounded(name, work, mayInterrupt));
     const status = findings.length > 0 ? 'failed' : checked.length > 0 ? 'ok' : 'not checked';
-    const step = { name, status, ms: Math.round(clock.monotonicMs() - startMs), findings, notChecked, checked } as const;
+    const step = { name, status, ms: Math.round(clock.monotonicMs() - startMs), findings, notChecked, checked, notes } as const;
     steps.push(step);
     onEnd(step);
     return !signal.aborted && findings.every(({ level }) => level !== 'error');
@@ -65,20 +66,13 @@ export function createSteps({ timeoutMs, signal, explain, amend = (outcome) => o
 }
 
 /** The step's line, and below it each fix and whatever else it found. */
-export function stepLines({ name, status, ms, findings, notChecked, checked }: Step): string[] {
+export function stepLines({ name, status, ms, findings, notChecked, checked, notes }: Step): string[] {
   const [problem] = status === 'failed' ? findings : status === 'not checked' ? notChecked : [];
   const parts = problem ? [[problem.what, problem.why]] : checked.map(({ what, found }) => [what, found]);
   const text = parts.map(([what, found]) => (what === name ? found : `${what}: ${found}`)).join('; ');
-  const others = { findings: findings.filter((one) => one !== problem), notChecked: notChecked.filter((one) => one !== problem) };
+  const others = { notes, findings: findings.filter((one) => one !== problem), notChecked: notChecked.filter((one) => one !== problem) };
   return [
-    `${coloured(status)}${' '.repeat(13 - status.length)}${name.padEnd(20)}${`${ms} ms`.padStart(8)}  ${text}`,
-    ...[...(problem?.command === undefined ? [] : [problem.command]), ...problemLines(others)].map((line) => `    ${line}`),
+    `${coloured(status)}${' '.repeat(13 - status.length)}${name.padEnd(20)}${`${ms} ms`.padStart(8)}  ${printable(text)}`,
+    ...[...(problem?.command === undefined ? [] : [printable(problem.command)]), ...problemLines(others)].map((line) => `    ${line}`),
   ];
 }
-
-/** Several outcomes as one. */
-export const merged = (outcomes: readonly Outcome[]): Required<Outcome> => ({
-  findings: outcomes.flatMap(({ findings = [] }) => findings),
-  notChecked: outcomes.flatMap(({ notChecked = [] }) => notChecked),
-  checked: outcomes.flatMap(({ checked = [] }) => checked),
-});

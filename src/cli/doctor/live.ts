@@ -8,19 +8,20 @@ import { cloudAdmin } from '../../shared/google/admin.ts';
 import { findIdentity } from '../../shared/google/identity.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
+import type { Location } from '../command-line/location.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
+import { printable } from '../command-line/printable.ts';
 import { nameIn, placeOf, reachOf } from './ask.ts';
 import { redisOf, servicesOf, settingsOf } from './decide.ts';
 import { unenforced } from './decide-fields.ts';
 import { decideFailure } from './decide-live.ts';
-import { withDatabaseFlags } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';
-import type { Index, Outcome, Subscription } from './facts.ts';
-import { exitCodeOf, summaryLines } from './lines.ts';
+import { type Index, merged, type Outcome, type Subscription } from './facts.ts';
+import { exitCodeOf, locatedOutcome, summaryLines } from './lines.ts';
 import * as checks from './live-checks.ts';
 import type { Live } from './live-context.ts';
 import { createStage } from './live-stage.ts';
-import { createSteps, merged, stepLines } from './live-steps.ts';
+import { createSteps, stepLines } from './live-steps.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import type { PostgresTarget } from './read-postgres.ts';
 import { readSubscription } from './read-pubsub.ts';
@@ -32,6 +33,7 @@ export type LiveCall = {
   readonly scope: Scope;
   readonly subscriptions: readonly string[];
   readonly postgres: PostgresTarget | undefined;
+  readonly location: Location;
   readonly print: (line: string) => void;
   readonly say: (step: string) => void;
 };
@@ -46,7 +48,7 @@ const silent = { debug() {}, info() {}, warn() {}, error() {} };
  * Checks a deployment, sends probes through it, and cleans up.
  * @returns the exit code: 1 if a step failed, 2 if it was interrupted
  */
-export async function runLive({ flags, environment: given, scope, subscriptions, postgres, print, say }: LiveCall): Promise<number> {
+export async function runLive({ flags, environment: given, scope, subscriptions, postgres, location, print, say }: LiveCall): Promise<number> {
   const timeoutMs = timeoutOf(flags.timeout);
   const probeTopic = flags['probe-topic'] ?? given.PROBE_TOPIC;
   const { settings, environment, wrong } = soundSettings({
@@ -88,7 +90,7 @@ export async function runLive({ flags, environment: given, scope, subscriptions,
       const warning = / after [\d.]+ s$/.test(reason) && stage.probes.lastWarning();
       return decideFailure(live, step, warning ? `${reason}; the last warning was "${warning.text}": ${warning.reason}` : reason);
     },
-    amend: (outcome) => withDatabaseFlags(outcome, place.postgres),
+    amend: (outcome) => locatedOutcome(outcome, location),
     onStart: say,
     onEnd(step) {
       if (!flags.json) for (const line of stepLines(step)) print(line);
@@ -116,7 +118,7 @@ export async function runLive({ flags, environment: given, scope, subscriptions,
   }
   const outcome = merged(steps);
   const { aborted, reason } = stop.signal;
-  if (flags.json) print(JSON.stringify({ doctor: { ...outcome, steps, ...(aborted && { stopped: textOf(reason) }) } }));
+  if (flags.json) print(printable(JSON.stringify({ doctor: { ...outcome, steps, ...(aborted && { stopped: textOf(reason) }) } })));
   else for (const line of aborted ? [`stopped: ${textOf(reason)}`] : summaryLines(outcome, isLocal)) print(line);
   return aborted ? 2 : exitCodeOf(outcome);
 }

@@ -1,0 +1,133 @@
+import { failureLine } from '../../shared/core/errors.ts';
+import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import type { DeadLetterGroup } from '../../shared/dead-letters/groups.ts';
+import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
+import { titles } from '../../shared/diagnosis/titles.ts';
+import { quoted } from '../command-line/quoted.ts';
+import { commandOfGroup } from '../dead-letters/command-of-group.ts';
+import { lettersText } from '../dead-letters/lines.ts';
+import { type Checked, type Finding, merged, type Outcome } from '../doctor/facts.ts';
+import { commandsOf, inspectionOf, type Shell, toolkitCommand } from './commands.ts';
+import { detailsOf, instant, subjectText } from './lines.ts';
+import type { Attention } from './read-attention.ts';
+
+/** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */
+export function decideAttention(attention: Attention, shell: Shell): Required<Outcome> {
+  const { only, unknown, isEmpty } = attention;
+  const isAsked = ({ consumer }: { readonly consumer?: string }) => !only || !consumer || only.includes(consumer);
+  const outcome = merged([servicesOf(attention, isAsked), problemsOf(attention, isAsked, shell), lettersOf(attention, isAsked)]);
+  if (!isEmpty && unknown.length === 0) return outcome;
+  const absent = isEmpty
+    ? [{ what: 'messages', why: 'the database holds no data of the toolkit, and no service has registered' }]
+    : unknown.map((name) => ({ what: `consumer ${quoted(name)}`, why: 'it is not registered, and none of its data was found' }));
+  return { ...outcome, notChecked: [...absent, ...outcome.notChecked], checked: [] };
+}
+
+type IsAsked = (subject: { readonly consumer?: string }) => boolean;
+
+function servicesOf({ registry, retired, isEmpty }: Attention, isAsked: IsAsked): Outcome {
+  const parts = registry.subscriptions.filter(isAsked).map(({ name, consumer, status, lastSeenAtMs, version, keys }): Outcome => {
+    const what = `service of ${quoted(name || consumer)}`;
+    const seen = `last seen ${instant(lastSeenAtMs)}`;
+    if (retired.includes(name)) return { notChecked: [{ what, why: `it was ${seen}, and its subscription was deleted` }] };
+    const hidden = { what: `failing messages of ${quoted(consumer)}`, why: 'its dedup records are not in the database' };
+    const notChecked = keys === 'redis' || keys === 'custom' ? [hidden] : [];
+    if (status !== 'down')
+      return { notChecked, checked: [{ what, found: `${status === 'idle' ? 'idle, ' : ''}${seen}, version ${version}` }] };
+    const why = `it was ${seen}, so nothing pulls this subscription, or the service cannot reach the database`;
+    const details = ['Start the service. If it is retired, delete its subscription.'];
+    return { notChecked, findings: [{ level: 'error', what, why, consumer, details, command: toolkitCommand('status') }] };
+  });
+  const gaps = [
+    registry.subscriptions.length === 0 && !isEmpty && 'no subscriber has registered; versions up to 0.2.0 do not',
+    registry.unreadable > 0 && `${registry.unreadable} registrations are invalid, or of a later version`,
+    registry.isMore && 'more are registered than were read',
+  ];
+  return merged([...parts, { notChecked: gaps.flatMap((why) => (why ? [{ what: 'services', why }] : [])) }]);
+}
+
+const [relay, delayed] = ['relay', 'delayed messages'];
+
+/** The `what` of a finding. Problems that one fix ends together share it. */
+function whatOf(problem: Problem): string {
+  const { cause, state, queue } = problem.diagnosis;
+  if (cause === 'queue-stopped') return `queue ${queue}`;
+  if (cause === 'unpublished') return relay;
+  if (cause === 'not-swept') return 'sweep';
+  return state === 'delayed' ? delayed : subjectText(problem);
+}
+
+const mostNamed = 5;
+
+function findingOf(first: Problem, all: readonly Problem[], shell: Shell): Finding {
+  const { state, cause, summary } = first.diagnosis;
+  const what = whatOf(first);
+  const { command = inspectionOf(first), otherCommands } = commandsOf(first, shell);
+  const subjects = [...new Set(all.map(subjectText))].filter((subject) => subject !== what);
+  const named = [...subjects.slice(0, mostNamed), ...(subjects.length > mostNamed ? [`${subjects.length - mostNamed} more`] : [])];
+  const details = [...(named.length > 0 ? [`Affected: ${named.join(', ')}`] : []), ...detailsOf(first)];
+  const level = state === 'retrying' || cause === 'diverted' ? 'warning' : 'error';
+  return { level, what, why: summary, command, otherCommands, details, ...first };
+}
+
+function problemsOf({ problems: { groups, notChecked } }: Attention, isAsked: IsAsked, shell: Shell): Outcome {
+  const problems = groups.flatMap((group) => group.problems).filter(isAsked);
+  const alike = Map.groupBy(problems, (problem) => {
+    const what = whatOf(problem);
+    return JSON.stringify([what, problem.diagnosis.cause, commandsOf(problem, shell).command, what === delayed || problem.consumer]);
+  });
+  const cut = groups.filter(({ isMore }) => isMore).map(({ cause }) => `more ${titles[cause].toLowerCase()}`);
+  const gaps = [...notChecked, ...cut.map((what) => ({ what, why: 'the list is cut; fix those above, and run this again' }))];
+  const sound = (what: string, found: string, isOwn: (problem: Problem) => unknown): Checked[] =>
+    problems.some(isOwn) ? [] : [{ what, found: gaps.length > 0 ? `${found}, as far as checked` : found }];
+  return {
+    findings: [...alike.values()].flatMap((all) => (all[0] ? [findingOf(all[0], all, shell)] : [])),
+    notChecked: gaps,
+    checked: [
+      ...sound(relay, 'no message of the outbox is overdue', (one) => whatOf(one) === relay),
+      ...sound('streams', 'none is blocked or stuck', ({ stream }) => stream),
+      ...sound('handlers', 'none is failing or hung', ({ diagnosis: { state, failure } }) => failure || /retrying|hung/.test(state)),
+      ...sound(delayed, 'none is overdue', ({ diagnosis }) => diagnosis.state === 'delayed'),
+    ],
+  };
+}
+
+function findingOfGroup(group: DeadLetterGroup): Finding {
+  const { subscription, consumer, reason, count, failure, oldestAtMs } = group;
+  // A retry runs the second of two messages with one key.
+  const needsDecision = reason === 'conflict' || reason === 'abandoned';
+  return {
+    level: 'error',
+    what: `dead letters of ${subscription ? quoted(subscription) : 'delayed messages'}`,
+    why: `${lettersText(count)} (${reason}). ${reasonSentences[reason]}`,
+    details: [
+      `since ${instant(oldestAtMs)}`,
+      ...(failure ? [`Last error: ${failureLine(failure)}`] : []),
+      needsDecision ? 'Look at each, then retry or discard it. A retry can repeat an effect.' : 'Fix the cause, then retry them.',
+    ],
+    command: commandOfGroup(needsDecision ? 'list' : 'retry', group),
+    otherCommands: (needsDecision ? (['retry', 'discard'] as const) : (['list', 'discard'] as const)).map((action) => ({
+      action,
+      command: commandOfGroup(action, group),
+    })),
+    ...{ consumer, deadLetters: { reason, ...count } },
+  };
+}
+
+function lettersOf({ letters, topics }: Attention, isAsked: IsAsked): Outcome {
+  const findings = letters?.groups.filter(isAsked).map(findingOfGroup) ?? [];
+  const more = { what: 'more dead letters', why: 'the list is cut, or its index is missing', command: toolkitCommand('dead-letters list') };
+  const stored: Outcome = letters?.isMore
+    ? { findings, notChecked: [more] }
+    : { findings, checked: letters && findings.length === 0 ? [{ what: 'dead letters', found: 'none is stored' }] : [] };
+  const onTopics = topics.map((check): Outcome => {
+    const { subscription } = check;
+    const what = `dead letters in ${subscription || 'topics'}`;
+    if (check.kind === 'none') return { checked: [{ what, found: 'none waits to be imported' }] };
+    if (check.kind === 'not-checked')
+      return { notChecked: [{ what, why: check.why, command: toolkitCommand('redrive', { subscription, list: true }) }] };
+    const why = `at least ${lettersText(check.atLeast)} on the topic. This imports them, so that they can be listed, retried or discarded`;
+    return { findings: [{ level: 'error', what, why, command: toolkitCommand('dead-letters import', { subscription }) }] };
+  });
+  return merged([stored, ...onTopics]);
+}

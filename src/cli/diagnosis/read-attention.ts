@@ -1,0 +1,59 @@
+import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import { shortName } from '../../runtime/resources.ts';
+import { sourcesOf } from '../../runtime/sources.ts';
+import { type DeadLetterGroups, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
+import { type ProblemsAnswer, readProblems, thorough } from '../../shared/diagnosis/read-problems.ts';
+import type { Registry } from '../../shared/services/registry.ts';
+
+/** What the database says about messages and services, for `doctor` and `status`. */
+export type Attention = {
+  readonly problems: Pick<ProblemsAnswer, 'groups' | 'notChecked' | 'nowMs'>;
+  /** Absent where dead letters are not stored. */
+  readonly letters: Pick<DeadLetterGroups, 'groups' | 'total' | 'isMore'> | undefined;
+  readonly topics: readonly TopicCheck[];
+  readonly registry: Pick<Registry, 'subscriptions' | 'unreadable' | 'isMore'>;
+  /** Registered subscriptions whose service has stopped, and which were deleted. */
+  readonly retired: readonly string[];
+  /** The consumers that the operator asked about; absent for all. */
+  readonly only: readonly string[] | undefined;
+  /** Those of them of which the database holds nothing. */
+  readonly unknown: readonly string[];
+  /** The database holds no data of the toolkit. */
+  readonly isEmpty: boolean;
+};
+
+export type Narrowing = { readonly subscriptions?: readonly string[]; readonly storesLetters?: boolean; readonly hasPubsub?: boolean };
+
+const mostGroups = 100;
+
+/** Changes nothing. `CONSUMER`, or else the named subscriptions, narrow it to their consumers. @throws STORE_UNAVAILABLE */
+export async function readAttention(runtime: OpenRuntime, narrowing: Narrowing = {}): Promise<Attention> {
+  const { subscriptions = [], storesLetters = true, hasPubsub = true } = narrowing;
+  const { CONSUMER } = runtime.config.settings;
+  const [registry, sources] = await Promise.all([runtime.registry(), sourcesOf(runtime)]);
+  const queries = sources.store.inspect.begin();
+  const stopped = hasPubsub ? registry.subscriptions.filter(({ status, name }) => status !== 'up' && name !== '') : [];
+  const [problems, letters, topics, stored, counters, delays, outbox, deleted] = await Promise.all([
+    readProblems(sources, thorough),
+    storesLetters ? readDeadLetterGroups(sources, { mostGroups }) : undefined,
+    hasPubsub ? checkDeadLetterTopics(runtime, undefined, registry) : [],
+    consumersIn(queries),
+    queries.counters('', 1),
+    queries.pendingDelays(1),
+    queries.dueEntries(queries.nowMs() + 3_600_000, 1),
+    Promise.all(stopped.map(({ name }) => runtime.resources.isDeleted(name).catch(() => false))),
+  ]);
+  const known = [...stored, ...registry.subscriptions.map(({ consumer }) => consumer)];
+  const ofNamed = subscriptions.map((name) => registry.subscriptions.find((one) => one.name === shortName(name))?.consumer ?? shortName(name));
+  // The consumer of an unregistered subscription may have any name.
+  const only = CONSUMER !== '' ? [CONSUMER] : ofNamed.length > 0 && ofNamed.every((one) => known.includes(one)) ? ofNamed : undefined;
+  const lists = [known, registry.services, counters.rows, delays.rows, outbox.rows, problems.groups, letters?.groups ?? []];
+  return {
+    ...{ problems, letters, topics, registry, only },
+    retired: stopped.filter((_, index) => deleted[index]).map(({ name }) => name),
+    unknown: only?.filter((consumer) => !known.includes(consumer)) ?? [],
+    isEmpty: lists.every((list) => list.length === 0),
+  };
+}

@@ -1,0 +1,21 @@
+import type { OpenRuntime } from '../../runtime/open.ts';
+import type { Program } from '../../runtime/settings.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import { type DatabaseFlagValues, databaseFlagsOf } from '../command-line/database-flags.ts';
+import { databaseWordsOf, type Location } from '../command-line/location.ts';
+import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
+import type { Shell } from './commands.ts';
+
+type Flags = DatabaseFlagValues & { readonly consumer: string | undefined };
+
+/** Runs a command that prints diagnoses. `--consumer` takes the place of CONSUMER. */
+export async function withShell<T>(
+  program: Program,
+  flags: Flags,
+  environment: Environment,
+  run: (runtime: OpenRuntime, shell: Shell & { readonly location: Location }) => Promise<T>,
+): Promise<T> {
+  const config = await commandConfig(program, flags, { ...environment, ...(flags.consumer !== undefined && { CONSUMER: flags.consumer }) });
+  const location = { flags: databaseWordsOf(config.postgres, databaseFlagsOf(flags)) };
+  return withRuntime(config, (runtime) => run(runtime, { projectId: config.projectId, tasksEmulator: config.emulators.tasks, location }));
+}
