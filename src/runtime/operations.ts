@@ -3,10 +3,10 @@ import { documentId, hash, type KeyOf, keyOrIdOf, type Message } from '../shared
 import { forwarded } from '../shared/core/onward.ts';
 import { readOptions } from '../shared/core/options.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
+import { within } from '../shared/core/time.ts';
 import { findStoredCopy } from '../shared/dead-letters/redriven.ts';
 import { consumerScope } from '../shared/dedup/run.ts';
 import { diagnoseStream } from '../shared/diagnosis/read-stream.ts';
-import { within } from '../shared/core/time.ts';
 import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../shared/redrive/parse.ts';

@@ -32,12 +32,19 @@ export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Pa
   return {
     store: store as Sources['store'],
     clock: system.clock,
-    ...(config.keyStore === 'redis' && { redis: await parts.redis() }),
+    ...(config.keyStore === 'redis' && {
+      redis: {
+        records: { get: async (key) => (await parts.redis()).records.get(key) },
+        duplicatesIn: async (hourAtMs) => (await parts.redis()).duplicatesIn(hourAtMs),
+      },
+    }),
     consumers: resolved?.consumers ?? [],
     queues: {
       names: resolved?.queues ?? [],
       stateOf: async (queue) => (await schedulerFor(queue)).stateOf(queue),
-      tasks: createTaskChecks(timed(store.delays, system.clock, storeTimeoutMs), async (name) => (await schedulerFor(name.queue)).exists(name)),
+      tasks: createTaskChecks(timed(store.delays, system.clock, storeTimeoutMs), async (name) =>
+        (await schedulerFor(name.queue)).exists(name),
+      ),
     },
     limitsOf(consumer) {
       const registered = resolved?.subscriptionsOf(consumer).flatMap((one) => one.gapTimeoutMs ?? []) ?? [];

@@ -1,13 +1,13 @@
 import { checkedKey, hash, type SequenceRef } from '../../shared/core/message.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
-import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../../shared/store/inspection.ts';
+import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { resultName } from '../../shared/diagnosis/read-message.ts';
+import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../../shared/store/inspection.ts';
 import { isWaiting } from './decide.ts';
 import { decideWhereabouts, type Step, stepsOf, type Traces, type Whereabouts } from './life.ts';
 import type { Answer, Sources } from './sources.ts';
 import { checkedCursor, mostOfKey } from './stream.ts';
-import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 
 /** The life of one message with one consumer. */
 export type Life = {

@@ -150,28 +150,28 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
   };
 
   const reschedule = async (id: string, at: number | Date | string, generation?: number): Promise<Rescheduled | Changed> => {
-      const opId = system.randomId();
-      const { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
-      const dueAtMs = instantOf({ at }, nowMs);
-      const decide = async (current: Stored<DelayRecord>) => {
-        const decision = decideReschedule(current, dueAtMs, opId);
-        if (decision.kind !== 'write') return decision;
-        const { record } = decision;
-        const queue = nextQueueOf(parts, record);
-        if (record.payload)
-          await keepLonger(payloads, record.payload, keepMsUntil(dueAtMs, nowMs)).catch(async (error: unknown) => {
-            // A payload is removed once its message is published or replaced, and then this write is refused.
-            if ((await getEntry(entryParts, id))?.version === current.version) throw error;
-          });
-        return { ...decision, record: { ...record, queue } };
-      };
-      const end = await change(stored, decide, generation);
-      if (!end) return { outcome: 'unknown' };
-      if (end.kind !== 'written') return { outcome: end.kind };
-      await armEntry(scheduler, end.record);
-      await deleteReplaced(entryParts, end.record, end.before);
-      return { outcome: 'rescheduled', dueAtMs, generation: end.record.generation };
+    const opId = system.randomId();
+    const { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
+    const dueAtMs = instantOf({ at }, nowMs);
+    const decide = async (current: Stored<DelayRecord>) => {
+      const decision = decideReschedule(current, dueAtMs, opId);
+      if (decision.kind !== 'write') return decision;
+      const { record } = decision;
+      const queue = nextQueueOf(parts, record);
+      if (record.payload)
+        await keepLonger(payloads, record.payload, keepMsUntil(dueAtMs, nowMs)).catch(async (error: unknown) => {
+          // A payload is removed once its message is published or replaced, and then this write is refused.
+          if ((await getEntry(entryParts, id))?.version === current.version) throw error;
+        });
+      return { ...decision, record: { ...record, queue } };
     };
+    const end = await change(stored, decide, generation);
+    if (!end) return { outcome: 'unknown' };
+    if (end.kind !== 'written') return { outcome: end.kind };
+    await armEntry(scheduler, end.record);
+    await deleteReplaced(entryParts, end.record, end.before);
+    return { outcome: 'rescheduled', dueAtMs, generation: end.record.generation };
+  };
 
   return {
     // Without a generation there is no other outcome.

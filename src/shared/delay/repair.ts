@@ -9,10 +9,11 @@ import { type DelayState, type Listed, pagesOf, readable, releaseFailureIn } fro
 import { delayOptions } from './options.ts';
 import { keepLonger, keepMsUntil, timedPayloads } from './payloads.ts';
 
-export type RepairParts = Pick<DelayServices, 'ledger' | 'scheduler' | 'queues' | 'system' | 'options'> & QueueChoice & {
-  /** Keeps the payloads of entries that get a task again for as long as that task may be tried. */
-  readonly payloads?: PayloadStore;
-};
+export type RepairParts = Pick<DelayServices, 'ledger' | 'scheduler' | 'queues' | 'system' | 'options'> &
+  QueueChoice & {
+    /** Keeps the payloads of entries that get a task again for as long as that task may be tried. */
+    readonly payloads?: PayloadStore;
+  };
 
 export type Repaired = {
   readonly queues: readonly { readonly queue: string; readonly state: QueueState }[];
@@ -100,6 +101,11 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
     // In this order an entry is met once, though the task that it gets here may be dispatched at once.
     for (const state of ['releasing', 'pending'] satisfies DelayState[])
       for await (const page of pagesOf(ledger, state)) await Promise.all(page.map(count));
-    return { queues: states, ...counts, ...(failure !== undefined && { failure, failures }), ...(failing > 0 && { failing, failingReleases }) };
+    return {
+      queues: states,
+      ...counts,
+      ...(failure !== undefined && { failure, failures }),
+      ...(failing > 0 && { failing, failingReleases }),
+    };
   };
 }

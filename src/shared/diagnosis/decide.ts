@@ -35,7 +35,8 @@ export const diagnoseDelay = (
   delay: DelayFacts,
   queues: readonly { readonly queue: string; readonly state: QueueState }[],
   nowMs: number,
-): Diagnosis => diagnose({ of: 'message', delay: { queueState: queues.find(({ queue }) => queue === delay.queue)?.state, ...delay }, nowMs });
+): Diagnosis =>
+  diagnose({ of: 'message', delay: { queueState: queues.find(({ queue }) => queue === delay.queue)?.state, ...delay }, nowMs });
 
 /** Whether a delayed message has yet to be published. */
 export const isWaiting = ({ state }: Pick<DelayRow, 'state'>): boolean => state === 'pending' || state === 'releasing';
@@ -79,7 +80,10 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
   if (heldMs(cursor) > 0) {
     // Earlier versions do not record when a later attempt began.
     const sinceMs = (started > last && (tried?.attemptAtMs ?? (attempts === 0 && tried?.sinceMs))) || cursor.writtenAtMs;
-    return ofLiveRun({ sinceMs, attempts: attempts + 1, failure: attempts > 0 ? failure : undefined, process: run?.record.process }, nowMs - sinceMs >= limits.gapTimeoutMs);
+    return ofLiveRun(
+      { sinceMs, attempts: attempts + 1, failure: attempts > 0 ? failure : undefined, process: run?.record.process },
+      nowMs - sinceMs >= limits.gapTimeoutMs,
+    );
   }
   if (blocked?.lane !== undefined) {
     const { seq: sequence, sinceMs, lane, failure } = blocked;
@@ -95,7 +99,8 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
     return { cause: 'new-epoch', level: 'problem', action: 'reset', sequence: blocked.seq, epoch: blocked.epoch, sinceMs: blocked.sinceMs };
   // Only a parked message can be run by a command; any other is still with Pub/Sub.
   const action = head && 'retry';
-  if (runId !== '' && started > last && isRetried) return { ...ofDeadRun(cursor.writtenAtMs + leaseMs, nowMs), attempts: attempts + 1, action };
+  if (runId !== '' && started > last && isRetried)
+    return { ...ofDeadRun(cursor.writtenAtMs + leaseMs, nowMs), attempts: attempts + 1, action };
   if (!isRetried || (attempts === 0 && restMs === undefined)) return undefined;
   const dueAtMs = Math.ceil(restMs === undefined ? cursor.writtenAtMs + retryBackOffMs(attempts) : nowMs + restMs);
   const isStalled = nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : redeliveryMs);
@@ -214,7 +219,8 @@ function ofEntry(entry: EntryFacts, isReleased: boolean, nowMs: number): Finding
     return { cause: 'unpublished', level, sinceMs, dueAtMs, attempts, action: dueAtMs <= nowMs ? 'relay' : undefined };
   }
   // A delay service keeps its ledger elsewhere, or the index that finds the message is missing.
-  if (!isReleased && entry.dueAtMs !== undefined && entry.dueAtMs > nowMs) return { cause: 'not-due', level: 'waiting', dueAtMs: entry.dueAtMs };
+  if (!isReleased && entry.dueAtMs !== undefined && entry.dueAtMs > nowMs)
+    return { cause: 'not-due', level: 'waiting', dueAtMs: entry.dueAtMs };
   return undefined;
 }
 
@@ -233,4 +239,3 @@ function ofDelay(delay: DelayFacts, nowMs: number): Finding {
 
 const ofQueue = (queue: string, queueState: QueueState): Finding | undefined =>
   queueState === 'running' ? undefined : { cause: 'queue-stopped', level: 'problem', action: 'resume-queue', queue, queueState };
-

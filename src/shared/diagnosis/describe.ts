@@ -19,7 +19,13 @@ export function described(finding: Finding): Diagnosis {
   const subject = finding.sequence === undefined ? 'The message' : `Sequence number ${finding.sequence}`;
   const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) => (text ? [printable(text)] : []));
   const members = Object.entries(decided).filter(([, value]) => value !== undefined);
-  return { state: stateOfCause[finding.cause], summary, advice: advice.join(' '), otherActions: [], ...Object.fromEntries(members) } as never;
+  return {
+    state: stateOfCause[finding.cause],
+    summary,
+    advice: advice.join(' '),
+    otherActions: [],
+    ...Object.fromEntries(members),
+  } as never;
 }
 
 const printable = (text: string): string => text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '\ufffd');

@@ -92,7 +92,8 @@ export async function readMessage(sources: Sources, key: string, stream?: string
     const queued = delay && (await reading.withQueue(delay));
     for (const { consumer, record, cursor, parked } of seen.length > 0 ? seen : [{ consumer: undefined } as Seen]) {
       const isOpen = consumer !== undefined && place && !(cursor && passedBy(cursor.record, place)) && record?.record.state !== 'done';
-      const head = isOpen && heads++ < mostHeads ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable) : undefined;
+      const head =
+        isOpen && heads++ < mostHeads ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable) : undefined;
       const letter = lettersHere.find((one) => one.consumer === (consumer ?? '') || one.consumer === '');
       const facts = { place, entry, delay: queued, run: record, cursor: head?.cursor ?? cursor, parked, letter, stream: head, nowMs };
       const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);

@@ -1,7 +1,11 @@
 import type { ConsumerStream, ParkedRow, Queries, Some } from '../store/inspection.ts';
 
 /** The lowest parked message in each of a consumer's streams after `after.stream`, by name: `wanted` of them, or a few more. */
-export async function lowestParked(queries: Queries, { consumer, stream: after }: ConsumerStream, wanted: number): Promise<readonly ParkedRow[]> {
+export async function lowestParked(
+  queries: Queries,
+  { consumer, stream: after }: ConsumerStream,
+  wanted: number,
+): Promise<readonly ParkedRow[]> {
   const found: ParkedRow[] = [];
   // One stream may have a million messages, so this jumps from stream to stream. Each query asks for two rows for each stream that the previous one found.
   for (let size = 2, stream = after; found.length < wanted && size > 0; ) {

@@ -38,7 +38,8 @@ export async function readProblems(sources: Sources, depth: Depth = quick): Prom
   const found = [streams, runs, outbox, delays];
   const summary = reading.summary();
   if (summary.lacksIndex) notChecked.set('some lists', 'an index is missing or still being built; doctor names it');
-  if (sources.redis) notChecked.set('failing and hung messages without a stream', 'their dedup records are in Redis, which cannot be listed');
+  if (sources.redis)
+    notChecked.set('failing and hung messages without a stream', 'their dedup records are in Redis, which cannot be listed');
   return {
     groups: grouped(
       found.flatMap(({ problems }) => problems),
@@ -65,7 +66,12 @@ function grouped(problems: readonly Problem[], cut: ReadonlySet<string>, limit: 
 const isProblem = ({ diagnosis }: Problem): boolean => diagnosis.level === 'problem';
 
 /** Diagnoses the blocked streams, then those with a failing or long run, then those with parked messages, until the reads are used up. */
-async function readStreams(reading: Reading, depth: Depth, blocked: Some<ConsumerStream>, running: readonly ConsumerStream[]): Promise<Found> {
+async function readStreams(
+  reading: Reading,
+  depth: Depth,
+  blocked: Some<ConsumerStream>,
+  running: readonly ConsumerStream[],
+): Promise<Found> {
   const seen = new Set<string>();
   const problems: Problem[] = [];
   const readsLeft = () => depth.reads - reading.summary().reads;
@@ -139,10 +145,13 @@ async function readDelays(reading: Reading, { rows, tasks: size }: Depth): Promi
   const first = await queries.pendingDelays(rows);
   const queues = [...new Set([...(sources.queues?.names ?? []), ...first.rows.map(({ queue }) => queue)])];
   const states = await Promise.all(queues.map(async (queue) => ({ queue, state: await stateOf(queue) })));
-  const stopped = states.flatMap(({ queue, state }) => (state ? [{ queue, diagnosis: diagnose({ of: 'queue', queue, state, nowMs }) }] : []));
+  const stopped = states.flatMap(({ queue, state }) =>
+    state ? [{ queue, diagnosis: diagnose({ of: 'queue', queue, state, nowMs }) }] : [],
+  );
   if (!sources.queues && first.rows.length > 0) reading.notChecked.set('queues of delayed messages', 'Cloud Tasks is not configured');
 
-  const sample = first.rows.length > 0 && (await reading.ofTasks('tasks of delayed messages', () => sources.queues?.tasks?.sample(nowMs, size)));
+  const sample =
+    first.rows.length > 0 && (await reading.ofTasks('tasks of delayed messages', () => sources.queues?.tasks?.sample(nowMs, size)));
   if (sample) reading.countReads(6 * size + sample.missing.length);
   const problemOf = ({ key, id, target }: Pick<DelayRow, 'key' | 'id' | 'target'>, delay: DelayFacts) => ({
     key: key || id,
@@ -155,12 +164,17 @@ async function readDelays(reading: Reading, { rows, tasks: size }: Depth): Promi
   const purged = await Promise.all(
     (sample ? sample.missing : [])
       .filter(({ record }) => !due.some(({ diagnosis }) => diagnosis.delay?.id === record.id))
-      .map(async ({ record, writtenAtMs }) => problemOf(record, { ...record, writtenAtMs, isTaskMissing: true, queueState: await stateOf(record.queue) })),
+      .map(async ({ record, writtenAtMs }) =>
+        problemOf(record, { ...record, writtenAtMs, isTaskMissing: true, queueState: await stateOf(record.queue) }),
+      ),
   );
   const isCut = first.isMore && (first.rows.at(-1)?.dueAtMs ?? nowMs) <= nowMs - graceMs;
   return {
     // A stopped queue is reported once, and not with each of its messages.
     problems: [...stopped, ...[...due, ...purged].filter(({ diagnosis }) => diagnosis.cause !== 'queue-stopped')],
-    cut: [...(isCut ? (['overdue', 'release-failed'] as const) : []), ...(first.isMore || first.rows.length > due.length + purged.length ? (['queue-purged'] as const) : [])],
+    cut: [
+      ...(isCut ? (['overdue', 'release-failed'] as const) : []),
+      ...(first.isMore || first.rows.length > due.length + purged.length ? (['queue-purged'] as const) : []),
+    ],
   };
 }

@@ -50,7 +50,9 @@ export function beginReading(sources: Sources) {
     /** Dedup records by their ids, from the store or else from Redis. */
     async records(ids: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Partial<Written>) | undefined)[]> {
       const [inStore, inRedis] = await Promise.all([queries.records(ids), Promise.all(ids.map((id) => redis?.records.get(id)))]);
-      return ids.map((_, index) => inStore[index] ?? inRedis[index]).map((found) => (found && isReadable(found.record) ? found : undefined));
+      return ids
+        .map((_, index) => inStore[index] ?? inRedis[index])
+        .map((found) => (found && isReadable(found.record) ? found : undefined));
     },
 
     async letters(wanted: readonly DeadLetterRecord['state'][], query: Omit<DeadLetterQuery, 'state'>) {

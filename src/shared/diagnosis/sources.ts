@@ -10,7 +10,10 @@ export type Sources = {
   readonly store: Store<unknown>;
   readonly clock: Pick<Clock, 'nowMs'>;
   /** Set where dedup records are kept only in Redis (`STORE=redis`). */
-  readonly redis?: { readonly records: RecordStore<DedupRecord>; duplicatesIn(hourAtMs: number): Promise<readonly DuplicatesRow[]> };
+  readonly redis?: {
+    readonly records: Pick<RecordStore<DedupRecord>, 'get'>;
+    duplicatesIn(hourAtMs: number): Promise<readonly DuplicatesRow[]>;
+  };
   /** Consumers that the caller knows by name. Those with rows in the store are found without this. */
   readonly consumers?: readonly string[];
   /** The queues of delayed messages that must exist, by full name. `stateOf` also takes the queue that a delayed message names. */

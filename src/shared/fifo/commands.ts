@@ -139,7 +139,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
 
   const diagnosed = async (status: StreamStatus): Promise<StreamStatus> =>
     parts.diagnose ? { ...status, diagnosis: await parts.diagnose(status.stream) } : status;
-  const statusNow = async (stream: string) => diagnosed(await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream))));
+  const statusNow = async (stream: string) =>
+    diagnosed(await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream))));
 
   /** What can run now runs here, or is delivered again; else the next sweep looks at it, wherever that runs. */
   const wake = async (stream: string): Promise<void> => {
