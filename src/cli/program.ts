@@ -17,6 +17,7 @@ const runners: Runners = {
   emulator: async (call, { environment, print }) => (await import('./emulator.ts')).runEmulator(call, environment, print),
   console: async (call, { environment, print }) => (await import('./console.ts')).runConsole(call, environment, print),
   demo: async (_, { args }) => (await import('./demo.ts')).startDemo(args),
+  'dead-letters': async (call, context) => (await import('./dead-letters/command.ts')).runDeadLetters(call, context),
   redrive: async (call, { environment, print }) => (await import('./redrive/command.ts')).runRedrive(call, environment, print),
   fifo: async (call, { environment, print }) => (await import('./fifo.ts')).runFifo(call, environment, print),
   delay: async (call, { environment, print }) => (await import('./delay/command.ts')).runDelay(call, environment, print),

@@ -97,7 +97,7 @@ const emulatorEnvFlags = {
 } as const satisfies Flags;
 
 const redriveFlags = {
-  subscription: { type: 'string', value: 'NAME', about: 'the subscription of the dead letters; needed' },
+  subscription: { type: 'string', value: 'NAME', about: 'the subscription of the dead letters; needed only if there are several' },
   list: { type: 'boolean', about: 'shows them, and decides nothing' },
   as: {
     type: 'string',
@@ -122,6 +122,28 @@ const redriveFlags = {
   ...databaseFlags,
   'dry-run': { type: 'boolean', about: 'prints what would become of each, and changes nothing' },
   json: { ...json, about: 'a line of JSON for each letter' },
+} as const satisfies Flags;
+
+const deadLetterFilterFlags = {
+  subscription: { type: 'string', value: 'NAME', about: 'only dead letters of this subscription' },
+  consumer: { type: 'string', value: 'NAME', about: 'only dead letters of this consumer' },
+  reason: { type: 'string', value: 'REASON', about: 'only dead letters with this reason, such as attempts or conflict' },
+  error: { type: 'string', value: 'CLASS', about: 'only dead letters whose last error has this class, such as TypeError' },
+  code: { type: 'string', value: 'CODE', about: 'only dead letters whose last error has this code' },
+  key: { type: 'string', value: 'KEY', about: 'only dead letters with this key' },
+  stream: { type: 'string', value: 'NAME', about: 'only dead letters of this stream' },
+  retrying: { type: 'boolean', about: 'selects dead letters whose retry was requested and has not finished' },
+} as const satisfies Flags;
+
+const deadLetterFlags = {
+  ...deadLetterFilterFlags,
+  all: { type: 'boolean', about: 'selects every dead letter; needed without an id or a filter' },
+  limit: { type: 'string', value: 'N', about: 'at most this many' },
+  'dry-run': { type: 'boolean', about: 'prints how many are selected, and changes nothing' },
+  yes: { type: 'boolean', about: 'confirms discarding by a filter, which cannot be undone' },
+  body: { type: 'boolean', about: 'also prints the body and the attributes' },
+  ...databaseFlags,
+  json,
 } as const satisfies Flags;
 
 const fifoFlags = {
@@ -265,6 +287,21 @@ const fifoVerb = (
   };
 };
 
+const deadLetterVerb = (about: string, own: readonly string[], examples: CommandDefinition['examples'], notes = ''): CommandDefinition => ({
+  about,
+  flags: pick(deadLetterFlags, ...own, ...databaseFlagNames, 'json'),
+  notes: `${notes} ${reached(...database)}`.trim(),
+  examples,
+  activity: 'working on dead letters',
+});
+const deadLetterFilters = Object.keys(deadLetterFilterFlags);
+const deadLetterImport = deadLetterVerb(
+  'moves dead letters that exist only on a topic into the database',
+  [],
+  [['pubsub-toolkit dead-letters import', 'from the subscription of the dead-letter topic']],
+  'Each letter is stored and then acked, so other programs that pull the same subscription no longer get it. Safe to interrupt and repeat. Exit code 1: letters were left, or a retry policy may hide some.',
+);
+
 const delayVerb = (
   about: string,
   own: readonly string[],
@@ -357,12 +394,64 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     notes: `Exit code 0 if each had its effect once, in order, on time. EMULATORS=official runs it on Google's Pub/Sub and Firestore emulators, where they are installed.`,
     examples: [['pubsub-toolkit demo --without dedup', 'shows what the layer is for']],
   },
-  redrive: {
-    about: 'shows dead letters, or decides them',
-    flags: redriveFlags,
-    notes: `What is left is told with the reason. Keys are reached by the variables of the dedup function: GOOGLE_CLOUD_PROJECT, STORE, FIRESTORE_DATABASE, COLLECTION_PREFIX, DATABASE_URL, REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, DEDUP_KEY.`,
+  'dead-letters': {
+    about: 'lists, retries and discards the dead letters in the database',
+    needsVerb: true,
+    flags: deadLetterFlags,
     examples: [
-      ['pubsub-toolkit redrive --subscription letters --list', 'what lies there, and why'],
+      ['pubsub-toolkit dead-letters groups', 'how many there are, and why'],
+      ['pubsub-toolkit dead-letters retry --subscription billing --reason attempts', 'after an outage'],
+    ],
+    verbs: {
+      groups: deadLetterVerb(
+        'counts dead letters by subscription, reason and error',
+        [],
+        [['pubsub-toolkit dead-letters groups', 'also says whether letters wait on a topic']],
+      ),
+      list: deadLetterVerb(
+        'prints one line for each dead letter, without its body',
+        [...deadLetterFilters, 'limit'],
+        [['pubsub-toolkit dead-letters list --reason conflict --json', 'one line of JSON for each conflict']],
+      ),
+      show: {
+        ...deadLetterVerb(
+          'prints one dead letter with its last error',
+          ['body'],
+          [['pubsub-toolkit dead-letters show 3f2a9c1e5b7d4086a1c3e5f7092b4d68 --body', 'with its body']],
+          'Exit code 1: there is no such dead letter.',
+        ),
+        operands: '<id>',
+      },
+      retry: {
+        ...deadLetterVerb(
+          'runs dead letters again',
+          [...deadLetterFilters, 'all', 'limit', 'dry-run'],
+          [['pubsub-toolkit dead-letters retry --subscription billing --error TypeError', 'one group']],
+          'The service runs a stored letter; an imported letter is published to its topic again. Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not retried.',
+        ),
+        operands: '[id]',
+      },
+      discard: {
+        ...deadLetterVerb(
+          'deletes dead letters without handling them',
+          [...deadLetterFilters, 'all', 'limit', 'dry-run', 'yes'],
+          [['pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes', 'one group']],
+          'Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not discarded.',
+        ),
+        operands: '[id]',
+      },
+      import: {
+        ...deadLetterImport,
+        flags: { subscription: redriveFlags.subscription, ...deadLetterImport.flags },
+      },
+    },
+  },
+  redrive: {
+    about: 'lists the dead letters of a topic, publishes them again or drops them',
+    flags: redriveFlags,
+    notes: `It also finds the letters that were imported from that topic. Each letter that is left is printed with the reason. Exit code 1: it could not run, or found nothing on a subscription whose retry policy may hide letters. Keys are reached by the variables of the dedup function: GOOGLE_CLOUD_PROJECT, STORE, FIRESTORE_DATABASE, COLLECTION_PREFIX, DATABASE_URL, REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, DEDUP_KEY.`,
+    examples: [
+      ['pubsub-toolkit redrive --list', 'the dead letters, and their reasons'],
       ['pubsub-toolkit redrive --subscription letters --as accept-new --dry-run', 'what would become of each'],
       ['pubsub-toolkit redrive --subscription letters --as accept-new --reason attempts --older-than 15m', 'sends those again'],
     ],

@@ -240,5 +240,8 @@ export const shardOf = (name: string): number => Number.parseInt(hash(name).slic
 /** How often the message was delivered, where Pub/Sub counts it: with a dead-letter policy (**wire**). */
 export const deadAttempts = 'ptk-dead-attempts';
 
+/** Names the stored dead letter of which a letter on a topic is a copy (**wire**). */
+export const deadRecord = 'ptk-dead-record';
+
 export const fullSubscriptionName = (name: string, projectId: string): string =>
   name.includes('/') ? name : `projects/${projectId}/subscriptions/${name}`;

@@ -1,8 +1,8 @@
-import type { DeadLetterReason } from '../core/dead-letter.ts';
 import type { Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { isReadable, type Settled, settledGet, settledPut } from '../core/records.ts';
 import { atOnce } from '../core/time.ts';
+import type { Reason } from '../redrive/reasons.ts';
 import { closed, isAvailable, isDeadLetterId, matches, released, retryRequested } from './decide.ts';
 import type { Selection } from './filter.ts';
 import { extendBody, loadMessage } from './messages.ts';
@@ -20,7 +20,7 @@ export type StoredDeadLetter<M = Message> = {
   readonly subscription: string;
   readonly stream?: string;
   readonly sequence?: number;
-  readonly reason: DeadLetterReason;
+  readonly reason: Reason;
   readonly detail: string;
   /** How often it ran, retries included; 0 if it never did. */
   readonly attempts: number;

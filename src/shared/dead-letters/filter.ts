@@ -1,8 +1,7 @@
-import type { DeadLetterReason } from '../core/dead-letter.ts';
 import { invalid } from '../core/errors.ts';
 import { typeNameOf } from '../core/message-limits.ts';
 import { checkedOptions, is, type Shape } from '../core/option-checks.ts';
-import { reasons } from '../redrive/reasons.ts';
+import { type Reason, reasons } from '../redrive/reasons.ts';
 import type { DeadLetterQuery } from './store.ts';
 
 /** Selects the dead letters that equal every member. */
@@ -13,7 +12,7 @@ export type DeadLetterFilter = {
   readonly subscription?: string | undefined;
   readonly key?: string | undefined;
   readonly stream?: string | undefined;
-  readonly reason?: DeadLetterReason | undefined;
+  readonly reason?: Reason | undefined;
   /** The class and the code of the last error. */
   readonly errorName?: string | undefined;
   readonly errorCode?: string | undefined;
@@ -29,8 +28,7 @@ const shape: Shape<DeadLetterFilter> = {
   subscription: is.string,
   key: is.string,
   stream: is.string,
-  // The other two occur only on a topic.
-  reason: is.oneOf(...reasons.filter((reason) => reason !== 'deliveries' && reason !== 'unknown')),
+  reason: is.oneOf(...reasons),
   errorName: is.string,
   errorCode: is.string,
   state: is.oneOf('dead', 'retrying'),

@@ -1,6 +1,6 @@
-import type { DeadLetterReason } from '../core/dead-letter.ts';
 import type { Failure } from '../core/errors.ts';
 import type { PayloadRef, RecordStore, Stored } from '../core/ports.ts';
+import type { Reason } from '../redrive/reasons.ts';
 
 /** A message inside a record (**wire**). Exactly one of `data` and `payload` is set. */
 export type StoredMessage = {
@@ -16,7 +16,7 @@ export type StoredMessage = {
   readonly payload: PayloadRef | null;
 };
 
-/** One dead letter (**wire**). Every field is always present. */
+/** One dead letter (**wire**). Every write sets every field; the optional ones are missing from earlier records. */
 export type DeadLetterRecord = {
   readonly v: 1;
   readonly rev: number;
@@ -27,7 +27,7 @@ export type DeadLetterRecord = {
   readonly leaseMs: number;
   /** `retrying`: waits for its consumer, or is running there. `closed`: handled or discarded. */
   readonly state: 'dead' | 'retrying' | 'closed';
-  /** Both are empty for a delayed message that could not be published. The subscription is a short name. */
+  /** Both are empty for a delayed message that could not be published, and where an imported letter does not say. The subscription is a short name. */
   readonly consumer: string;
   readonly subscription: string;
   readonly key: string;
@@ -37,7 +37,7 @@ export type DeadLetterRecord = {
   readonly seq: number;
   /** The replay round of its stream: each round has its own dedup records. */
   readonly round: number;
-  readonly reason: DeadLetterReason;
+  readonly reason: Reason;
   readonly detail: string;
   readonly attempts: number;
   readonly failure: Failure | null;
@@ -52,11 +52,19 @@ export type DeadLetterRecord = {
   readonly keepMs: number;
   /** `null` once it is closed. */
   readonly message: StoredMessage | null;
+  /** The full name of the dead-letter topic that got a copy, or from which it was imported; empty if there is none. */
+  readonly topic?: string;
+  /** It existed only on that topic. Its `message` is the letter as it was there, and a retry publishes it. */
+  readonly imported?: boolean;
+  /** The "retry all" or "discard all" that last changed it; empty if there was none. */
+  readonly batch?: string;
 };
 
 /** A record matches if it equals every member that is set. `errorName` and `errorCode` are those of its `failure`. */
 export type DeadLetterQuery = Pick<DeadLetterRecord, 'state'> &
-  Partial<Pick<DeadLetterRecord, 'consumer' | 'subscription' | 'key' | 'stream' | 'reason'> & Record<'errorName' | 'errorCode', string>>;
+  Partial<
+    Pick<DeadLetterRecord, 'consumer' | 'subscription' | 'key' | 'stream' | 'reason' | 'batch'> & Record<'errorName' | 'errorCode', string>
+  >;
 
 /** Who may run a retry. */
 export type RetryOwner = Pick<DeadLetterRecord, 'consumer' | 'subscription'>;

@@ -1,16 +1,25 @@
 import type { Firestore, Query } from '@google-cloud/firestore';
+import { hash } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
+import { encodeGroup, groupOf } from '../dead-letters/group-key.ts';
+import type { GroupKey } from '../dead-letters/inspection.ts';
 import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead-letters/store.ts';
-import { dueBy, firstDueAtMs, retryOrderOf } from './due-order.ts';
+import { dueBy, firstDueAtMs, orderOf, retryOrderOf } from './due-order.ts';
 import { firestoreRecordStore, guarded, storedOf } from './records.ts';
 
-type Document = DeadLetterRecord & { readonly retryOrder?: string | null };
+type Document = DeadLetterRecord & { readonly retryOrder?: string | null; readonly groupOrder?: string | null };
 
 const pathOf: Readonly<Record<string, string>> = { errorName: 'failure.name', errorCode: 'failure.code' };
 
+export const matching = (letters: Query, query: DeadLetterQuery): Query =>
+  Object.entries(query).reduce((found, [name, value]) => found.where(pathOf[name] ?? name, '==', value), letters);
+
+/** The field `groupOrder` (**wire**): the group, and when the message became a dead letter. */
+export const groupOrderOf = (group: GroupKey, deadAtMs: number): string => orderOf(hash(encodeGroup(group)).slice(0, 32), deadAtMs);
+
 function withoutOrder(stored: Stored<Document> | undefined): Stored<DeadLetterRecord> | undefined {
   if (!stored) return undefined;
-  const { retryOrder: _, ...record } = stored.record;
+  const { retryOrder: _, groupOrder: __, ...record } = stored.record;
   return { ...stored, record };
 }
 
@@ -21,25 +30,24 @@ function withoutOrder(stored: Stored<Document> | undefined): Stored<DeadLetterRe
 export function firestoreDeadLetterStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DeadLetterStore {
   const collection = db.collection(`${prefix}ptk-dead-letters`);
   const records = firestoreRecordStore<Document>(db, clock, collection.path);
-  const matching = (query: DeadLetterQuery): Query =>
-    Object.entries(query).reduce<Query>((found, [name, value]) => found.where(pathOf[name] ?? name, '==', value), collection);
   return {
     get: async (id) => withoutOrder(await records.get(id)),
     async put(id, record, expected, keepMs) {
       const retryOrder = record.state === 'retrying' ? retryOrderOf(record, record.dueAtMs) : null;
-      const result = await records.put(id, { ...record, retryOrder }, expected, keepMs);
+      const groupOrder = record.state === 'dead' ? groupOrderOf(groupOf(record), record.deadAtMs) : null;
+      const result = await records.put(id, { ...record, retryOrder, groupOrder }, expected, keepMs);
       return 'conflict' in result ? { conflict: withoutOrder(result.conflict) } : result;
     },
     page: (query, limit, after) =>
       guarded(async () => {
-        const ordered = matching(query).orderBy('__name__').limit(limit);
+        const ordered = matching(collection, query).orderBy('__name__').limit(limit);
         const { docs } = await (after === undefined ? ordered : ordered.startAfter(after)).get();
         return docs.flatMap((document) => {
           const stored = withoutOrder(storedOf<Document>(document));
           return stored ? [{ ...stored, id: document.id }] : [];
         });
       }),
-    count: (query) => guarded(async () => (await matching(query).count().get()).data().count),
+    count: (query) => guarded(async () => (await matching(collection, query).count().get()).data().count),
     due: (owner, nowMs, limit) =>
       guarded(async () => (await dueBy(collection, owner, nowMs).limit(limit).select().get()).docs.map(({ id }) => id)),
     watch: (owner, onNext, onError) =>

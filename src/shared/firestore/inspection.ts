@@ -4,6 +4,7 @@ import type { Clock, PayloadRef } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { IndexDefinition, Inspection, Queries } from '../store/inspection.ts';
+import { deadLetterQueries } from './inspect-dead-letters.ts';
 import { delayQueries } from './inspect-delays.ts';
 import { carriedEntry, entryFields, outboxQueries } from './inspect-outbox.ts';
 import { createReader, type Reader } from './inspect-reader.ts';
@@ -17,7 +18,7 @@ export const firestoreInspection = (db: Firestore, clock: Pick<Clock, 'nowMs'>, 
     const reader = createReader(db, clock, prefix);
     const { nowMs, fetchNowMs, summary } = reader;
     const lists = { ...streamQueries(reader), ...outboxQueries(reader), ...delayQueries(reader), ...recordQueries(reader) };
-    return { ...lists, nowMs, fetchNowMs, summary, message: (body) => readMessage(reader, body) };
+    return { ...lists, ...deadLetterQueries(reader), nowMs, fetchNowMs, summary, message: (body) => readMessage(reader, body) };
   },
   indexChecks: (definitions) =>
     definitions.map(({ table, fields }) => {

@@ -1,11 +1,21 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import { textOf } from '../core/errors.ts';
-import type { AckHandle, DeadLetterSubscription } from '../redrive/subscription.ts';
+import { fullSubscriptionName } from '../core/message.ts';
+import type { Clock } from '../core/ports.ts';
+import { pause, system } from '../core/time.ts';
+import type { AckHandle, DeadLetterMessage, DeadLetterSubscription, SubscriptionSetup } from '../redrive/subscription.ts';
 
 const leaseSeconds = 60;
 /** A request holds at most 512 KiB of ack ids (`docs/facts.md` A.3), and each id takes about 200 bytes. */
 const maxAckIds = 1_000;
 const deadlineExceeded = 4;
+/** An answer without messages says nothing about the backlog, so it takes at least this many in a row. */
+const leastEmptyPulls = 2;
+const emptyPauseMs = 100;
+const lookupTimeoutMs = 10_000;
+const peekTimeoutMs = 1_000;
+
+type Seconds = { readonly seconds?: string | number | null; readonly nanos?: number | null } | null;
 
 type PullResponse = {
   readonly receivedMessages?: readonly {
@@ -15,56 +25,108 @@ type PullResponse = {
       readonly data: Uint8Array;
       readonly attributes: object;
       readonly orderingKey: string;
-      readonly publishTime?: { readonly seconds?: string | number | null; readonly nanos?: number | null } | null;
+      readonly publishTime?: Seconds;
     };
   }[];
 };
 
+type SubscriptionResponse = {
+  readonly name: string;
+  readonly topic: string;
+  readonly deadLetterPolicy?: { readonly deadLetterTopic?: string; readonly maxDeliveryAttempts?: number } | null;
+  readonly retryPolicy?: { readonly maximumBackoff?: Seconds } | null;
+  readonly pushConfig?: { readonly pushEndpoint?: string } | null;
+  readonly bigqueryConfig?: { readonly table?: string } | null;
+  readonly cloudStorageConfig?: { readonly bucket?: string } | null;
+};
+
+const request = <Response>(pubsub: PubSub, method: string, reqOpts: object, gaxOpts = {}): Promise<Response> =>
+  new Promise((resolve, reject) => {
+    pubsub.request<Response>({ client: 'SubscriberClient', method, reqOpts, gaxOpts }, (error, response) => {
+      if (error) reject(error);
+      else resolve(response as Response);
+    });
+  });
+
+/** Empty if nothing arrives in time. */
+async function pullOnce(
+  pubsub: PubSub,
+  pull: { subscription: string; maxMessages: number },
+  timeout: number,
+): Promise<DeadLetterMessage[]> {
+  const pulling = request<PullResponse>(pubsub, 'pull', pull, { timeout, retry: null });
+  const { receivedMessages = [] } = await pulling.catch((error: { code?: unknown }): PullResponse => {
+    if (error.code === deadlineExceeded) return {};
+    throw new Error(`no dead letter can be pulled from ${pull.subscription}: ${textOf(error)}`, { cause: error });
+  });
+  return receivedMessages.map(({ ackId, message: { messageId, data, attributes, orderingKey, publishTime } }) => {
+    const message = { data, attributes: { ...attributes }, ...(orderingKey && { orderingKey }) };
+    const publishTimeMs = Number(publishTime?.seconds ?? 0) * 1000 + Math.floor((publishTime?.nanos ?? 0) / 1_000_000);
+    return { ackId, messageId, message, ...(publishTimeMs > 0 && { publishTimeMs }) };
+  });
+}
+
 /**
  * Reads dead letters with the Pub/Sub client's synchronous pull.
- * @param waitMs how long a pull waits before the subscription counts as empty
+ * @param waitMs for how long pulls must return nothing before the subscription counts as empty
  */
-export function deadLetterSubscription(pubsub: PubSub, name: string, { waitMs = 5_000 } = {}): DeadLetterSubscription {
-  const subscription = fullName(pubsub, name);
-  const call = <Response>(method: string, request: object, gaxOpts = {}): Promise<Response> =>
-    new Promise((resolve, reject) => {
-      const reqOpts = { subscription, ...request };
-      pubsub.request<Response>({ client: 'SubscriberClient', method, reqOpts, gaxOpts }, (error, response) => {
-        if (error) reject(error);
-        else resolve(response as Response);
-      });
-    });
-  const setDeadline = (deadLetters: readonly AckHandle[], ackDeadlineSeconds: number) =>
-    call('modifyAckDeadline', { ackIds: deadLetters.map(({ ackId }) => ackId), ackDeadlineSeconds });
+export function deadLetterSubscription(
+  pubsub: PubSub,
+  name: string,
+  { waitMs = 5_000, clock = system.clock }: { readonly waitMs?: number; readonly clock?: Clock } = {},
+): DeadLetterSubscription {
+  const subscription = fullSubscriptionName(name, pubsub.projectId);
+  const inParts = async (method: string, deadLetters: readonly AckHandle[], more: object) => {
+    for (let from = 0; from < deadLetters.length; from += maxAckIds)
+      await request(pubsub, method, { subscription, ackIds: deadLetters.slice(from, from + maxAckIds).map(({ ackId }) => ackId), ...more });
+  };
 
   return {
     async pull(maxMessages) {
-      const pulling = call<PullResponse>('pull', { maxMessages }, { timeout: waitMs, retry: null });
-      const { receivedMessages = [] } = await pulling.catch((error: { code?: unknown }): PullResponse => {
-        if (error.code === deadlineExceeded) return {};
-        throw new Error(`no dead letter can be pulled from ${subscription}: ${textOf(error)}`, { cause: error });
-      });
-      const deadLetters = receivedMessages.map(({ ackId, message: { messageId, data, attributes, orderingKey, publishTime } }) => {
-        const message = { data, attributes: { ...attributes }, ...(orderingKey && { orderingKey }) };
-        const publishTimeMs = Number(publishTime?.seconds ?? 0) * 1000 + Math.floor((publishTime?.nanos ?? 0) / 1_000_000);
-        return { ackId, messageId, message, ...(publishTimeMs > 0 && { publishTimeMs }) };
-      });
-      if (deadLetters.length > 0) await setDeadline(deadLetters, leaseSeconds);
-      return deadLetters;
+      const untilMs = clock.monotonicMs() + waitMs;
+      for (let pulls = 1; ; pulls++) {
+        const deadLetters = await pullOnce(pubsub, { subscription, maxMessages }, waitMs / leastEmptyPulls);
+        await inParts('modifyAckDeadline', deadLetters, { ackDeadlineSeconds: leaseSeconds });
+        if (deadLetters.length > 0 || (pulls >= leastEmptyPulls && clock.monotonicMs() + emptyPauseMs >= untilMs)) return deadLetters;
+        await pause(clock, emptyPauseMs);
+      }
     },
-    async ack({ ackId }) {
-      await call('acknowledge', { ackIds: [ackId] });
-    },
-    async release(deadLetters) {
-      for (let from = 0; from < deadLetters.length; from += maxAckIds) await setDeadline(deadLetters.slice(from, from + maxAckIds), 0);
-    },
+    ack: (...deadLetters) => inParts('acknowledge', deadLetters, {}),
+    release: (deadLetters) => inParts('modifyAckDeadline', deadLetters, { ackDeadlineSeconds: 0 }),
     async topicOf(source) {
-      const { topic = '' } = await call<{ topic?: string }>('getSubscription', { subscription: source });
+      const { topic } = await readSubscription(pubsub, source);
       if (!topic.startsWith('projects/')) throw new Error(`the topic of ${source} is deleted`);
       return topic;
     },
   };
 }
 
-const fullName = (pubsub: PubSub, name: string): string =>
-  name.startsWith('projects/') ? name : `projects/${pubsub.projectId}/subscriptions/${name}`;
+/** The attributes of one batch, which is nacked at once. @param returnImmediately only an emulator returns its backlog then */
+export async function peekAt(pubsub: PubSub, subscription: string, maxMessages: number, returnImmediately: boolean) {
+  const pull = { subscription, maxMessages, returnImmediately };
+  const timeoutMs = returnImmediately ? lookupTimeoutMs : peekTimeoutMs;
+  const pulls = await Promise.all(Array.from({ length: leastEmptyPulls }, () => pullOnce(pubsub, pull, timeoutMs)));
+  await deadLetterSubscription(pubsub, subscription).release(pulls.flat());
+  return pulls.flat().map(({ message }) => message.attributes);
+}
+
+function setupOf({ name, topic, deadLetterPolicy: policy, retryPolicy, ...delivery }: SubscriptionResponse): SubscriptionSetup {
+  return {
+    ...{ name, topic },
+    deadLetterPolicy: policy?.deadLetterTopic ? { topic: policy.deadLetterTopic, maxAttempts: policy.maxDeliveryAttempts || 5 } : undefined,
+    maxBackOffSeconds: retryPolicy ? Number(retryPolicy.maximumBackoff?.seconds ?? 600) : undefined,
+    isPulled: !delivery.pushConfig?.pushEndpoint && !delivery.bigqueryConfig?.table && !delivery.cloudStorageConfig?.bucket,
+  };
+}
+
+/** @throws the error of the client */
+export async function readSubscription(pubsub: PubSub, name: string): Promise<SubscriptionSetup> {
+  const subscription = fullSubscriptionName(name, pubsub.projectId);
+  return setupOf(await request<SubscriptionResponse>(pubsub, 'getSubscription', { subscription }, { timeout: lookupTimeoutMs }));
+}
+
+/** All subscriptions of the client's project. @throws the error of the client */
+export async function listSubscriptions(pubsub: PubSub): Promise<SubscriptionSetup[]> {
+  const list = { project: `projects/${pubsub.projectId}`, pageSize: 1_000 };
+  return (await request<SubscriptionResponse[]>(pubsub, 'listSubscriptions', list, { timeout: lookupTimeoutMs })).map(setupOf);
+}

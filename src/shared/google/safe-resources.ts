@@ -34,14 +34,18 @@ export const safeRetries = (minimumSeconds: number) => ({
 
 export const noExpiry = { fields: { expirationPolicy: {} }, flags: '--expiration-period=never' };
 
-/** Nobody pulls dead letters until an operator does, so their subscription retains them for as long as it can. */
+/**
+ * Nobody pulls dead letters until an operator does, so their subscription retains them for as long as it can. It has no retry policy, which would hide
+ * each letter that was looked at.
+ */
 export function safeSubscription(isForDeadLetters: boolean, minimumSeconds = 1): { fields: SubscriptionSettings; flags: string } {
+  if (isForDeadLetters)
+    return {
+      fields: { ...noExpiry.fields, messageRetentionDuration: { seconds: longestRetentionSeconds } },
+      flags: `${noExpiry.flags} --message-retention-duration=31d`,
+    };
   const retries = safeRetries(minimumSeconds);
-  const retention = isForDeadLetters && { messageRetentionDuration: { seconds: longestRetentionSeconds } };
-  return {
-    fields: { ...retries.fields, ...noExpiry.fields, ...retention },
-    flags: `${retries.flags} ${noExpiry.flags}${retention ? ' --message-retention-duration=31d' : ''}`,
-  };
+  return { fields: { ...retries.fields, ...noExpiry.fields }, flags: `${retries.flags} ${noExpiry.flags}` };
 }
 
 /** The back-off of Terraform's queues, and no limit. By default a queue drops a task after 100 attempts. */

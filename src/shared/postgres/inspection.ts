@@ -2,6 +2,7 @@ import { malformed } from '../core/errors.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef } from '../core/ports.ts';
 import type { Inspection, Queries } from '../store/inspection.ts';
+import { deadLetterQueries } from './inspect-dead-letters.ts';
 import { delayQueries } from './inspect-delays.ts';
 import { readHealth } from './inspect-health.ts';
 import { outboxQueries } from './inspect-outbox.ts';
@@ -23,7 +24,7 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
       ...delayQueries(reader, tables),
       ...recordQueries(reader, tables),
     };
-    return { ...lists, nowMs, fetchNowMs, summary, message: (body) => readMessage(tables, body) };
+    return { ...lists, ...deadLetterQueries(reader, tables), nowMs, fetchNowMs, summary, message: (body) => readMessage(tables, body) };
   },
   indexChecks: () => [],
   health: () => readHealth(server, tables),

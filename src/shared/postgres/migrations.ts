@@ -71,8 +71,18 @@ function first(schema: string): string[] {
   ];
 }
 
+function second(schema: string): string[] {
+  return [
+    // Groups of dead letters, and the progress of "retry all" and "discard all".
+    `ALTER TABLE ${schema}.dead_letters ADD COLUMN ${name('batch')}`,
+    `CREATE INDEX dead_letters_batch ON ${schema}.dead_letters (batch, state, id) WHERE batch IS NOT NULL`,
+    `CREATE INDEX dead_letters_group ON ${schema}.dead_letters
+      (subscription, consumer, reason, coalesce(error_name, ''), coalesce(error_code, ''), written_at, id) WHERE state = 'dead'`,
+  ];
+}
+
 /** The statements of each version, for a quoted schema name (**wire**). Add to the end. */
-const migrations = [first];
+const migrations = [first, second];
 
 export const latestVersion = migrations.length;
 

@@ -72,6 +72,7 @@ export function createTables(server: Server) {
       reason: ['text', ({ reason }) => reason],
       error_name: ['text', ({ failure }) => failure?.name ?? null],
       error_code: ['text', ({ failure }) => failure?.code ?? null],
+      batch: ['text', ({ batch }) => batch || null],
       owner: ['text', ownerOf],
       due_at: ['time', ({ state, dueAtMs }) => (state === 'retrying' ? dueAtMs : null)],
     }),

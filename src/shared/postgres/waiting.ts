@@ -31,10 +31,10 @@ export function postgresRetryStore(server: Server, { retries }: Tables): RetrySt
 
 const columnOf: Readonly<Record<keyof DeadLetterQuery, string>> = {
   ...{ state: 'state', consumer: 'consumer', subscription: 'subscription', key: 'key', stream: 'stream', reason: 'reason' },
-  ...{ errorName: 'error_name', errorCode: 'error_code' },
+  ...{ errorName: 'error_name', errorCode: 'error_code', batch: 'batch' },
 };
 
-function matching(query: DeadLetterQuery): Sql {
+export function matching(query: DeadLetterQuery): Sql {
   const conditions = Object.entries(columnOf).flatMap(([member, column]) => {
     const value = query[member as keyof DeadLetterQuery];
     return value === undefined ? [] : sql`t.${raw(column)} = ${storedName(value)}`;

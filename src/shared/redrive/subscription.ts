@@ -8,10 +8,20 @@ export type DeadLetterMessage = AckHandle & {
   readonly publishTimeMs?: number;
 };
 
+/** The settings of a subscription that decide whether dead letters can be read from it. Names are full names. */
+export type SubscriptionSetup = {
+  readonly name: string;
+  readonly topic: string;
+  readonly deadLetterPolicy: { readonly topic: string; readonly maxAttempts: number } | undefined;
+  /** `undefined` without a retry policy. */
+  readonly maxBackOffSeconds: number | undefined;
+  readonly isPulled: boolean;
+};
+
 export interface DeadLetterSubscription {
-  /** Pulls a batch and leases it for a minute, so no other client receives it. Empty if nothing arrives before a timeout. */
+  /** Pulls a batch and leases it for a minute, so no other client receives it. Empty if several pulls have brought nothing for some seconds. */
   pull(maxMessages: number): Promise<readonly DeadLetterMessage[]>;
-  ack(deadLetter: AckHandle): Promise<void>;
+  ack(...deadLetters: readonly AckHandle[]): Promise<void>;
   /** Nacks the dead letters immediately. */
   release(deadLetters: readonly AckHandle[]): Promise<void>;
   /** Full name of a subscription's topic. */

@@ -1,6 +1,7 @@
 import type { Failure } from '../core/errors.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
+import type { DeadLetterQueries } from '../dead-letters/inspection.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { Histogram } from '../delay/status.ts';
@@ -43,7 +44,7 @@ export type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
  * The cost of a query depends on its limit, never on how much is stored. Only `message` and `result` return users' data. A row in a later format fails no
  * query, and a list may leave it out. Every query throws STORE_UNAVAILABLE, and MALFORMED_MESSAGE for an invalid name or an `after` that no page returned.
  */
-export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries {
+export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries, DeadLetterQueries {
   /** The store's clock at the latest read; the local clock before the first. */
   nowMs(): number;
   /** The store's clock; reads it if nothing has been read yet. */

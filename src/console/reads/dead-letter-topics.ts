@@ -1,0 +1,21 @@
+import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import type { Connection } from '../view/view.ts';
+
+type Checking = Pick<Connection, 'runtime' | 'emulator' | 'system' | 'place'>;
+
+/** On Google Cloud a check takes a second, and briefly holds the letters that it sees. */
+const sharedMs = 30_000;
+const checks = new WeakMap<object, { readonly untilMs: number; readonly answer: Promise<readonly TopicCheck[]> }>();
+
+/** Whether dead letters wait on a topic and are not imported. All viewers share the answer. It never rejects. */
+export function readTopicChecks({ runtime, emulator, system, place }: Checking): Promise<readonly TopicCheck[]> {
+  if (emulator) return checkDeadLetterTopics(runtime, (name) => emulator.pubsub.messages(name).map(({ message }) => message.attributes));
+  const [known, nowMs] = [checks.get(runtime), system.clock.monotonicMs()];
+  if (known && known.untilMs > nowMs) return known.answer;
+  const answer = checkDeadLetterTopics(runtime);
+  if (place.kind === 'project') checks.set(runtime, { untilMs: nowMs + sharedMs, answer });
+  return answer;
+}
+
+/** After an import. */
+export const forgetTopicChecks = ({ runtime }: Pick<Connection, 'runtime'>): void => void checks.delete(runtime);

@@ -1,0 +1,37 @@
+import { malformed } from '../core/errors.ts';
+import { isReason } from '../redrive/reasons.ts';
+import type { GroupKey } from './inspection.ts';
+import type { DeadLetterRecord } from './store.ts';
+
+type Grouped = Pick<DeadLetterRecord, 'subscription' | 'consumer' | 'reason' | 'failure'>;
+
+export const groupOf = ({ subscription, consumer, reason, failure }: Grouped): GroupKey => ({
+  ...{ subscription, consumer, reason },
+  errorName: failure?.name ?? '',
+  errorCode: failure?.code ?? '',
+});
+
+export const groupValues = ({ subscription, consumer, reason, errorName, errorCode }: GroupKey): readonly string[] => [
+  subscription,
+  consumer,
+  reason,
+  errorName,
+  errorCode,
+];
+
+/** A group as one string, for links and indexes (**wire**). */
+export const encodeGroup = (group: GroupKey): string => JSON.stringify(groupValues(group));
+
+/** @throws MALFORMED_MESSAGE for a string that `encodeGroup` did not return */
+export function decodeGroup(text: string): GroupKey {
+  try {
+    const values: unknown = JSON.parse(text);
+    if (Array.isArray(values) && values.length === 5 && values.every((value) => typeof value === 'string')) {
+      const [subscription = '', consumer = '', reason = '', errorName = '', errorCode = ''] = values;
+      if (isReason(reason)) return { subscription, consumer, reason, errorName, errorCode };
+    }
+  } catch {
+    // Refused below.
+  }
+  throw malformed('there is no such group of dead letters');
+}

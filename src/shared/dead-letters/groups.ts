@@ -1,0 +1,101 @@
+import type { Failure } from '../core/errors.ts';
+import type { Count, Inspection, Queries, Summary } from '../store/inspection.ts';
+import { encodeGroup, groupOf } from './group-key.ts';
+import type { DeadLetterRow, GroupKey } from './inspection.ts';
+
+/** Dead letters with the same subscription, consumer, reason, and class and code of the error. */
+export type DeadLetterGroup = GroupKey & {
+  /** The value of `group` in a link to the console's page `dead-letters`. */
+  readonly id: string;
+  readonly count: Count;
+  /** When its oldest and its latest letter became a dead letter. */
+  readonly oldestAtMs: number;
+  readonly latestAtMs: number;
+  /** The position of its latest letter, for `GroupRange`. */
+  readonly latestOrderMs: number;
+  /** The error and the detail of its latest letter. */
+  readonly failure: Failure | undefined;
+  readonly detail: string;
+  /** Whether its latest letter was imported from a topic, and so is retried by publishing it. */
+  readonly isImported: boolean;
+};
+
+export type DeadLetterGroups = Summary & {
+  readonly total: Count;
+  /** Those whose retry was requested and has not finished. They are in neither `total` nor a group. */
+  readonly retrying: Count;
+  /** The largest first. */
+  readonly groups: readonly DeadLetterGroup[];
+  /** The list is cut: there are more groups, or letters in none of these, as without the index of the groups (`lacksIndex`). */
+  readonly isMore: boolean;
+  /** The `after` of the following groups. */
+  readonly next: GroupKey | undefined;
+  /** The store's clock before the first count. */
+  readonly startedAtMs: number;
+};
+
+type Inspected = { readonly store: { readonly inspect: Inspection } };
+
+/** Counts stop here. */
+export const mostCountedLetters = 10_000;
+/** Firestore bills one read for this many. */
+const countedPerRead = 1_000;
+/** The reads for counting beyond the first thousand, shared by the groups that have more. */
+const largeCountReads = 44;
+
+/**
+ * Counts the stored dead letters, and groups them. It jumps from group to group, so a huge group hides no other. It costs 4 reads without dead
+ * letters, and at most 68 + 4 for each group.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readDeadLetterGroups(
+  { store }: Inspected,
+  { mostGroups = 20, after }: { readonly mostGroups?: number; readonly after?: GroupKey | undefined } = {},
+): Promise<DeadLetterGroups> {
+  const queries = store.inspect.begin();
+  const startedAtMs = await queries.fetchNowMs();
+  const countOf = (state: 'dead' | 'retrying') => queries.countDeadLetters({ state }, mostCountedLetters);
+  const [total, retrying] = await Promise.all([countOf('dead'), countOf('retrying')]);
+  const found = await latestOfGroups(queries, mostGroups + 1, after);
+  const latest = found.slice(0, mostGroups);
+  const counted = await countedFurther(queries, await Promise.all(latest.map((row) => described(queries, row))));
+  const groups = counted.filter(({ count }) => count.count > 0).sort((a, b) => b.count.count - a.count.count || (a.id < b.id ? -1 : 1));
+  const last = found.length > mostGroups ? latest.at(-1) : undefined;
+  const grouped = groups.reduce((sum, { count }) => sum + (count.isMore ? Number.POSITIVE_INFINITY : count.count), 0);
+  const isMore = last !== undefined || (after === undefined && grouped < total.count);
+  return { ...queries.summary(), total, retrying, groups, isMore, next: last && groupOf(last), startedAtMs };
+}
+
+async function latestOfGroups(queries: Queries, limit: number, first: GroupKey | undefined): Promise<DeadLetterRow[]> {
+  const rows: DeadLetterRow[] = [];
+  for (let after = first; rows.length < limit; ) {
+    const row = await queries.nextDeadLetterGroup(after);
+    if (!row) break;
+    rows.push(row);
+    after = groupOf(row);
+  }
+  return rows;
+}
+
+async function described(queries: Queries, latest: DeadLetterRow): Promise<DeadLetterGroup> {
+  const range = { group: groupOf(latest), untilOrderMs: latest.orderMs };
+  const [count, oldest] = await Promise.all([
+    queries.countDeadLetterGroup(range, countedPerRead - 1),
+    queries.deadLettersOfGroup(range, 1),
+  ]);
+  return {
+    ...{ ...range.group, id: encodeGroup(range.group), count, failure: latest.failure ?? undefined, detail: latest.detail },
+    ...{ oldestAtMs: (oldest.rows[0] ?? latest).deadAtMs, latestAtMs: latest.deadAtMs, latestOrderMs: latest.orderMs },
+    isImported: Boolean(latest.imported),
+  };
+}
+
+function countedFurther(queries: Queries, groups: readonly DeadLetterGroup[]): Promise<DeadLetterGroup[]> {
+  const readsEach = Math.floor(largeCountReads / groups.filter(({ count }) => count.isMore).length);
+  const limit = Math.min(mostCountedLetters, (readsEach - 1) * countedPerRead);
+  const further = async (group: DeadLetterGroup) =>
+    group.count.isMore && limit >= countedPerRead
+      ? { ...group, count: await queries.countDeadLetterGroup({ group, untilOrderMs: group.latestOrderMs }, limit) }
+      : group;
+  return Promise.all(groups.map(further));
+}
