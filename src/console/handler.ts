@@ -7,6 +7,7 @@ import { assets } from './assets.ts';
 import { type Caller, mayAct, refusalOf } from './guard.ts';
 import { pageReply, type Reply } from './page.ts';
 import { type Body, readBody } from './reads/body.ts';
+import { decodedFields } from './view/fields.ts';
 import type { Connection, Cost, View } from './view/view.ts';
 
 export type HandlerParts = {
@@ -46,7 +47,7 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
     try {
       return await access(request);
     } catch (error) {
-      log.warn({ reason: textOf(error) }, 'console: nobody can tell who asks');
+      log.warn({ reason: textOf(error) }, 'console: the access function failed');
       return { access: 'none' };
     }
   };
@@ -77,12 +78,13 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
     const [path = '', search = ''] = url.replace(/^\//, '').split(/\?(.*)/s);
     // A health check comes by any name, and without a login.
     if (path === 'health') return plain(200, 'Ok');
-    if (!['GET', 'HEAD', 'POST'].includes(method)) return plain(405, 'A page takes GET and POST.', { allow: 'GET, HEAD, POST' });
-    const form = method === 'POST' ? await formOf(request) : undefined;
+    if (!['GET', 'HEAD', 'POST'].includes(method)) return plain(405, 'Only GET, HEAD and POST are allowed.', { allow: 'GET, HEAD, POST' });
+    const form = method === 'POST' ? decodedFields(await formOf(request)) : undefined;
     const foreign = refusalOf(request, names);
     const caller: Caller = foreign === undefined ? await callerOf(request) : { access: 'none' };
     if (caller.access === 'none' || (form && !isAllowed(caller, form))) {
-      const text = foreign ?? (caller.access === 'none' ? 'You may not see this console.' : 'You may read here, and change nothing.');
+      const text =
+        foreign ?? (caller.access === 'none' ? 'You have no access to this console.' : 'You have no permission for this action.');
       if (form) noted(log, caller, form, { kind: 'refused', text });
       return plain(403, text);
     }
@@ -94,7 +96,7 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
 
     const { view, cost, forget } = await viewOf(caller, mounted.slice(0, mounted.lastIndexOf('/') + 1));
     const outcome = form && (await acted(view, form));
-    if (form && outcome) {
+    if (form && outcome && outcome.kind !== 'question') {
       noted(log, caller, form, outcome);
       forget();
     }
@@ -105,7 +107,7 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
     answer(request).then(
       (reply) => send(request, response, reply),
       (error: unknown) => {
-        log.error(failureOf(error), 'console: a request could not be answered');
+        log.error(failureOf(error), 'console: a request failed');
         send(request, response, plain(503, textOf(error)));
       },
     );

@@ -1,5 +1,5 @@
 import { type Html, html, link } from './view/html.ts';
-import { plural } from './view/parts.ts';
+import { instant, plural } from './view/parts.ts';
 import type { Cost, Outcome, Place, Section, View } from './view/view.ts';
 
 export type Frame = {
@@ -19,7 +19,6 @@ export function framed({ view, title, current, menu, outcome, cost }: Frame, mai
     const isCurrent = path === current && html` aria-current="page"`;
     return html`<a href="${link(path)}"${isCurrent}>${name}</a>`;
   });
-  const lacking = cost.lacksIndex && '. A list is empty because its index is missing, or being made: terraform apply';
   return html`<!doctype html>
 <html lang="en">
 <head>
@@ -33,16 +32,16 @@ export function framed({ view, title, current, menu, outcome, cost }: Frame, mai
 <body class="${kind}">
 <header>
 ${bar(view.place)}
-<nav>${tabs}</nav>
+<nav id="menu" data-live>${tabs}</nav>
 <form class="find" action="message" role="search">
-<input name="key" type="search" placeholder="Key of a message" aria-label="Key of a message" required>
-<button class="quiet">Find</button>
+<input name="key" type="search" placeholder="Message key" aria-label="Message key" required>
+<button>Find</button>
 </form>
 </header>
 ${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.text}</div>`}
-<main>${main}</main>
+<main><div id="warnings" data-live>${cost.lacksIndex && lacksIndex}</div>${main}</main>
 <footer>
-<span id="foot" data-live>${plural(cost.documents, view.place.unit)} read${lacking}</span>
+<span id="foot" data-live data-reads="${cost.documents}"><span title="${plural(cost.documents, view.place.unit)} read">Updated</span> ${instant(view.system.clock.nowMs())}</span>
 <button class="quiet" data-keep="refresh off on" hidden>Live</button>
 <button class="quiet" data-keep="zone local utc" hidden>UTC</button>
 </footer>
@@ -50,6 +49,8 @@ ${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.t
 </html>
 `;
 }
+
+const lacksIndex = html`<p class="notice">This page is incomplete: a database index is missing or still being built. Run <code>terraform apply</code>.</p>`;
 
 /** Where a template holds this tag whole, the build would call a package that is not installed. */
 const scriptEnd = html`<${'/script'}>`;

@@ -1,7 +1,7 @@
 import { errorCodeOf, failureOf, textOf } from '../shared/core/errors.ts';
 import { framed } from './layout.ts';
 import { sections } from './sections.ts';
-import { type Html, html } from './view/html.ts';
+import { type Html, html, link } from './view/html.ts';
 import type { Cost, Outcome, Section, View } from './view/view.ts';
 
 /** What a request is answered with. */
@@ -34,6 +34,8 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
     return { status, type: 'text/html', body: framed(frame, main).toString() };
   };
   if (!section) return reply(404, notice('There is no such page.'));
+  if (outcome?.kind === 'question')
+    return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back without changes</a></p>`);
   try {
     const main = await section.page(view, query);
     return reply(outcome?.kind === 'refused' ? 409 : 200, main);

@@ -1,95 +1,123 @@
-// Refreshes what is marked with data-live, shows local time, copies ids. Every page works without it.
+// Refreshes the regions marked with data-live, shows local time, and copies ids. Every page works without it.
 {
+  const { body } = document;
   // An emulator bills no reads.
-  const pauseMs = document.body.className === 'emulator' ? 2000 : 5000;
+  const pauseMs = body.className === 'emulator' ? 2000 : 5000;
   const kept = { zone: 'local', refresh: 'on', ...JSON.parse(localStorage.getItem('ptk') ?? '{}') };
-  const keep = (name, value) => {
-    kept[name] = value;
-    localStorage.setItem('ptk', JSON.stringify(kept));
-    tell();
-  };
+  const all = (root, selector) => [...root.querySelectorAll(selector)];
 
   const textIn = (date, timeZone) =>
     date.toLocaleString('sv', { timeZone, dateStyle: 'short', timeStyle: 'medium' }) + (timeZone ? ' UTC' : '');
   const showTimes = (root) => {
-    for (const time of root.querySelectorAll('time')) {
+    for (const time of all(root, 'time')) {
       const date = new Date(time.dateTime);
       const [local, utc] = [textIn(date), textIn(date, 'UTC')];
-      time.title = `${local} here\n${utc}`;
+      time.title = `${local} local\n${utc}`;
       if (!('near' in time.dataset)) time.textContent = kept.zone === 'utc' ? utc : local;
     }
   };
 
-  // Makes `old` equal to `next`. What is the same is left alone: focus, open details and typed text stay.
-  const mend = (old, next) => {
-    if (old.nodeType !== next.nodeType || old.nodeName !== next.nodeName || old.id !== next.id) return old.replaceWith(next);
+  // Not `node.id`: in a form, a field named "id" hides it.
+  const idOf = (node) => node.getAttribute?.('id');
+  // A link or a form with another target is another element, so a refresh never changes what a control does. The field "form" is only a nonce.
+  const keyOf = (node) =>
+    JSON.stringify([
+      node.nodeName,
+      idOf(node),
+      node.getAttribute?.('href'),
+      node.nodeName === 'FORM' && all(node, '[type=hidden]:not([name=form])').map((input) => input.value),
+    ]);
+
+  // Makes `old` equal to `next` and keeps the nodes that both have, with their focus, open state and typed text.
+  const patch = (old, next) => {
     if (old.nodeType !== 1) {
       if (old.data !== next.data) old.data = next.data;
       return;
     }
     for (const { name } of [...old.attributes]) if (name !== 'open' && !next.hasAttribute(name)) old.removeAttribute(name);
-    for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
-    const fresh = [...next.childNodes];
-    const ids = new Set(fresh.map(({ id }) => id));
-    // A row that is gone goes, and the others stay as they are.
-    for (const child of [...old.childNodes]) if (child.id && !ids.has(child.id)) child.remove();
-    fresh.forEach((child, index) => {
-      const there = old.childNodes[index];
-      if (!there) old.append(child);
-      else if (child.id && there.id !== child.id && !document.getElementById(child.id)) there.before(child);
-      else mend(there, child);
+    for (const { name, value } of next.attributes) if (name !== 'open') old.setAttribute(name, value);
+    const keys = [...next.childNodes].map(keyOf);
+    for (const child of [...old.childNodes]) if (!keys.includes(keyOf(child))) child.remove();
+    const left = [...old.childNodes];
+    for (const [at, child] of [...next.childNodes].entries()) {
+      const index = left.findIndex((node) => keyOf(node) === keys[at]);
+      const isKept = index >= 0 && (idOf(child) || left.slice(0, index).every((node) => node.nodeType !== 1));
+      if (!isKept) old.insertBefore(child.cloneNode(true), left[0]);
+      else {
+        for (const gone of left.splice(0, index)) gone.remove();
+        patch(left.shift(), child);
+      }
+    }
+    for (const gone of left) gone.remove();
+  };
+  const update = (root, page) => {
+    for (const live of all(root, '[data-live]')) patch(live, page.getElementById(idOf(live)) ?? live.cloneNode(true));
+  };
+
+  const controlsIn = (root) => all(root, 'a,button,summary,input');
+  // Tries the update on a copy of the page: would it move or remove a control that has the pointer or the focus?
+  const disturbs = (page) => {
+    const controls = controlsIn(body);
+    const used = controls.filter((control) => control.matches(':hover,:focus-visible,button:focus'));
+    if (!used[0]) return false;
+    const copy = body.cloneNode(true);
+    const twins = controlsIn(copy);
+    update(copy, page);
+    body.after(copy);
+    const box = (node) => node.getBoundingClientRect();
+    const isMoved = used.some((control) => {
+      const twin = twins[controls.indexOf(control)];
+      return !twin.isConnected || Math.hypot(box(twin).x - box(control).x, box(twin).y - box(copy).y - box(control).y + box(body).y) > 1;
     });
-    while (old.childNodes.length > fresh.length) old.lastChild.remove();
+    copy.remove();
+    return isMoved;
   };
 
   let timer;
-  // Who has pressed a button waits for what comes of it.
-  let soon = document.querySelector('.outcome') ? 10 : 0;
-  let isUnderWay = false;
-  let movedAt = 0;
+  // After an action, its effect is expected soon.
+  let soon = all(body, '.outcome').length * 10;
+  let isBusy = false;
   const later = () => {
     clearTimeout(timer);
     timer = setTimeout(refresh, soon-- > 0 ? 1000 : pauseMs);
   };
   const refresh = async () => {
-    if (isUnderWay || document.hidden || kept.refresh === 'off') return;
-    isUnderWay = true;
+    if (isBusy || document.hidden || kept.refresh === 'off' || all(body, '.question')[0]) return;
+    isBusy = true;
     try {
       const response = await fetch(location.href);
       const page = new DOMParser().parseFromString(await response.text(), 'text/html');
       showTimes(page);
-      // Nothing moves away under a pointer that is about to press it.
-      const isAiming = performance.now() - movedAt < 1000 && document.querySelector('button:hover, summary:hover');
-      if (response.ok && !isAiming)
-        for (const live of document.querySelectorAll('[data-live]')) mend(live, page.getElementById(live.id) ?? live);
-      document.body.classList.toggle('stale', !response.ok);
+      if (response.ok && !body.classList.toggle('held', disturbs(page))) update(body, page);
+      body.classList.toggle('stale', !response.ok);
     } catch {
-      document.body.classList.add('stale');
+      body.classList.add('stale');
     }
-    isUnderWay = false;
+    isBusy = false;
     later();
   };
 
-  const tell = () => {
-    for (const control of document.querySelectorAll('[data-keep]')) {
+  const showKept = () => {
+    for (const control of all(body, '[data-keep]')) {
       const [name, off, on] = control.dataset.keep.split(' ');
       control.hidden = false;
       control.setAttribute('aria-pressed', kept[name] === on);
-      control.onclick = () => keep(name, kept[name] === on ? off : on);
+      control.onclick = () => {
+        kept[name] = kept[name] === on ? off : on;
+        localStorage.setItem('ptk', JSON.stringify(kept));
+        showKept();
+      };
     }
-    showTimes(document);
+    showTimes(body);
     later();
   };
 
-  document.addEventListener('visibilitychange', refresh);
-  document.addEventListener('pointermove', ({ timeStamp }) => {
-    movedAt = timeStamp;
-  });
-  document.addEventListener('click', async ({ target }) => {
+  document.onvisibilitychange = refresh;
+  body.onclick = async ({ target }) => {
     if (!('copy' in target.dataset) || !getSelection().isCollapsed) return;
     await navigator.clipboard?.writeText(target.textContent);
     target.classList.add('copied');
     setTimeout(() => target.classList.remove('copied'), 1000);
-  });
-  tell();
+  };
+  showKept();
 }

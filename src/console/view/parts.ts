@@ -1,10 +1,12 @@
 import type { Failure } from '../../shared/core/errors.ts';
+import type { Count, Some } from '../../shared/store/inspection.ts';
+import { type Fields, hiddenFields } from './fields.ts';
 import { type Html, html, link, type Shown } from './html.ts';
 import type { View } from './view.ts';
 
-/** Pieces that several pages are made of. */
+/** Parts that several pages share. See also `states.ts`, `failure.ts`, `confirm.ts` and `fields.ts`. */
 
-/** An instant. Without the script it is in UTC; with it in the reader's zone, or as the reader has chosen. */
+/** A timestamp: in UTC without the script, otherwise in the zone that the viewer chose. */
 export function instant(atMs: number): Html {
   const iso = new Date(atMs).toISOString();
   const text = `${iso.slice(0, 19).replace('T', ' ')} UTC`;
@@ -36,7 +38,7 @@ export function distance(atMs: number, nowMs: number): Html {
   return html`<time datetime="${iso}" title="${iso}" data-near>${isNear ? 'just now' : atMs > nowMs ? `in ${length}` : `${length} ago`}</time>`;
 }
 
-/** A text of a user's: it may be written in any direction, and is copied by a click. */
+/** A user's text, in any writing direction. A click copies it. */
 export const named = (text: string): Html => html`<bdi class="id" data-copy>${text}</bdi>`;
 
 /** By the last part of its full name. */
@@ -50,66 +52,114 @@ export const streamLink = (stream: string, consumer?: string): Html =>
 
 export const keyLink = (key: string): Html => linkTo('message', { key }, html`<bdi class="id">${key}</bdi>`);
 
-/** Why a run failed, and where: `PaymentError (CARD_DECLINED) at src/billing.ts:17`. */
-export const failureText = ({ name, code, place }: Failure): string =>
-  `${name || 'an error without a name'}${code && ` (${code})`}${place ? ` at ${place}` : ''}`;
+/** Why a run failed, and where: `TypeError, caused by ECONNREFUSED at src/billing.ts:17`. */
+export const failureText = ({ name, code, causes = [], place }: Failure): string =>
+  `${name || 'Unnamed error'}${code && ` (${code})`}${causes.length > 0 ? `, caused by ${causes.join(', ')}` : ''}${place ? ` at ${place}` : ''}`;
 
 export type Deed = {
   readonly action: string;
   /** What the button says. */
   readonly label: string;
   /** What the page showed, so that an old page does no harm. */
-  readonly fields: Readonly<Record<string, string | number | undefined>>;
+  readonly fields: Fields;
 };
 
-/** A button, for whoever may do it. The form goes to the address of its own page, which keeps the reader there. */
+/** A button, if the viewer may use it. The form posts to its own page, so the viewer stays there. */
 export const button = (view: Pick<View, 'may'>, deed: Deed, kind = 'main'): Html | undefined =>
   view.may(deed.action) ? form(deed, kind) : undefined;
 
-function form({ action, label, fields }: Deed, kind: string, input?: Html): Html {
-  const all = Object.entries({ action, ...fields }).filter(([, value]) => value !== undefined);
-  const hidden = all.map(([name, value]) => html`<input type="hidden" name="${name}" value="${value}">`);
-  return html`<form method="post">${hidden}${input}<button class="${kind}">${label}</button></form>`;
+/** A form with one button, without a check of the viewer's rights: for a look. */
+export function form({ action, label, fields }: Deed, kind: string, input?: Html): Html {
+  return html`<form method="post">${hiddenFields({ action, ...fields })}${input}<button class="${kind}">${label}</button></form>`;
 }
 
 export type AskedDeed = Deed & {
-  /** Of the question on its page. It names what is asked about: one that is open stays so while the page refreshes, and must not become another. */
+  /** Unique on its page, and names the subject: an open question survives a refresh, and must not turn into another. */
   readonly id: string;
   readonly before: Shown;
   readonly after: Shown;
-  /** What the reader has to say. */
+  /** Fields for the viewer to fill in. */
   readonly input?: Html;
 };
 
-/** A button for what cannot be undone: it says what is and what will be, and then asks for another click. */
+/** An irreversible action that asks in place, with the state before and after. In a table row use `confirmButton`. */
 export function askedButton(view: Pick<View, 'may'>, { id, before, after, input, ...deed }: AskedDeed, kind = 'main'): Html | undefined {
   if (!view.may(deed.action)) return undefined;
   return html`
 <details class="ask" id="${id}"><summary class="${kind}">${deed.label} …</summary>
 ${facts([
   ['Now', before],
-  ['Then', after],
+  ['After', after],
 ])}
 ${form(deed, 'danger', input)}
 </details>`;
 }
 
-/** A button behind which the body of a message stands; also for those who may only read. */
+/** Shows a payload on request, also to read-only viewers. */
 export const lookButton = (view: Pick<View, 'showsPayloads'>, body: string | undefined, label = 'Show body'): Html | undefined =>
   body !== undefined && view.showsPayloads ? form({ action: 'message.body', label, fields: { body } }, 'quiet') : undefined;
 
 export const facts = (rows: readonly (readonly [string, Shown])[]): Html =>
   html`<dl>${rows.map(([name, value]) => value !== undefined && value !== '' && html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
 
-export function table(head: readonly string[], rows: readonly (readonly Shown[])[]): Html {
-  const cells = (row: readonly Shown[]) => row.map((cell, index) => html`<td data-head="${head[index]}">${cell}</td>`);
-  return html`<table><thead><tr>${head.map((title) => html`<th scope="col">${title}</th>`)}</tr></thead>
-<tbody>${rows.map((row) => html`<tr>${cells(row)}</tr>`)}</tbody></table>`;
+/** A column of numbers is right-aligned. `hint` explains the heading. */
+export type Column = string | { readonly title: string; readonly isNumber?: boolean; readonly hint?: string };
+
+/** `id` is unique on its page: a refresh keeps the row, and the focus in it, when other rows come and go. */
+export type Row = readonly Shown[] | { readonly id: string; readonly isProblem?: boolean; readonly cells: readonly Shown[] };
+
+export const numberColumn = (title: string, hint?: string): Column => ({ title, isNumber: true, ...(hint && { hint }) });
+
+export function table(head: readonly Column[], rows: readonly Row[]): Html {
+  const columns = head.map((column) => (typeof column === 'string' ? { title: column } : column));
+  const aligned = (index: number) => columns[index]?.isNumber && html` class="number"`;
+  const cellsOf = (cells: readonly Shown[]) =>
+    cells.map((cell, index) => html`<td data-head="${columns[index]?.title}"${aligned(index)}>${cell}</td>`);
+  const rowOf = (row: Row) =>
+    'cells' in row
+      ? html`<tr id="${row.id}"${row.isProblem && html` class="problem"`}>${cellsOf(row.cells)}</tr>`
+      : html`<tr>${cellsOf(row)}</tr>`;
+  const headings = columns.map(
+    ({ title, hint }, index) => html`<th scope="col"${aligned(index)}${hint && html` title="${hint}"`}>${title}</th>`,
+  );
+  return html`<div class="table"><table><thead><tr>${headings}</tr></thead>
+<tbody>${rows.map(rowOf)}</tbody></table></div>`;
 }
 
-/** The way on in a list that is longer than a page. Back leads the browser's own button. */
+/** In place of a table without rows. */
+export const empty = (text: Shown): Html => html`<p class="empty">${text}</p>`;
+
+export type Tab = { readonly label: Shown; readonly href: string; readonly isCurrent: boolean };
+
+export const tabs = (label: string, all: readonly Tab[]): Html =>
+  html`<nav class="tabs" aria-label="${label}">${all.map((tab) => html`<a href="${tab.href}"${tab.isCurrent && html` aria-current="true"`}>${tab.label}</a>`)}</nav>`;
+
+/** Below a list that has more rows than it shows, and no next page. `rest` says where the others are. */
+export const cutNote = ({ rows, isMore }: Some<unknown>, rest?: Shown): Html | undefined =>
+  isMore ? html`<p class="cut">Showing the first ${grouped(rows.length)}; there are more. ${rest}</p>` : undefined;
+
+/** Below a list that has a next page. */
 export const pager = (path: string, query: URLSearchParams, next: string | undefined): Html | undefined =>
-  next === undefined ? undefined : html`<p class="pager">${linkTo(path, { ...Object.fromEntries(query), after: next }, 'Next page')}</p>`;
+  next === undefined
+    ? undefined
+    : html`<p class="pager">There are more. ${linkTo(path, { ...Object.fromEntries(query), after: next }, 'Next page')}</p>`;
+
+/** `10,000+` where a count stopped at its limit. */
+export const shortCount = ({ count: counted, isMore }: Count): string => `${grouped(counted)}${isMore ? '+' : ''}`;
+
+/**
+ * A count in a table. Only one above zero has a tone and links to its list.
+ * @param counted `undefined` if it could not be counted
+ */
+export function countCell(
+  counted: Count | undefined,
+  { href, tone }: { readonly href?: string; readonly tone?: 'wait' | 'bad' } = {},
+): Html {
+  if (!counted) return html`<span class="count zero" title="Not checked">?</span>`;
+  if (counted.count === 0 && !counted.isMore) return html`<span class="count zero">0</span>`;
+  const text = shortCount(counted);
+  return href === undefined ? html`<span class="count ${tone}">${text}</span>` : html`<a class="count ${tone}" href="${href}">${text}</a>`;
+}
 
 export const count = ({ count: counted, isMore }: { readonly count: number; readonly isMore: boolean }): string =>
   isMore ? `more than ${grouped(counted)}` : grouped(counted);

@@ -67,8 +67,11 @@ export type Page = (view: View, query: URLSearchParams) => Promise<Html>;
 
 /** What an action did. It is shown above the page that the form was on, and logged with who did it. */
 export type Outcome = {
-  /** `nothing`: it was done before, or there is nothing to do. `refused`: it changed nothing, and `text` says why. */
-  readonly kind: 'done' | 'nothing' | 'refused';
+  /**
+   * `nothing`: it was done before, or there is nothing to do. `refused`: it changed nothing, and `text` says why. `question`: it waits for a
+   * confirmation (see `confirm.ts`), which is shown in place of the page and not logged.
+   */
+  readonly kind: 'done' | 'nothing' | 'refused' | 'question';
   readonly text: string | Html;
   /** For the log: ids, numbers and states; no payload and no attribute of the user's. */
   readonly about?: Readonly<Record<string, unknown>>;

@@ -1,0 +1,47 @@
+import type { Diagnosis, WaitState } from '../../shared/diagnosis/diagnosis.ts';
+import { type Html, html } from './html.ts';
+
+/** The states of a diagnosis, and those that only a sequence number has. */
+export type ShownState = WaitState | 'parked' | 'skipped';
+
+export const meanings: Readonly<Record<ShownState, string>> = {
+  running: 'a handler is working on it',
+  retrying: 'failed, and will be retried',
+  delayed: 'waiting for its due time',
+  pending: 'on its way to a handler',
+  parked: 'stored until its turn in the stream',
+  missing: 'not delivered',
+  blocked: 'stopped until an operator acts',
+  hung: 'its handler has not finished',
+  dead: 'a dead letter',
+  done: 'handled',
+  skipped: 'not handled',
+  unknown: 'nothing is stored',
+};
+
+/** A state as a word, a symbol and a colour. A problem is filled and has a warning symbol. */
+export const stateBadge = (state: ShownState, { label, isProblem }: { readonly label?: string; readonly isProblem?: boolean } = {}): Html =>
+  html`<span class="state ${state}${isProblem && ' bad'}" title="${label === undefined && meanings[state]}">${label ?? (state === 'dead' ? 'dead letter' : state)}</span>`;
+
+/** Where the cause says more than the state. */
+const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {
+  skipped: 'skipped',
+  cancelled: 'cancelled',
+  overdue: 'overdue',
+  'release-failed': 'release failed',
+  'queue-stopped': 'queue stopped',
+  'queue-purged': 'task missing',
+  unpublished: 'unpublished',
+  parked: 'parked',
+  'refused-by-topic': 'refused',
+  diverted: 'diverted',
+};
+
+export function diagnosisBadge({ state, cause, level }: Pick<Diagnosis, 'state' | 'cause' | 'level'>): Html {
+  const label = causeLabels[cause];
+  const shown = cause === 'skipped' || cause === 'cancelled' ? 'skipped' : state;
+  return stateBadge(shown, { ...(label && { label }), isProblem: level === 'problem' });
+}
+
+export const legend = (states: readonly ShownState[]): Html =>
+  html`<p class="legend">${states.map((state) => html`<span>${stateBadge(state)} ${meanings[state]}</span>`)}</p>`;
