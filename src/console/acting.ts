@@ -9,24 +9,24 @@ const looks = new Map<string, Action>(sections.flatMap((section) => Object.entri
 
 const actionIn = (form: URLSearchParams): string => form.get('action') ?? '';
 
-/** Whether the sender of a form may do what it asks for. Whoever reads may look. */
+/** Whether the sender of a form may run its action. Every reader may run a look. */
 export const isAllowed = ({ access }: Caller, form: URLSearchParams): boolean =>
   looks.has(actionIn(form)) || mayAct(access, actionIn(form));
 
-/** Does what a form asks for. */
+/** Runs the action of a form. */
 export async function acted(view: View, form: URLSearchParams): Promise<Outcome> {
   const act = actions.get(actionIn(form)) ?? looks.get(actionIn(form));
-  if (!act) return { kind: 'refused', text: 'There is no such action.' };
+  if (!act) return { kind: 'refused', text: 'Unknown action.' };
   try {
     return await act(view, form);
   } catch (error) {
     const isOfForm = ['MALFORMED_MESSAGE', 'INVALID_SETTINGS'].includes(errorCodeOf(error) ?? '');
     if (isOfForm) return { kind: 'refused', text: `Nothing was changed: ${textOf(error)}.` };
-    return { kind: 'refused', text: `This failed, and may have been done in part. Look before you try again. ${textOf(error)}` };
+    return { kind: 'refused', text: `The action failed and may be partly done. Check the state before you retry. ${textOf(error)}` };
   }
 }
 
-/** Writes the one line that each try to act leaves, whatever became of it. */
+/** Logs one line for each attempted action, whatever its outcome. */
 export function noted(log: Log, { name }: Caller, form: URLSearchParams, { kind, about, text }: Outcome): void {
   const asked = actionIn(form);
   const action = actions.has(asked) || looks.has(asked) ? asked : 'unknown';

@@ -22,7 +22,7 @@ export type AskedPage = {
   readonly cost: Cost;
 };
 
-/** A whole page; one that cannot be made says why. */
+/** A whole page, or the reason why it failed. */
 export async function pageReply({ view, path, query, outcome, cost }: AskedPage): Promise<Reply> {
   const isThere = ({ needsEmulator }: Section) => !needsEmulator || view.emulator !== undefined;
   const section = sections.find((known) => known.path === path && isThere(known));
@@ -33,15 +33,15 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
     const frame = { view, title, current: section?.under ?? path, menu, outcome, cost };
     return { status, type: 'text/html', body: framed(frame, main).toString() };
   };
-  if (!section) return reply(404, notice('There is no such page.'));
+  if (!section) return reply(404, notice('Page not found.'));
   if (outcome?.kind === 'question')
     return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back without changes</a></p>`);
   try {
     const main = await section.page(view, query);
     return reply(outcome?.kind === 'refused' ? 409 : 200, main);
   } catch (error) {
-    if (errorCodeOf(error) === 'MALFORMED_MESSAGE') return reply(400, notice(`This cannot be shown: ${textOf(error)}.`));
-    view.log.error({ page: path, ...failureOf(error) }, 'console: a page could not be made');
+    if (errorCodeOf(error) === 'MALFORMED_MESSAGE') return reply(400, notice(`Invalid request: ${textOf(error)}.`));
+    view.log.error({ page: path, ...failureOf(error) }, 'console: a page failed');
     return reply(503, notice(`This could not be read: ${textOf(error)}`));
   }
 }

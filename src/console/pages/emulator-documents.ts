@@ -1,6 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { type Html, html } from '../view/html.ts';
-import { linkTo, named, pager } from '../view/parts.ts';
+import { form, linkTo, named, pager } from '../view/parts.ts';
 import type { Action, Page, Section, View } from '../view/view.ts';
 import { emulatorOf } from './emulator-time.ts';
 
@@ -23,11 +23,11 @@ const page: Page = async (view, query) => {
   }
 };
 
-/** Without the database, where there is one alone. */
+/** A path without its project and database. */
 const below = (path: string) => path.replace(/^.*?\/documents\//, '');
 
 function list(view: View, paths: readonly string[]): Html {
-  if (paths.length === 0) return html`<p class="hint">Nothing is here.</p>`;
+  if (paths.length === 0) return html`<p class="hint">No documents.</p>`;
   const { project, database } = view.place;
   const own = `projects/${project}/databases/${database}/documents/`;
   return html`<ul>${paths.map((path) => html`<li>${linkTo('emulator-documents', { path }, html`<bdi class="id">${path.startsWith(own) ? below(path) : path}</bdi>`)}</li>`)}</ul>`;
@@ -38,17 +38,17 @@ function documentOf(view: View, path: string): Html {
   const collections = firestore.collections(path);
   return html`
 <h1>${named(below(path))}</h1>
-${firestore.document(path) === undefined && html`<p class="hint">It is not there.</p>`}
-${view.showsPayloads && html`<form method="post"><input type="hidden" name="action" value="emulator.document"><input type="hidden" name="path" value="${path}"><button class="quiet">Show fields</button></form>`}
+${firestore.document(path) === undefined && html`<p class="hint">This document does not exist.</p>`}
+${view.showsPayloads && form({ action: 'emulator.document', label: 'Show fields', fields: { path } }, 'quiet')}
 ${collections.length > 0 && html`<h2>Collections</h2>${list(view, collections)}`}`;
 }
 
 /** Fields may hold messages, so they come after a click. */
-const showFields: Action = async (view, form) => {
-  const path = form.get('path') ?? '';
+const showFields: Action = async (view, posted) => {
+  const path = posted.get('path') ?? '';
   if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads.', about: { path } };
   const fields = emulatorOf(view).firestore.document(path);
-  if (!fields) return { kind: 'nothing', text: 'It is not there any more.', about: { path } };
+  if (!fields) return { kind: 'nothing', text: 'The document no longer exists.', about: { path } };
   return { kind: 'done', text: html`<pre>${JSON.stringify(fields, shown, 2)}</pre>`, about: { path } };
 };
 

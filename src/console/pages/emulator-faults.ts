@@ -5,7 +5,7 @@ import { button, facts, grouped, table } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 import { emulatorOf } from './emulator-time.ts';
 
-/** Which faults may happen, how often each did, and a form for one more. */
+/** The fault rules, how often each kind has fired, and a form to add a rule. */
 export function faultsOf(view: View): Html {
   const { faults } = emulatorOf(view);
   const rules = faults.rules();
@@ -13,11 +13,11 @@ export function faultsOf(view: View): Html {
   const happened = counts.filter(([, count]) => count > 0).map(([kind, count]) => `${kind} ${grouped(count)}`);
   return html`
 <div id="faults" data-live>
-<p>${rules.length === 0 ? 'Nothing goes wrong on purpose.' : 'These go wrong on purpose:'}${happened.length > 0 && ` So far: ${happened.join(', ')}.`}</p>
+<p>${rules.length === 0 ? 'No fault rules.' : 'Active fault rules.'}${happened.length > 0 && ` Injected so far: ${happened.join(', ')}.`}</p>
 ${
   rules.length > 0 &&
-  html`${table(['Fault', 'Where', 'How likely', 'How often yet', 'Wait'], rules.map(cellsOf))}
-<div class="buttons">${button(view, { action: 'emulator.faultless', label: 'Let nothing go wrong', fields: {} }, 'quiet')}</div>`
+  html`${table(['Fault', 'Applies to', 'Probability', 'Remaining', 'Delay'], rules.map(cellsOf))}
+<div class="buttons">${button(view, { action: 'emulator.faultless', label: 'Remove all rules', fields: {} }, 'quiet')}</div>`
 }
 </div>
 ${view.may('emulator.fault') && formFor(counts.map(([kind]) => kind))}`;
@@ -25,25 +25,25 @@ ${view.may('emulator.fault') && formFor(counts.map(([kind]) => kind))}`;
 
 const cellsOf = ({ kind, rpc, resource, probability = 1, times, delayMs }: FaultRule) => [
   kind,
-  [rpc, resource].filter((text) => text !== undefined).join(' ') || 'everywhere',
+  [rpc, resource].filter((text) => text !== undefined).join(' ') || 'everything',
   `${probability * 100} %`,
-  times === undefined ? 'without end' : grouped(times),
+  times === undefined ? 'unlimited' : grouped(times),
   delayMs !== undefined && `${grouped(delayMs)} ms`,
 ];
 
 const formFor = (kinds: readonly string[]) => html`
-<details id="fault" class="ask"><summary>Let something go wrong …</summary>
+<details id="fault" class="ask"><summary>Add a fault rule …</summary>
 <form method="post">
 <input type="hidden" name="action" value="emulator.fault">
 ${facts([
   ['Fault', html`<select name="kind" aria-label="Fault">${kinds.map((kind) => html`<option>${kind}</option>`)}</select>`],
-  ['Where', html`<input name="resource" aria-label="Where" placeholder="part of a name; empty: everywhere">`],
-  ['Call', html`<input name="rpc" aria-label="Call" placeholder="Publisher.Publish; empty: any">`],
-  ['How likely', html`<input name="percent" aria-label="How likely" type="number" min="0" max="100" value="100"> %`],
-  ['How often', html`<input name="times" aria-label="How often" type="number" min="1" value="1" placeholder="without end">`],
-  ['Wait', html`<input name="delayMs" aria-label="Wait" type="number" min="1"> ms, for delay, reorder and slow-call`],
+  ['Resource', html`<input name="resource" aria-label="Resource" placeholder="part of a name; empty: any">`],
+  ['RPC', html`<input name="rpc" aria-label="RPC" placeholder="Publisher.Publish; empty: any">`],
+  ['Probability', html`<input name="percent" aria-label="Probability" type="number" min="0" max="100" value="100"> %`],
+  ['Times', html`<input name="times" aria-label="Times" type="number" min="1" value="1" placeholder="unlimited">`],
+  ['Delay', html`<input name="delayMs" aria-label="Delay" type="number" min="1"> ms, for delay, reorder and slow-call`],
 ])}
-<button class="main">Let it happen</button>
+<button class="main">Add rule</button>
 </form></details>`;
 
 export const addFault: Action = async (view, form) => {
@@ -60,18 +60,18 @@ export const addFault: Action = async (view, form) => {
   };
   const rule = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as FaultRule;
   const isThere = faults.rules().some((other) => JSON.stringify(other) === JSON.stringify(rule));
-  if (isThere) return { kind: 'nothing', text: 'This fault may happen already.' };
+  if (isThere) return { kind: 'nothing', text: 'This rule already exists.' };
   try {
     faults.add(rule);
   } catch (error) {
     return { kind: 'refused', text: textOf(error) };
   }
-  return { kind: 'done', text: `From now on ${rule.kind} may happen.`, about: { ...rule } };
+  return { kind: 'done', text: `Added a rule for ${rule.kind}.`, about: { ...rule } };
 };
 
 export const removeFaults: Action = async (view) => {
   const { faults } = emulatorOf(view);
-  if (faults.rules().length === 0) return { kind: 'nothing', text: 'Nothing goes wrong on purpose.' };
+  if (faults.rules().length === 0) return { kind: 'nothing', text: 'There are no fault rules.' };
   faults.replace([]);
-  return { kind: 'done', text: 'Nothing goes wrong on purpose any more.' };
+  return { kind: 'done', text: 'Removed all fault rules.' };
 };

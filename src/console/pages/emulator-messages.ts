@@ -1,6 +1,6 @@
 import type { Emulator } from '../../emulator/server.ts';
 import { type Html, html } from '../view/html.ts';
-import { distance, instant, linkTo, named, pager, plural, table } from '../view/parts.ts';
+import { distance, form, instant, linkTo, named, pager, plural, table } from '../view/parts.ts';
 import type { Action, Page, Section, View } from '../view/view.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
@@ -13,7 +13,7 @@ const page: Page = async (view, query) => {
   if (message !== null) return life(view, message);
   const emulator = emulatorOf(view);
   const subscription = query.get('subscription') ?? '';
-  if (!isThere(emulator, subscription)) return html`<h1>Messages</h1><p class="notice">There is no such subscription.</p>`;
+  if (!isThere(emulator, subscription)) return html`<h1>Messages</h1><p class="notice">Subscription not found.</p>`;
   const nowMs = emulator.time.nowMs();
   const found = emulator.pubsub.messages(subscription, { after: query.get('after') ?? undefined, limit: perPage });
   const rows = found.map(({ message: { messageId, publishTime, orderingKey, data }, deliveryAttempts, lease }) => [
@@ -27,22 +27,22 @@ const page: Page = async (view, query) => {
   return html`
 <h1>${named(shortName(subscription, view))}</h1>
 <div id="messages" data-live>
-<p class="hint">${plural(emulator.pubsub.backlog(subscription), 'message')} without an ack</p>
-${rows.length > 0 && table(['Message', 'Published', 'Ordering key', 'Body', 'Deliveries', 'Held until'], rows)}
+<p class="hint">Backlog: ${plural(emulator.pubsub.backlog(subscription), 'unacknowledged message')}</p>
+${rows.length > 0 && table(['Message', 'Published', 'Ordering key', 'Size', 'Deliveries', 'Leased until'], rows)}
 ${pager('emulator-messages', query, found.length < perPage ? undefined : found.at(-1)?.message.messageId)}
 </div>`;
 };
 
 const isThere = ({ pubsub }: Emulator, subscription: string) => pubsub.subscriptions().some(({ name }) => name === subscription);
 
-const told = {
+const eventNames = {
   published: 'published',
   delivered: 'delivered',
   acked: 'acked',
-  nacked: 'given back',
-  expired: 'deadline missed',
-  dead: 'made a dead letter',
-  dropped: 'kept no longer',
+  nacked: 'nacked',
+  expired: 'ack deadline missed',
+  dead: 'dead-lettered',
+  dropped: 'dropped',
   fault: 'fault',
 } as const;
 
@@ -52,15 +52,15 @@ function life(view: View, messageId: string): Html {
   const events = pubsub.history(messageId);
   const steps = events.map(
     ({ kind, fault, atMs, resource }) =>
-      html`<li class="${kind}"><b>${fault ?? told[kind]}</b> ${instant(atMs)} ${linkOf(resource, view)}</li>`,
+      html`<li class="${kind}"><b>${fault ?? eventNames[kind]}</b> ${instant(atMs)} ${linkOf(resource, view)}</li>`,
   );
   const isHeld = view.showsPayloads && heldMessage(emulatorOf(view), messageId) !== undefined;
   return html`
 <h1>${named(messageId)}</h1>
 <div id="life" data-live>
-${steps.length > 0 ? html`<ol class="steps">${steps}</ol>` : html`<p class="hint">Nothing is known of it: only the last 10,000 events are kept, of all messages together.</p>`}
+${steps.length > 0 ? html`<ol class="steps">${steps}</ol>` : html`<p class="hint">No events. The emulator keeps only the last 10,000 events of all messages.</p>`}
 </div>
-${isHeld && html`<form method="post"><input type="hidden" name="action" value="emulator.message"><input type="hidden" name="message" value="${messageId}"><button class="quiet">Show body</button></form>`}`;
+${isHeld && form({ action: 'emulator.message', label: 'Show body', fields: { message: messageId } }, 'quiet')}`;
 }
 
 const linkOf = (resource: string, view: View) =>
@@ -75,12 +75,12 @@ function heldMessage({ pubsub }: Emulator, messageId: string) {
   return firsts.find((message) => message?.messageId === messageId);
 }
 
-const showMessage: Action = async (view, form) => {
-  const messageId = form.get('message') ?? '';
+const showMessage: Action = async (view, posted) => {
+  const messageId = posted.get('message') ?? '';
   const about = { messageId };
   if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads.', about };
   const held = heldMessage(emulatorOf(view), messageId);
-  if (!held) return { kind: 'nothing', text: 'It was acked everywhere, and is kept no longer.', about };
+  if (!held) return { kind: 'nothing', text: 'Every subscription has acked it, so it is no longer stored.', about };
   const lines = Object.entries(held.attributes).map(([key, value]) => `${key}: ${value}\n`);
   const text = html`<b>Body</b><pre>${readable(held.data)}</pre>${lines.length > 0 && html`<b>Attributes</b><pre>${lines}</pre>`}`;
   return { kind: 'done', text, about };

@@ -21,17 +21,17 @@ ${facts([
   ['Body', html`<textarea name="body" aria-label="Body" rows="4" cols="60"></textarea>`],
   [
     'Attributes',
-    html`<textarea name="attributes" aria-label="Attributes" rows="2" cols="60" placeholder="name=value, each on a line of its own"></textarea>`,
+    html`<textarea name="attributes" aria-label="Attributes" rows="2" cols="60" placeholder="name=value, one per line"></textarea>`,
   ],
   ['Ordering key', html`<input name="orderingKey" aria-label="Ordering key">`],
-  ['Key', html`<input name="key" aria-label="Key" placeholder="handled once under it">`],
+  ['Key', html`<input name="key" aria-label="Key" placeholder="idempotency key">`],
   ['Due', html`<input name="due" aria-label="Due" placeholder="now, or 90s, 2h, 30d">`],
 ])}
 <button class="main">Publish</button>
 </form></details>`;
 }
 
-/** With these nothing was published, and the text says what to mend. */
+/** With these nothing was published, and the message says what to fix. */
 const harmless: readonly unknown[] = ['MALFORMED_MESSAGE', 'MESSAGE_TOO_LARGE', 'REFUSED'];
 
 export const publish = oncePerForm(async (view, form) => {
@@ -62,11 +62,11 @@ async function published(view: View, form: URLSearchParams): Promise<Outcome> {
     const life = linkTo('emulator-messages', { message: messageId }, messageId);
     return { kind: 'done', text: html`Published as ${life}.`, about: { topic, messageId } };
   }
-  if (!view.delays) return { kind: 'refused', text: 'No queue is known that could hold a message until it is due.' };
+  if (!view.delays) return { kind: 'refused', text: 'No queue is known for delayed messages. Set TASK_QUEUES.' };
   await Promise.all(view.runtime.config.delays.queues.map(view.runtime.resources.queue));
   const { dueAtMs } = await view.delays.schedule({ ...draft, target: topic }, { id, at: atOf(due) });
   const entry = linkTo('delayed', { id }, 'delayed');
-  return { kind: 'done', text: html`It is ${entry}, and due at ${instant(dueAtMs)}.`, about: { topic, delayId: id, dueAtMs } };
+  return { kind: 'done', text: html`The message is ${entry}, and due at ${instant(dueAtMs)}.`, about: { topic, delayId: id, dueAtMs } };
 }
 
 /** `name=value` on each line. @throws MALFORMED_MESSAGE */

@@ -10,7 +10,7 @@ const page: Page = async (view, query) => {
   const { tasks, time } = emulatorOf(view);
   const name = query.get('queue') ?? '';
   const queue = tasks.queues().find((other) => other.name === name);
-  if (!queue) return html`<h1>Tasks</h1><p class="notice">There is no such queue.</p>`;
+  if (!queue) return html`<h1>Tasks</h1><p class="notice">Queue not found.</p>`;
   const nowMs = time.nowMs();
   const found = tasks.pending(name, { after: placeIn(query.get('after') ?? ''), limit: perPage });
   const last = found.at(-1);
@@ -26,7 +26,7 @@ const page: Page = async (view, query) => {
 <h1>${named(shortName(name, view))}</h1>
 <div id="tasks" data-live>
 <p class="hint">${plural(queue.tasks, 'task')}, ${queue.state.toLowerCase()}</p>
-${rows.length > 0 && table(['Task', 'Due', 'Where to', 'Body', 'Sent', 'Answered'], rows)}
+${rows.length > 0 && table(['Task', 'Due', 'URL', 'Size', 'Dispatches', 'Responses'], rows)}
 ${pager('emulator-tasks', query, found.length < perPage ? undefined : last && `${last.dueAtMs} ${last.name}`)}
 </div>`;
 };

@@ -8,7 +8,7 @@ import type { Action, View } from '../view/view.ts';
 
 /** @throws Error where the console runs in another process */
 export function emulatorOf({ emulator }: View): Emulator {
-  if (!emulator) throw new Error('This needs the console on a port of the emulator itself.');
+  if (!emulator) throw new Error('This works only in the console on the emulator’s own port.');
   return emulator;
 }
 
@@ -16,7 +16,7 @@ const isManual = (emulator: Emulator): emulator is Emulator<ManualTime> => 'adva
 
 const tasksAtOnce = 100;
 
-/** When the next task does what it is for. Where a message waits for long, its first tasks only make the next one. */
+/** When the next message is due. The first tasks of a long delay only create the next task. */
 function nextDueMs({ tasks, time }: Pick<Emulator, 'tasks' | 'time'>): number | undefined {
   const nowMs = time.nowMs();
   let next: number | undefined;
@@ -38,16 +38,16 @@ export async function timeOf(view: View): Promise<Html | undefined> {
   if (!emulator) return undefined;
   const nowMs = emulator.time.nowMs();
   if (!isManual(emulator))
-    return html`<p>It is ${instant(nowMs)}, by the clock of this machine. With <code>--time manual</code> you move it here.</p>`;
+    return html`<p>Emulator time: ${instant(nowMs)}, from the system clock. Start with <code>--time manual</code> to advance it here.</p>`;
   // Without a queue, the tasks are in the database and not in the emulator.
   const stored = view.runtime.config.delays.storesTasks ? (await view.read(readDelayed)).rows : [];
   const due = [nextDueMs(emulator), stored.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs].flatMap((atMs) => atMs ?? []);
   const next = due.length > 0 ? Math.min(...due) : undefined;
   const go = (label: string, untilMs: number, kind?: string) =>
     button(view, { action: 'emulator.time', label, fields: { until: untilMs } }, kind);
-  return html`<p>It is ${instant(nowMs)}, and stays so until you move it.
-${next === undefined ? 'Nothing is due later.' : html`The next task is due ${distance(next, nowMs)}, at ${instant(next)}.`}</p>
-<div class="buttons">${next !== undefined && go('Go to the next one', next)}${steps.map((ms) => go(`${lengthOf(ms)} on`, nowMs + ms, 'quiet'))}</div>`;
+  return html`<p>Emulator time: ${instant(nowMs)}, paused until you advance it.
+${next === undefined ? 'No task is due later.' : html`The next task is due ${distance(next, nowMs)}, at ${instant(next)}.`}</p>
+<div class="buttons">${next !== undefined && go('Go to the next one', next)}${steps.map((ms) => go(`+${lengthOf(ms)}`, nowMs + ms, 'quiet'))}</div>`;
 }
 
 const steps = [1_000, 60_000, 3_600_000, 86_400_000];
@@ -56,10 +56,10 @@ const steps = [1_000, 60_000, 3_600_000, 86_400_000];
 export const moveTime: Action = async (view, form) => {
   const emulator = emulatorOf(view);
   const untilMs = Number(form.get('until') || Number.NaN);
-  if (!isManual(emulator)) return { kind: 'refused', text: 'The emulator keeps the time of this machine; start it with --time manual.' };
-  if (!(untilMs > 0 && untilMs < 8.64e15)) return { kind: 'refused', text: 'The form names no instant to go to.' };
+  if (!isManual(emulator)) return { kind: 'refused', text: 'The emulator uses the system clock; start it with --time manual.' };
+  if (!(untilMs > 0 && untilMs < 8.64e15)) return { kind: 'refused', text: 'The form has no valid time to advance to.' };
   const beforeMs = emulator.time.nowMs();
-  if (untilMs <= beforeMs) return { kind: 'nothing', text: html`It is ${instant(beforeMs)} already.` };
+  if (untilMs <= beforeMs) return { kind: 'nothing', text: html`Emulator time is already ${instant(beforeMs)}.` };
   await emulator.time.advance(untilMs - beforeMs);
-  return { kind: 'done', text: html`It is ${instant(untilMs)} now.`, about: { before: beforeMs, after: untilMs } };
+  return { kind: 'done', text: html`Emulator time is now ${instant(untilMs)}.`, about: { before: beforeMs, after: untilMs } };
 };

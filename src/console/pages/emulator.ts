@@ -1,5 +1,5 @@
 import { html } from '../view/html.ts';
-import { askedButton, button, grouped, linkTo, plural, table } from '../view/parts.ts';
+import { askedButton, button, empty, grouped, linkTo, numberColumn, plural, table } from '../view/parts.ts';
 import type { Action, Page, Section, View } from '../view/view.ts';
 import { addFault, faultsOf, removeFaults } from './emulator-faults.ts';
 import { projectsOf, shortName } from './emulator-names.ts';
@@ -27,8 +27,8 @@ const page: Page = async (view) => {
 <div id="time" data-live>${await timeOf(view)}</div>
 <h2>Topics and subscriptions</h2>
 <div id="subscriptions" data-live>
-${subscriptions.length > 0 ? table(['Topic', 'Subscription', 'Without an ack', 'Taken by'], subscriptions) : html`<p class="hint">There is none yet. Programs make them.</p>`}
-${alone.length > 0 && html`<p class="hint">Without a subscription, so that what is published there is gone: ${alone.map((name) => shortName(name, view)).join(', ')}</p>`}
+${subscriptions.length > 0 ? table(['Topic', 'Subscription', numberColumn('Backlog', 'Unacknowledged messages'), 'Delivered to'], subscriptions) : empty('No subscriptions yet.')}
+${alone.length > 0 && html`<p class="hint">Topics without a subscription, whose messages are discarded: ${alone.map((name) => shortName(name, view)).join(', ')}</p>`}
 </div>
 ${publishForm(view, topics)}
 <h2>Queues</h2>
@@ -36,7 +36,7 @@ ${publishForm(view, topics)}
 ${
   queues.length > 0
     ? table(
-        ['Queue', 'State', 'Tasks', 'Under way'],
+        ['Queue', 'State', numberColumn('Tasks'), numberColumn('Dispatching')],
         queues.map(({ name, state, tasks: waiting, dispatching }) => [
           linkTo('emulator-tasks', { queue: name }, html`<bdi class="id">${shortName(name, view)}</bdi>`),
           state.toLowerCase(),
@@ -44,16 +44,16 @@ ${
           grouped(dispatching),
         ]),
       )
-    : html`<p class="hint">There is none yet.</p>`
+    : empty('No queues yet.')
 }
 </div>
 <h2>Faults</h2>
 ${faultsOf(view)}
 <h2>Documents</h2>
-<p>${plural(firestore.documentCount(), 'document')} in these ${linkTo('emulator-documents', {}, 'collections')}</p>
-<div class="buttons">${button(view, { action: 'emulator.sweep', label: 'Delete what has expired', fields: {} }, 'quiet')}</div>
+<p>${plural(firestore.documentCount(), 'document')} stored. ${linkTo('emulator-documents', {}, 'Browse collections')}</p>
+<div class="buttons">${button(view, { action: 'emulator.sweep', label: 'Delete expired documents', fields: {} }, 'quiet')}</div>
 ${others.length > 0 && html`<h2>Other projects</h2><p>${others.map((project) => html`<a href="/console/@${encodeURIComponent(project)}/emulator">${project}</a> `)}</p>`}
-<h2>All of it</h2>
+<h2>Reset</h2>
 <div class="buttons">${askedButton(view, reset(view), '')}</div>`;
 };
 
@@ -62,23 +62,23 @@ const reset = (view: View) => {
   const waiting = tasks.queues().reduce((sum, queue) => sum + queue.tasks, 0);
   return {
     action: 'emulator.reset',
-    label: 'Empty the emulator',
+    label: 'Reset the emulator',
     id: 'reset',
     fields: {},
     before: `${plural(pubsub.backlog(), 'message')}, ${plural(firestore.documentCount(), 'document')} and ${plural(waiting, 'task')}, of all projects.`,
-    after: 'No topic, subscription, document or queue is left, and the faults are those of the start.',
+    after: 'All topics, subscriptions, documents and queues are deleted, and the initial fault rules apply.',
   };
 };
 
-const empty: Action = async (view) => {
+const resetAll: Action = async (view) => {
   await emulatorOf(view).reset();
-  return { kind: 'done', text: 'The emulator is as it was at its start.' };
+  return { kind: 'done', text: 'The emulator was reset.' };
 };
 
-/** Production does it at its leisure, and the emulator when it is told to. */
+/** Firestore deletes expired documents eventually; the emulator does it on request. */
 const sweep: Action = async (view) => {
   const swept = await emulatorOf(view).firestore.sweep();
-  const hint = swept === 0 ? ' Which documents expire is said by --firestore-indexes.' : '';
+  const hint = swept === 0 ? ' TTL policies come from --firestore-indexes.' : '';
   return { kind: swept === 0 ? 'nothing' : 'done', text: `${plural(swept, 'document')} deleted.${hint}`, about: { swept } };
 };
 
@@ -92,7 +92,7 @@ export const emulator: Section = {
     'emulator.fault': addFault,
     'emulator.faultless': removeFaults,
     'emulator.sweep': sweep,
-    'emulator.reset': empty,
+    'emulator.reset': resetAll,
   },
   needsEmulator: true,
 };

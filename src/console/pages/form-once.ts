@@ -1,16 +1,16 @@
+import { isAsking } from '../view/confirm.ts';
 import type { Action, Outcome } from '../view/view.ts';
 
 const mostKept = 1_000;
 
 /**
- * Does what a form asks for once: sent again, by a second click or a reload, it hears what became of it. The form has an id of its own in the field `form`; one
- * without it is done each time.
+ * Runs an action once for each nonce in the field `form`: a second click or a reload gets the first outcome. A form without a nonce runs every time.
  */
 export function oncePerForm(act: Action): Action {
   const outcomes = new Map<string, Promise<Outcome>>();
   return async (view, form) => {
     const id = form.get('form') ?? '';
-    if (id === '') return act(view, form);
+    if (id === '' || isAsking(form)) return act(view, form);
     const before = outcomes.get(id);
     if (before !== undefined) return { ...(await before), kind: 'nothing' };
     const acting = act(view, form);
@@ -21,7 +21,7 @@ export function oncePerForm(act: Action): Action {
       outcomes.delete(id);
       throw error;
     });
-    // Nothing was changed, and another try may be let through.
+    // Nothing was changed, so the form may be sent again.
     if (outcome.kind === 'refused') outcomes.delete(id);
     return outcome;
   };

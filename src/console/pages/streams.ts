@@ -1,54 +1,68 @@
+import type { ParkReason } from '../../shared/fifo/store.ts';
 import { type Progress, readConsumers, readStreams, readWaiting, type StreamRow } from '../reads/streams.ts';
-import { type Html, html } from '../view/html.ts';
-import { distance, grouped, linkTo, pager, streamLink, table, topicName } from '../view/parts.ts';
+import { type Html, html, link } from '../view/html.ts';
+import { distance, empty, grouped, linkTo, numberColumn, pager, type Row, streamLink, table, tabs, topicName } from '../view/parts.ts';
+import { stateBadge } from '../view/states.ts';
 import type { Page, Section } from '../view/view.ts';
 
 const page: Page = async (view, query) => {
-  const [prefix, after, waiting] = [query.get('prefix') ?? '', query.get('after') ?? undefined, query.get('waiting')];
   const { consumers } = await view.read(readConsumers);
-  const tabs = [
-    html`<a href="streams"${waiting === null && html` aria-current="true"`}>All</a>`,
-    ...consumers.map((name) => {
-      const current = name === waiting && html` aria-current="true"`;
-      return html`<a href="?${new URLSearchParams({ waiting: name }).toString()}"${current}>Waiting at ${name}</a>`;
-    }),
-  ];
-  const head = html`<h1>Streams</h1><nav class="tabs" aria-label="Which">${tabs}</nav>`;
-  if (waiting !== null) {
-    const { rows, next, nowMs } = await view.read(readWaiting, waiting, after);
-    const cells = rows.map(({ stream, consumer, seq, reason, parkedAtMs }) => [
-      streamLink(stream, consumer),
-      seq,
-      reason,
-      distance(parkedAtMs, nowMs),
-    ]);
-    const list =
-      rows.length > 0
-        ? table(['Stream', 'Lowest parked number', 'Why', 'Since'], cells)
-        : html`<p class="hint">No message is parked there.</p>`;
-    return html`${head}<div id="waiting" data-live>${list}${pager('streams', query, next)}</div>`;
-  }
-  const { rows, next } = await view.read(readStreams, prefix, after);
+  const waiting = query.get('waiting');
+  const filters = tabs('Filter', [
+    { label: 'All', href: 'streams', isCurrent: waiting === null },
+    ...consumers.map((name) => ({ label: `Parked at ${name}`, href: link('streams', { waiting: name }), isCurrent: name === waiting })),
+  ]);
+  return html`<h1>Streams</h1>${filters}${await (waiting === null ? all : parked)(view, query)}`;
+};
+
+export const parkReasons: Readonly<Record<ParkReason, string>> = {
+  early: 'arrived before its turn',
+  busy: 'arrived while another message was running',
+  blocked: 'the stream is blocked',
+  epoch: 'belongs to a newer epoch',
+  start: 'the start of the stream is not yet known',
+};
+
+const parked: Page = async (view, query) => {
+  const { rows, next, nowMs } = await view.read(readWaiting, query.get('waiting') ?? '', query.get('after') ?? undefined);
+  const shown = rows.map(({ stream, consumer, seq, reason, parkedAtMs }) => ({
+    id: `stream ${stream}`,
+    cells: [streamLink(stream, consumer), seq, parkReasons[reason] ?? reason, distance(parkedAtMs, nowMs)],
+  }));
+  const list = rows.length > 0 ? table(['Stream', 'First parked sequence', 'Reason', 'Parked'], shown) : empty('No parked messages.');
+  return html`<div id="waiting" data-live>${list}${pager('streams', query, next)}</div>`;
+};
+
+const all: Page = async (view, query) => {
+  const prefix = query.get('prefix') ?? '';
+  const { rows, next } = await view.read(readStreams, prefix, query.get('after') ?? undefined);
   const list =
     rows.length > 0
-      ? table(['Stream', 'Numbers given', 'Consumers', 'Topic'], rows.map(cellsOf))
-      : html`<p class="hint">${prefix === '' ? 'Nobody has numbered a message yet.' : 'No stream begins like this.'}</p>`;
-  return html`${head}
-<form class="line" role="search"><label>Begins with <input type="search" name="prefix" value="${prefix}"></label><button>Find</button></form>
+      ? table(['Stream', 'Topic', numberColumn('Last sequence', 'The last sequence number that was assigned'), 'Subscriptions'], rows.map(rowOf))
+      : empty(prefix === '' ? 'No streams yet.' : 'No stream name starts with this prefix.');
+  return html`
+<form class="line" role="search"><label>Name starts with <input type="search" name="prefix" value="${prefix}"></label><button>Filter</button></form>
 <div id="streams" data-live>${list}${pager('streams', query, next)}</div>`;
 };
 
-const cellsOf = ({ stream, next, progress, topic }: StreamRow) => [
-  linkTo('stream', { stream, consumer: progress[0]?.consumer }, html`<bdi class="id">${stream}</bdi>`),
-  grouped(next - 1),
-  html`<div>${progress.map((of) => progressOf(stream, of))}</div>`,
-  topic !== undefined && topicName(topic),
-];
+const isStopped = ({ state }: Progress): boolean => state === 'blocked' || state === 'diverted';
 
-function progressOf(stream: string, { consumer, last, state, behind }: Progress): Html {
-  const far = behind === undefined ? 'another counter' : behind === 0 ? 'all done' : `${grouped(behind)} behind`;
-  const tone = state === 'blocked' || state === 'diverted' ? 'bad' : behind === 0 ? 'good' : 'wait';
-  return html`<span class="progress ${tone}">${linkTo('stream', { stream, consumer }, consumer)} at ${last}, ${state === 'idle' || state === 'held' ? far : state}</span>`;
+const rowOf = ({ stream, next, progress, topic }: StreamRow): Row => ({
+  id: `stream ${stream}`,
+  isProblem: progress.some(isStopped),
+  cells: [
+    streamLink(stream, (progress.find(isStopped) ?? progress[0])?.consumer),
+    topic !== undefined && topicName(topic),
+    grouped(next - 1),
+    progress.map((of) => html`<span class="progress">${linkTo('stream', { stream, consumer: of.consumer }, of.consumer)} ${backlogOf(of)}</span>`),
+  ],
+});
+
+function backlogOf(progress: Progress): Html {
+  const { last, state, behind } = progress;
+  if (isStopped(progress)) return stateBadge('blocked', { label: state === 'blocked' ? `blocked at ${last + 1}` : state });
+  if (behind === 0) return stateBadge('done', { label: 'up to date' });
+  return stateBadge('pending', { label: behind === undefined ? 'other epoch' : `backlog ${grouped(behind)}` });
 }
 
 export const streams: Section = { path: 'streams', title: 'Streams', page };
