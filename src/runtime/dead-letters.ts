@@ -1,15 +1,17 @@
 import { isPermissionDenied } from '../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
-import { traceIdOf } from '../shared/core/message.ts';
+import { fullTopicName, type Message, traceIdOf } from '../shared/core/message.ts';
 import { readOptions, storeTimeout } from '../shared/core/options.ts';
 import type { DeadLetters, Log } from '../shared/core/ports.ts';
 import { timed } from '../shared/core/time.ts';
+import { copyMarkOf } from '../shared/dead-letters/copies.ts';
+import { deadLetterIdOf } from '../shared/dead-letters/decide.ts';
 import type { DeadLetterParts } from '../shared/dead-letters/parts.ts';
 import { recordDeadLetter } from '../shared/dead-letters/record.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
 import { grpcCode } from '../shared/google/grpc.ts';
-import { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
+import { deadLetterCopies, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 import type { Context } from './context.ts';
 import { defaultDeadLetterTopic, shortName } from './resources.ts';
 
@@ -57,7 +59,10 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
         throw new NoDeadLetterTopic(`the message can never be handled (${reason}: ${detail}), and ${noTopic}`);
       },
     };
-  const onward = target !== undefined ? deadLetterTopic(publisher, target) : records ? undefined : rejectedDeadLetters(log);
+  const ownerOf = (message: Message) => ({ consumer, subscription: consumer === '' ? '' : shortName(message.subscription) });
+  const markOf = (message: Message) => (records ? copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription) : undefined);
+  const kept = { keepMs, topic: target === undefined ? '' : fullTopicName(target, config.projectId) };
+  const onward = target !== undefined ? deadLetterCopies(publisher, target, markOf) : records ? undefined : rejectedDeadLetters(log);
   // Whoever wrote a policy has made its topic and subscriptions.
   const toCreate = config.mayCreate && (target === config.deadLetterTopic || topic === undefined) ? target : undefined;
   const create = lazy(async () => toCreate !== undefined && createWithSubscription(context, toCreate));
@@ -65,8 +70,7 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
     topic,
     async publish(message, verdict) {
       const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
-      const owner = { consumer, subscription: consumer === '' ? '' : shortName(message.subscription) };
-      if (records && (await recordDeadLetter(await deadLetterPartsOf(context), owner, message, verdict, keepMs))) count();
+      if (records && (await recordDeadLetter(await deadLetterPartsOf(context), ownerOf(message), message, verdict, kept))) count();
       try {
         await create();
         await onward?.publish(message, verdict);

@@ -1,13 +1,18 @@
 import type { Message } from '../core/message.ts';
-import type { Stored } from '../core/ports.ts';
-import { isReadable, type Settled, settledGet, settledPut } from '../core/records.ts';
 import { atOnce } from '../core/time.ts';
+import { type DeadLetterInfo, parseDeadLetter } from '../redrive/parse.ts';
 import type { Reason } from '../redrive/reasons.ts';
-import { closed, isAvailable, isDeadLetterId, matches, released, retryRequested } from './decide.ts';
+import { inStreamOrder } from '../redrive/scan.ts';
+import type { Inspection } from '../store/inspection.ts';
+import { change, hold, isTaken } from './changes.ts';
+import { asOriginal, asTopicLetter } from './copies.ts';
+import { closed, isOfRelease, retryRequested } from './decide.ts';
 import type { Selection } from './filter.ts';
+import type { GroupRange } from './inspection.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { Republish } from './republish.ts';
+import { ofGroup, selected, unchangedSince } from './selecting.ts';
 import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts';
 
 /** A dead letter in the store. */
@@ -15,7 +20,7 @@ export type StoredDeadLetter<M = Message> = {
   readonly id: string;
   /** The deduplication key. */
   readonly key: string;
-  /** Both are empty for a delayed message that could not be published. */
+  /** Both are empty for a delayed message that could not be published, and where an imported letter does not say. */
   readonly consumer: string;
   readonly subscription: string;
   readonly stream?: string;
@@ -34,116 +39,128 @@ export type StoredDeadLetter<M = Message> = {
   readonly isBodyMissing?: true;
 };
 
+/** What one command remembers from letter to letter. */
+export type Retrier = {
+  /** The service that runs a retry: on the letter's own subscription, or on the one that has replaced it. `undefined`: the message must be published. */
+  ownerOf(letter: DeadLetterRecord): Promise<RetryOwner | undefined>;
+  /** Publishes a letter as `redrive --as accept-new` does. @returns why it cannot, if so */
+  redrive(info: DeadLetterInfo, letter: DeadLetterRecord): Promise<string | undefined>;
+};
+
 export type CommandParts = DeadLetterParts & {
+  readonly inspect: Inspection;
   readonly republish: Republish;
-  /** The short name of the subscription that runs a retry: the letter's own, or the one that has replaced it. */
-  readonly subscriptionFor: (letter: DeadLetterRecord) => Promise<string>;
+  readonly newRetrier: () => Retrier;
   /** Called for each retry that was requested. */
   readonly onRequested: (owner: RetryOwner, id: string) => unknown;
 };
 
-const pageSize = 100;
+export type Verb = 'retry' | 'discard';
+
+/** `requested`: its service runs it. `published`: it went to its topic again. `left`: it is still a dead letter, or somebody else came first. */
+export type Result = { readonly kind: 'requested' | 'published' | 'discarded' } | { readonly kind: 'left'; readonly why: string };
+
+export type Work = {
+  /** With `rev`, only a record that still has this revision. */
+  readonly of: (Selection & { readonly rev?: number | undefined }) | GroupRange;
+  /** Only letters that were last written by `untilMs` of the store's clock. Each gets the `id`, so the same batch may run again and does nothing twice. */
+  readonly batch?: { readonly id: string; readonly untilMs: number } | undefined;
+  readonly limit?: number | undefined;
+  readonly onResult?: ((letter: ListedDeadLetter, result: Result) => void) | undefined;
+};
+
+type Act = (seen: ListedDeadLetter, batch: string) => Promise<Result>;
+
 const writesAtOnce = 20;
-/** Longer than a publish may take. If the caller dies, the dead letter can be retried or discarded after this time. */
-const republishLeaseMs = 120_000;
+const taken: Result = { kind: 'left', why: isTaken };
 
 /** Lists, counts, retries and discards dead letters. Every call throws STORE_UNAVAILABLE, and may then be repeated. */
 export function createDeadLetterCommands(parts: CommandParts) {
-  const { store, payloads, system, log } = parts;
+  const { store, payloads, log } = parts;
 
-  /** Records of a later format are left to the version that wrote them. */
-  async function* selected({ id, query }: Selection): AsyncGenerator<ListedDeadLetter> {
-    if (id !== undefined) {
-      const found = isDeadLetterId(id) ? await settledGet(parts, id) : undefined;
-      if (found && isReadable(found.record) && matches(found.record, query)) yield { ...found, id };
-      return;
+  const publish = async (seen: ListedDeadLetter, batch: string, { redrive }: Retrier): Promise<Result> => {
+    const { id, record: letter } = seen;
+    const endHold = await hold(parts, seen, batch);
+    if (!endHold) return taken;
+    let why: string | undefined = 'its body is no longer stored';
+    try {
+      const loaded = letter.message && (await loadMessage(payloads, letter.message));
+      if (loaded?.isWhole)
+        why = isOfRelease(letter)
+          ? await parts.republish(loaded.message, `${id} ${letter.deadAtMs}`)
+          : await redrive(parseDeadLetter(asTopicLetter(id, letter, loaded)), letter);
+    } finally {
+      await endHold(why === undefined);
     }
-    for (let after: string | undefined; ; ) {
-      const page = await store.page(query, pageSize, after);
-      yield* page.filter(({ record }) => isReadable(record));
-      if (page.length < pageSize) return;
-      after = page.at(-1)?.id;
+    if (why === undefined) return { kind: 'published' };
+    log.warn({ id, key: letter.key, reason: why }, 'dead letter not retried; it stays in the store');
+    return { kind: 'left', why };
+  };
+
+  const retrying = (): Act => {
+    const retrier = parts.newRetrier();
+    return async (seen, batch) => {
+      await extendBody(payloads, seen.record);
+      const owner = isOfRelease(seen.record) ? undefined : await retrier.ownerOf(seen.record);
+      if (!owner) return publish(seen, batch, retrier);
+      if (!(await change(parts, seen, (current) => ({ ...retryRequested(current), ...owner, batch })))) return taken;
+      await parts.onRequested(owner, seen.id);
+      return { kind: 'requested' };
+    };
+  };
+
+  const discard: Act = async (seen, batch) =>
+    (await change(parts, seen, ({ record }) => ({ ...closed(record), batch }))) ? { kind: 'discarded' } : taken;
+
+  async function* chosen({ of, batch, limit = Number.POSITIVE_INFINITY }: Work): AsyncGenerator<ListedDeadLetter> {
+    const all = 'group' in of ? ofGroup(parts, parts.inspect, of) : selected(parts, of);
+    const rev = 'rev' in of ? of.rev : undefined;
+    let count = 0;
+    for await (const letter of batch ? unchangedSince(all, batch.untilMs, batch.id) : all) {
+      if (rev !== undefined && letter.record.rev !== rev) continue;
+      yield letter;
+      if (++count === limit) return;
     }
   }
 
-  /** Changes a record unless another command or a run came first. @returns the record as written or as it is since, if the change was made */
-  const change = async (seen: ListedDeadLetter, next: (current: Stored<DeadLetterRecord>) => DeadLetterRecord) => {
-    const opId = system.randomId();
-    for (let current: Stored<DeadLetterRecord> | undefined = seen; current && isAvailable(current, seen.record); ) {
-      const record: DeadLetterRecord = { ...next(current), rev: current.record.rev + 1, opId };
-      const put: Settled<DeadLetterRecord> = await settledPut(parts, seen.id, record, current.version, record.keepMs);
-      if (put.kind === 'applied') return { record, version: put.version };
-      ({ current } = put);
-      // The response was lost, and the consumer has already taken the retry.
-      if (current?.record.opId === opId) return current;
-    }
-    return undefined;
-  };
-
-  /** It stays `dead` while it is published, so it is still listed if this process dies. Publishing it twice is deduplicated by its key. */
-  const republish = async (seen: ListedDeadLetter): Promise<boolean> => {
-    const { id, record: letter } = seen;
-    const runId = system.randomId();
-    const held = await change(seen, ({ record }) => ({ ...record, runId, leaseMs: republishLeaseMs, retries: record.retries + 1 }));
-    if (!held) return false;
-    let last = released({ ...held.record, rev: held.record.rev + 1 });
-    try {
-      const loaded = letter.message && (await loadMessage(payloads, letter.message));
-      const refusal = loaded?.isWhole ? await parts.republish(loaded.message, `${id} ${letter.deadAtMs}`) : 'its body is no longer stored';
-      if (refusal === undefined) last = closed(last);
-      else log.warn({ id, key: letter.key, reason: refusal }, 'delayed message not retried; it stays in the store');
-      return refusal === undefined;
-    } finally {
-      await settledPut(parts, id, last, held.version, last.keepMs);
-    }
-  };
-
-  /** One call of `retry`, which asks once for each subscription who runs its retries. */
-  const retrying = () => {
-    const runners = new Map<string, Promise<string>>();
-    return async (seen: ListedDeadLetter): Promise<boolean> => {
-      const { consumer, message } = seen.record;
-      await extendBody(payloads, seen.record);
-      if (consumer === '') return republish(seen);
-      const source = JSON.stringify([consumer, seen.record.subscription, message?.source]);
-      const runner = runners.get(source) ?? parts.subscriptionFor(seen.record);
-      runners.set(source, runner);
-      const subscription = await runner;
-      const isRequested = (await change(seen, (current) => ({ ...retryRequested(current), subscription }))) !== undefined;
-      if (isRequested) await parts.onRequested({ consumer, subscription }, seen.id);
-      return isRequested;
-    };
-  };
-
-  const discard = async (seen: ListedDeadLetter) => (await change(seen, ({ record }) => closed(record))) !== undefined;
-
-  const forEach = async (selection: Selection, act: (seen: ListedDeadLetter) => Promise<boolean>, text: string): Promise<number> => {
+  /** @returns how many it retried or discarded */
+  const work = async (verb: Verb, given: Work): Promise<number> => {
+    const act = verb === 'retry' ? retrying() : discard;
+    /** The last letter of each stream or key that is at work. A published letter gets a new sequence number, so their order matters. */
+    const turns = new Map<string, Promise<Result>>();
     let count = 0;
     const one = async (seen: ListedDeadLetter) => {
-      if (!(await act(seen))) return;
+      const { consumer, key, stream } = seen.record;
+      const turn = (turns.get(stream || key) ?? Promise.resolve()).then(() => act(seen, given.batch?.id ?? ''));
+      turns.set(stream || key, turn);
+      const result = await turn;
+      if (turns.get(stream || key) === turn) turns.delete(stream || key);
+      given.onResult?.(seen, result);
+      if (result.kind === 'left') return;
       count += 1;
-      log.info({ id: seen.id, consumer: seen.record.consumer, key: seen.record.key }, text);
+      log.info({ id: seen.id, consumer, key }, verb === 'retry' ? 'retry requested by an operator' : 'message discarded by an operator');
     };
-    await atOnce(writesAtOnce, selected(selection), one, () => true);
+    const placeOf = ({ record: { stream, epoch, seq } }: ListedDeadLetter) =>
+      verb === 'retry' && stream !== '' ? { stream, epoch, sequence: seq } : undefined;
+    await atOnce(writesAtOnce, inStreamOrder(chosen(given), placeOf), one, () => true);
     return count;
   };
 
   return {
     async *list(selection: Selection): AsyncGenerator<StoredDeadLetter> {
-      for await (const { id, record } of selected(selection))
+      for await (const { id, record } of selected(parts, selection))
         if (record.message) yield described(id, record, await loadMessage(payloads, record.message));
     },
     count: async (selection: Selection): Promise<number> =>
-      selection.id === undefined ? store.count(selection.query) : Number(!(await selected(selection).next()).done),
-    retry: (selection: Selection) => forEach(selection, retrying(), 'retry requested by an operator'),
-    discard: (selection: Selection) => forEach(selection, discard, 'message discarded by an operator'),
+      selection.id === undefined ? store.count(selection.query) : Number(!(await selected(parts, selection).next()).done),
+    work,
   };
 }
 
 function described(id: string, record: DeadLetterRecord, { message, isWhole }: { message: Message; isWhole: boolean }): StoredDeadLetter {
   const { key, consumer, subscription, stream, seq, reason, detail, attempts, failure } = record;
   return {
-    ...{ id, key, consumer, subscription, reason, detail, attempts, message },
+    ...{ id, key, consumer, subscription, reason, detail, attempts, message: asOriginal(record, message) },
     ...(stream !== '' && { stream, sequence: seq }),
     ...(failure && { error: { name: failure.name, code: failure.code, causes: failure.causes ?? [], place: failure.place } }),
     firstDeadAt: new Date(record.firstDeadAtMs),

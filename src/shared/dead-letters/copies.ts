@@ -1,5 +1,11 @@
-import { attribute, deadRecord, hash, type Message } from '../core/message.ts';
-import { policy } from '../redrive/parse.ts';
+import { attribute, deadAttempts, deadRecord, fingerprintOf, hash, type Message } from '../core/message.ts';
+import { forwarded } from '../core/onward.ts';
+import { asDelivered, parseDeadLetter, policy } from '../redrive/parse.ts';
+import { restoreMessage } from '../redrive/restore.ts';
+import type { DeadLetterMessage } from '../redrive/subscription.ts';
+import type { DeadLetterRecord } from './store.ts';
+
+/** How a stored dead letter and a letter on a topic correspond. */
 
 /** The value of `ptk-dead-record` (**wire**). With the source, because whoever forwards a dead letter may keep its attributes. */
 export const copyMarkOf = (id: string, source: string): string => `${id} ${hash(source).slice(0, 8)}`;
@@ -10,4 +16,38 @@ export function recordIdOfCopy(attributes: Message['attributes']): string | unde
   const [id] = /^[\da-f]{32}/.exec(mark) ?? [];
   // A letter that Pub/Sub's policy has forwarded has failed since it was marked.
   return id !== undefined && mark === copyMarkOf(id, source) && attributes[policy.attempts] === undefined ? id : undefined;
+}
+
+/** The same for every delivery of one letter on a topic (**wire**). A message that becomes a dead letter again is another letter. */
+export const importIdOf = ({ messageId, publishTimeMs = 0, message }: DeadLetterMessage): string =>
+  hash(JSON.stringify(['import', messageId, publishTimeMs, fingerprintOf(message)])).slice(0, 32);
+
+/** Tells one failure of a stored message from the next. An imported letter keeps the id that it had on its topic. */
+export const onceIdOf = (id: string, { imported, message, deadAtMs }: DeadLetterRecord): string =>
+  imported && message?.publishTimeMs === deadAtMs ? message.messageId : `${id} ${deadAtMs}`;
+
+type Loaded = { readonly message: Message; readonly isWhole: boolean };
+
+/** A stored dead letter as `redrive` would find it on a topic. It has no ack id. */
+export function asTopicLetter(id: string, record: DeadLetterRecord, { message, isWhole }: Loaded): DeadLetterMessage {
+  const { reason, detail, attempts, imported } = record;
+  const { data, attributes, orderingKey } = imported ? message : forwarded(message, record.key);
+  const known = {
+    [attribute.deadReason]: reason,
+    [attribute.deadDetail]: isWhole ? detail : `cut, as its body is no longer stored; ${detail}`,
+    [attribute.deadSource]: message.subscription,
+    ...(attempts > 0 && { [deadAttempts]: String(attempts) }),
+  };
+  return {
+    ...{ ackId: '', messageId: imported ? message.messageId : id, onceId: onceIdOf(id, record), publishTimeMs: record.deadAtMs },
+    message: { data, attributes: { ...attributes, ...known }, ...(orderingKey && { orderingKey }) },
+  };
+}
+
+/** The message of a stored dead letter as its handler gets it: an imported one without what its topic added. */
+export function asOriginal(record: DeadLetterRecord, message: Message): Message {
+  if (!record.imported) return message;
+  const info = parseDeadLetter(asTopicLetter('', record, { message, isWhole: true }));
+  const delivered = asDelivered({ ...info.deadLetter, message: restoreMessage(info) }, info.source, info.originId);
+  return { ...delivered, publishTimeMs: info.firstPublishedMs };
 }

@@ -4,6 +4,7 @@ import { attribute, fingerprintOf, hash, keyOrIdOf, type Message } from '../core
 import type { Stored } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
 import { endOfWait } from '../core/wait.ts';
+import { consumesSequence, type Reason } from '../redrive/reasons.ts';
 import type { DeadLetterQuery, DeadLetterRecord, RetryOwner } from './store.ts';
 
 type Current = Stored<DeadLetterRecord>;
@@ -22,16 +23,20 @@ export type NewDeadLetter = Omit<
   'v' | 'rev' | 'runId' | 'leaseMs' | 'state' | 'firstDeadAtMs' | 'retries' | 'starts' | 'dueAtMs'
 >;
 
+/** A delayed message that could not be published. It has no service that could run a retry. */
+export const isOfRelease = ({ consumer, imported }: Pick<DeadLetterRecord, 'consumer' | 'imported'>): boolean => consumer === '' && !imported;
+
 /** For how long a run still holds the record, by the store's clock. */
-export const heldMs = ({ record, writtenAtMs, nowMs }: Current): number =>
+export const heldMs = ({ record, writtenAtMs, nowMs }: Omit<Stored<Pick<DeadLetterRecord, 'runId' | 'leaseMs'>>, 'version'>): number =>
   record.runId === '' ? 0 : Math.max(writtenAtMs + record.leaseMs - nowMs, 0);
 
 /**
  * What to write for a dead letter. A record that exists is written again, because it may be about to expire.
+ * So is one that a command holds to publish it: it may have failed again already, and that command must not close it.
  * @returns `undefined` during a retry, which either handles the message or makes it a dead letter again
  */
 export function decideRecord(current: Current | undefined, letter: NewDeadLetter): DeadLetterRecord | undefined {
-  if (current && (current.record.state === 'retrying' || heldMs(current) > 0)) return undefined;
+  if (current && (current.record.state === 'retrying' || (isOfRelease(current.record) && heldMs(current) > 0))) return undefined;
   const before = current?.record;
   const earlier = before?.state === 'dead' ? before : undefined;
   return {
@@ -47,6 +52,7 @@ export function decideRecord(current: Current | undefined, letter: NewDeadLetter
     retries: before?.retries ?? 0,
     starts: 0,
     dueAtMs: 0,
+    batch: '',
   };
 }
 
@@ -57,7 +63,7 @@ export function matches(record: DeadLetterRecord, query: DeadLetterQuery): boole
 
 /** Whether a command may still act on a record that it selected as `seen`: no run holds it, and no other command came first. */
 export const isAvailable = (current: Current, seen: DeadLetterRecord): boolean =>
-  current.record.state === seen.state && current.record.retries === seen.retries && heldMs(current) === 0;
+  current.record.state === seen.state && current.record.retries === seen.retries && current.record.reason === seen.reason && heldMs(current) === 0;
 
 export const retryRequested = ({ record, nowMs }: Current): DeadLetterRecord => ({
   ...released(record),
@@ -71,13 +77,32 @@ export const released = (record: DeadLetterRecord): DeadLetterRecord => ({ ...re
 
 /** A closed record stays for a while, so that a writer whose response was lost can see that its write was applied. */
 const closedKeepMs = 3_600_000;
+/** It outlives the letter on a topic, which Pub/Sub retains for at most 31 days. Otherwise an import would bring that letter back. */
+const closedWithCopyKeepMs = 32 * 86_400_000;
 
 export const closed = (record: DeadLetterRecord): DeadLetterRecord => ({
   ...released(record),
   state: 'closed',
   message: null,
-  keepMs: closedKeepMs,
+  detail: '',
+  failure: null,
+  keepMs: record.topic ? closedWithCopyKeepMs : closedKeepMs,
 });
+
+/** What a stream's commands make dead letters for. They are stored whatever program the consumer is. */
+const reasonsOfCommands: readonly Reason[] = ['skipped', 'beforeStart', 'oldEpoch'];
+
+/** What is known of the service that receives a dead letter's subscription. `stores`: it runs stored retries. `stopped`: it did, and is gone. */
+export type ServiceKind = 'stores' | 'stopped' | 'other';
+
+/** Whether a retry is left to the service. Otherwise the message is published again, which every service can receive. */
+export function isRunByService(record: Pick<DeadLetterRecord, 'imported' | 'reason' | 'stream' | 'detail'>, service: ServiceKind): boolean {
+  const { imported, reason, stream, detail } = record;
+  if (!imported) return service !== 'other' || !reasonsOfCommands.includes(reason);
+  // A stored retry runs outside its stream, which would go on waiting for the number.
+  const isAwaited = stream !== '' && !consumesSequence(reason);
+  return service === 'stores' && !isAwaited && reason !== 'tooOld' && !detail.startsWith('cut, ');
+}
 
 /** A retry that was started so often without a result is given up: its message may be what crashes the process. */
 export const mostStarts = 5;

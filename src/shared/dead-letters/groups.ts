@@ -13,10 +13,10 @@ export type DeadLetterGroup = GroupKey & {
   readonly latestAtMs: number;
   /** The position of its latest letter, for `GroupRange`. */
   readonly latestOrderMs: number;
-  /** The error and the detail of its latest letter. */
+  /** The error of its latest letter, without message and stack, and the detail. */
   readonly failure: Failure | undefined;
   readonly detail: string;
-  /** Whether its latest letter was imported from a topic, and so is retried by publishing it. */
+  /** Whether its latest letter was imported from a topic. */
   readonly isImported: boolean;
 };
 
@@ -84,11 +84,13 @@ async function described(queries: Queries, latest: DeadLetterRow): Promise<DeadL
     queries.deadLettersOfGroup(range, 1),
   ]);
   return {
-    ...{ ...range.group, id: encodeGroup(range.group), count, failure: latest.failure ?? undefined, detail: latest.detail },
+    ...{ ...range.group, id: encodeGroup(range.group), count, failure: latest.failure ? withoutText(latest.failure) : undefined, detail: latest.detail },
     ...{ oldestAtMs: (oldest.rows[0] ?? latest).deadAtMs, latestAtMs: latest.deadAtMs, latestOrderMs: latest.orderMs },
     isImported: Boolean(latest.imported),
   };
 }
+
+const withoutText = ({ name, code, place, causes }: Failure): Failure => ({ name, code, place, ...(causes && { causes }) });
 
 function countedFurther(queries: Queries, groups: readonly DeadLetterGroup[]): Promise<DeadLetterGroup[]> {
   const readsEach = Math.floor(largeCountReads / groups.filter(({ count }) => count.isMore).length);

@@ -12,6 +12,7 @@ import type { DeadLetterRecord, RetryOwner } from './store.ts';
 
 /**
  * Writes the record of a dead letter; a second call for the same message writes the same record.
+ * `topic` is the full name of the topic that gets a copy, or empty.
  * @returns whether the message was not a dead letter before
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
@@ -20,14 +21,14 @@ export async function recordDeadLetter(
   owner: RetryOwner,
   message: Message,
   verdict: DeadLetter,
-  keepMs: number,
+  { keepMs, topic }: { readonly keepMs: number; readonly topic: string },
 ): Promise<boolean> {
   const { system, payloads } = parts;
   const id = deadLetterIdOf(owner, message);
   const key = verdict.key ?? keyOrIdOf(message);
   const { stream = '', epoch = 0, sequence: seq = 0 } = validSequenceRefOf(message) ?? {};
   const letter: NewDeadLetter = {
-    ...{ ...owner, key, stream, epoch, seq, keepMs },
+    ...{ ...owner, key, stream, epoch, seq, keepMs, topic, imported: false },
     ...(await historyOf(parts, { consumer: owner.consumer, key, stream, epoch, seq }, verdict)),
     opId: system.randomId(),
     reason: verdict.reason,

@@ -1,32 +1,146 @@
 import { attribute } from '../core/message.ts';
-import { isReadable, settledPut } from '../core/records.ts';
+import { isReadable, settledGet } from '../core/records.ts';
+import { shortNameOf } from '../redrive/decide.ts';
 import { type DeadLetterInfo, isSubscription } from '../redrive/parse.ts';
-import { closed, heldMs } from './decide.ts';
+import type { StoredLetters } from '../redrive/redrive.ts';
+import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../redrive/subscription.ts';
+import { type EndHold, hold, isTaken } from './changes.ts';
+import { asTopicLetter, importIdOf, onceIdOf, recordIdOfCopy } from './copies.ts';
 import { loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { ListedDeadLetter } from './store.ts';
 
+/** The record of a letter on a topic, in any state: the one that it is a copy of, or the one that its import wrote. @throws STORE_UNAVAILABLE */
+export async function findRecord(parts: DeadLetterParts, letter: DeadLetterMessage): Promise<ListedDeadLetter | undefined> {
+  for (const id of [recordIdOfCopy(letter.message.attributes) ?? [], importIdOf(letter)].flat()) {
+    const found = await settledGet(parts, id);
+    if (found) return { ...found, id };
+  }
+  return undefined;
+}
+
 /** Dead letters of one key on one subscription differ in their content, so there are few. */
 const mostPerKey = 100;
 
-/**
- * Finds the record of a dead letter that `redrive` takes from a topic. If it stayed, a retry could run the message again once its key has expired.
- * @returns closes the record, unless it has changed since
- * @throws STORE_UNAVAILABLE
- */
-export async function findStoredCopy(parts: DeadLetterParts, { key, source, deadLetter }: DeadLetterInfo): Promise<() => Promise<void>> {
-  const subscription = isSubscription(source) ? { subscription: source.slice(source.lastIndexOf('/') + 1) } : { consumer: '' };
-  const copies: ListedDeadLetter[] = [];
+/** The dead record of a copy that had no room for `ptk-dead-record`, by its key and content. @throws STORE_UNAVAILABLE */
+export async function findUnmarked(parts: DeadLetterParts, { key, source, deadLetter }: DeadLetterInfo): Promise<ListedDeadLetter | undefined> {
+  const subscription = isSubscription(source) ? { subscription: shortNameOf(source) } : { consumer: '' };
   for (const found of await parts.store.page({ state: 'dead', key, ...subscription }, mostPerKey)) {
-    if (!isReadable(found.record) || !found.record.message || heldMs(found) > 0) continue;
+    if (!isReadable(found.record) || !found.record.message || found.record.imported) continue;
     const { data, attributes } = (await loadMessage(parts.payloads, found.record.message)).message;
     const isSamePlace = attributes[attribute.sequence] === deadLetter.message.attributes[attribute.sequence];
-    if (isSamePlace && Buffer.compare(data, deadLetter.message.data) === 0) copies.push(found);
+    if (isSamePlace && Buffer.compare(data, deadLetter.message.data) === 0) return found;
   }
-  return async () => {
-    for (const { id, record, version } of copies) {
-      const last = closed({ ...record, rev: record.rev + 1, opId: parts.system.randomId() });
-      await settledPut(parts, id, last, version, last.keepMs);
+  return undefined;
+}
+
+export type StoreRules = {
+  /** Stored letters of this topic follow those of the subscription. Without it only the subscription is read. */
+  readonly topic: string | undefined;
+  /** Nothing is acked. */
+  readonly isLooking: boolean;
+};
+
+const pageSize = 100;
+
+/**
+ * A subscription's dead letters together with the store, each letter once: without the copies of what was retried or discarded, and with the letters that an
+ * import has taken off the subscription. Call `release` at the end.
+ */
+export function withStoredLetters(
+  parts: DeadLetterParts,
+  subscription: DeadLetterSubscription,
+  { topic, isLooking }: StoreRules,
+): DeadLetterSubscription & { readonly stored: StoredLetters } {
+  /** By the message id of the letter that was returned for it. */
+  const records = new Map<string, ListedDeadLetter>();
+  /** The last revision that was returned, by record id. */
+  const revisions = new Map<string, number>();
+  const closedIds = new Set<string>();
+  /** Copies that are not returned, by message id. */
+  const hidden = new Map<string, AckHandle & { readonly id: string }>();
+  const holds = new Map<string, EndHold>();
+  let storedPages: AsyncGenerator<readonly DeadLetterMessage[], undefined> | undefined;
+
+  const remember = (letter: DeadLetterMessage, found: ListedDeadLetter): DeadLetterMessage => {
+    const { id, record } = found;
+    records.set(letter.messageId, found);
+    revisions.set(id, record.rev);
+    return { ...letter, onceId: onceIdOf(id, record) };
+  };
+
+  const shown = (letter: DeadLetterMessage, found: ListedDeadLetter | undefined): DeadLetterMessage[] => {
+    if (!found || !isReadable(found.record) || records.has(letter.messageId)) return [letter];
+    if (found.record.state === 'dead' && revisions.get(found.id) !== found.record.rev) return [remember(letter, found)];
+    if (found.record.state === 'closed') closedIds.add(found.id);
+    hidden.set(letter.messageId, { ackId: letter.ackId, messageId: letter.messageId, id: found.id });
+    return [];
+  };
+
+  const pullShown = async (maxMessages: number): Promise<DeadLetterMessage[]> => {
+    // Hidden copies come back when their lease ends.
+    for (let repeats = 0; repeats <= hidden.size; ) {
+      const pulled = await subscription.pull(maxMessages);
+      if (pulled.length === 0) break;
+      repeats = pulled.every(({ messageId }) => hidden.has(messageId)) ? repeats + pulled.length : 0;
+      const found = await Promise.all(pulled.map((letter) => findRecord(parts, letter)));
+      const letters = pulled.flatMap((letter, index) => shown(letter, found[index]));
+      if (letters.length > 0) return letters;
     }
+    return [];
+  };
+
+  async function* pagesOfTopic(): AsyncGenerator<readonly DeadLetterMessage[], undefined> {
+    for (let after: string | undefined; topic !== undefined; ) {
+      const page = await parts.store.page({ state: 'dead' }, pageSize, after);
+      for (const found of page) {
+        const { id, record } = found;
+        // One at a time: a body may have 10 MB.
+        if (isReadable(record) && record.message && record.topic === topic && !revisions.has(id))
+          yield [remember(asTopicLetter(id, record, await loadMessage(parts.payloads, record.message)), found)];
+      }
+      if (page.length < pageSize) return;
+      after = page.at(-1)?.id;
+    }
+  }
+
+  const ofSubscription = (handles: readonly AckHandle[]) => handles.filter(({ ackId }) => ackId !== '');
+
+  return {
+    topicOf: subscription.topicOf,
+    async pull(maxMessages) {
+      const letters = storedPages ? [] : await pullShown(maxMessages);
+      if (letters.length > 0) return letters;
+      storedPages ??= pagesOfTopic();
+      return (await storedPages.next()).value ?? [];
+    },
+    async ack(...handles) {
+      if (ofSubscription(handles).length > 0) await subscription.ack(...ofSubscription(handles));
+    },
+    async release(handles) {
+      const { obsolete = [], kept = [] } = Object.groupBy(hidden.values(), ({ id }) => (!isLooking && closedIds.has(id) ? 'obsolete' : 'kept'));
+      await subscription.release([...ofSubscription(handles), ...kept]);
+      if (obsolete.length > 0) await subscription.ack(...obsolete);
+    },
+    stored: {
+      async hold(info) {
+        const { messageId } = info.deadLetter;
+        const found = records.get(messageId) ?? (await findUnmarked(parts, info));
+        if (!found) return undefined;
+        const end = await hold(parts, found);
+        if (!end) return isTaken;
+        revisions.set(found.id, found.record.rev);
+        holds.set(messageId, async (isResolved) => {
+          await end(isResolved);
+          if (isResolved) closedIds.add(found.id);
+        });
+        return undefined;
+      },
+      async end({ deadLetter: { messageId } }, isResolved) {
+        const end = holds.get(messageId);
+        holds.delete(messageId);
+        await end?.(isResolved);
+      },
+    },
   };
 }

@@ -1,4 +1,4 @@
-import { ack, anySignal, deadLetter, failureBehind, lazyContext, nack, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import { ack, anySignal, deadLetter, failureBehind, lazyContext, nack, type DeadLetter, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
@@ -8,6 +8,7 @@ import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { decideRedrive, decideResend } from '../dedup/redrive.ts';
 import { evidenceOf } from '../redrive/parse.ts';
 import { withoutSequence } from '../redrive/restore.ts';
+import { asOriginal } from './copies.ts';
 import { afterRetry, decideStart } from './decide.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
@@ -166,19 +167,20 @@ async function run(parts: RetryParts, id: string, lease: Lease<DeadLetterRecord>
 async function verdictOfRetry(parts: RetryParts, record: DeadLetterRecord, signal: () => AbortSignal): Promise<Verdict> {
   const loaded = record.message && (await loadMessage(parts.payloads, record.message));
   if (!loaded?.isWhole) return deadLetter('payloadMissing', 'its body is no longer stored');
-  const { message } = loaded;
+  const message = asOriginal(record, loaded.message);
   if (record.stream !== '' && message.attributes[attribute.tombstone] !== undefined) return ack('tombstone');
   const unnumbered = { ...message, attributes: withoutSequence(message).attributes };
   originals.set(unnumbered, message);
-  const attempt = async () =>
-    (await freeKey(parts, record)) ?? parts.handle(unnumbered, lazyContext(signal, record.round > 0 ? { round: record.round } : {}));
+  const attempt = async (key = record.key) =>
+    (await freeKey(parts, { ...record, key })) ?? parts.handle(unnumbered, lazyContext(signal, record.round > 0 ? { round: record.round } : {}));
   const verdict = await attempt();
   // A stream stores a dead letter before it commits the last attempt, so that commit may land after the reset.
-  return isExhausted(verdict) ? attempt() : verdict;
+  // An imported letter does not know the key that its consumer derives.
+  return isExhausted(verdict) ? attempt(verdict.key) : verdict;
 }
 
 /** Whether dedup found the attempts used up, and so did not call the handler. Only then does such a dead letter carry evidence. */
-const isExhausted = (verdict: Verdict): boolean =>
+const isExhausted = (verdict: Verdict): verdict is DeadLetter =>
   verdict.kind === 'deadLetter' && verdict.reason === 'attempts' && evidenceOf(verdict.reason, verdict.detail) !== undefined;
 
 /** Resets the attempts of the message's key; after a conflict, lets it run in place of what is done. @returns why it cannot run now, if so */

@@ -54,7 +54,7 @@ export type DeadLetterRecord = {
   readonly message: StoredMessage | null;
   /** The full name of the dead-letter topic that got a copy, or from which it was imported; empty if there is none. */
   readonly topic?: string;
-  /** It existed only on that topic. Its `message` is the letter as it was there, and a retry publishes it. */
+  /** It existed only on that topic. Its `message` is the letter as it was there. */
   readonly imported?: boolean;
   /** The "retry all" or "discard all" that last changed it; empty if there was none. */
   readonly batch?: string;

@@ -9,7 +9,16 @@ import { type DeadLetterInfo, isSubscription, ownTopicOf } from './parse.ts';
 import { restoreMessage, whyUnsendable, withFormerSequence, withoutSequence } from './restore.ts';
 import { forEachDeadLetter, type Pulled, type Selection } from './scan.ts';
 import type { SendNext } from './send-next.ts';
+import type { DeadLetterSubscription } from './subscription.ts';
 import { withTaskMessage } from './task-message.ts';
+
+/** The records of dead letters that are also in the store. If one stayed, a retry could run the message again once its key has expired. */
+export type StoredLetters = {
+  /** Keeps other commands away from the letter's record, if it has one. @returns why it cannot, if so */
+  hold(info: DeadLetterInfo): Promise<string | undefined>;
+  /** Closes or frees that record. */
+  end(info: DeadLetterInfo, isResolved: boolean): Promise<void>;
+};
 
 export type RedriveParts = Selection & {
   readonly store: RecordStore<DedupRecord>;
@@ -27,8 +36,7 @@ export type RedriveParts = Selection & {
   readonly sendNext?: SendNext;
   /** Opens the store that holds large delayed messages. */
   readonly openPayloads?: () => Promise<PayloadStore>;
-  /** Looks up the stored copy of a dead letter. @returns closes that copy, unless it has changed since */
-  readonly findStored?: ((info: DeadLetterInfo) => Promise<() => Promise<void>>) | undefined;
+  readonly stored?: StoredLetters | undefined;
   /** Called with each visited dead letter and its outcome. */
   readonly report: (info: DeadLetterInfo, outcome: string) => void;
 };
@@ -56,14 +64,15 @@ const left = (why: string): Left => ({ kind: 'left', why });
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; unresolved dead letters are nacked
  */
 export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
-  const { as, dryRun, report } = parts;
+  const { as, dryRun, report, stored } = parts;
   const decide = as === 'keep-old' ? keepOld(parts) : acceptNew(parts);
   const counts = { accepted: 0, kept: 0, dropped: 0 };
   const nacked = await forEachDeadLetter(parts, async (pulled) => {
-    // Before it is sent: it may become a dead letter again at once.
-    const closeStored = dryRun ? undefined : await parts.findStored?.(pulled.info);
-    const outcome = await decide(pulled);
-    if (outcome.kind === 'decided') await closeStored?.();
+    const outcome = await decide(pulled).catch(async (error: unknown) => {
+      await stored?.end(pulled.info, false).catch(() => {});
+      throw error;
+    });
+    await stored?.end(pulled.info, outcome.kind === 'decided');
     report(pulled.info, formatOutcome(outcome, parts));
     const isDecided = outcome.kind === 'decided' && !dryRun;
     if (isDecided) counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] += 1;
@@ -95,7 +104,13 @@ const keepOld =
     return verdict.kind === 'left' ? verdict : { kind: 'decided' };
   };
 
-function acceptNew(parts: RedriveParts): Decide {
+/** What resolving one dead letter needs. */
+export type AcceptParts = Omit<RedriveParts, keyof Selection | 'report' | 'namesUnhandled'> & {
+  readonly deadLetters: Pick<DeadLetterSubscription, 'topicOf'>;
+};
+
+/** Publishes dead letters again, one for each call. Of several contents under one key it accepts only the first. */
+export function acceptNew(parts: AcceptParts): Decide {
   const accepted = new Map<string, { readonly fingerprint: string | undefined; readonly pull: number }>();
   const topicOf = createTopicOf(parts);
   return async ({ info: pulled, pull }) => {
@@ -121,7 +136,7 @@ function acceptNew(parts: RedriveParts): Decide {
 type TopicOf = (info: DeadLetterInfo) => Promise<string | Left>;
 
 /** The topic that a message came from. Looks up each subscription once. */
-function createTopicOf({ deadLetters }: RedriveParts): TopicOf {
+function createTopicOf({ deadLetters }: AcceptParts): TopicOf {
   const known = new Map<string, Promise<string | Left>>();
   const unknown = (why: string) => left(`its topic is not known, so name one with --topic: ${why}`);
   return async (info) => {
@@ -136,7 +151,7 @@ function createTopicOf({ deadLetters }: RedriveParts): TopicOf {
 }
 
 /** Republishes a message, with the next sequence number of its stream if its old sequence number is consumed. */
-async function republish(parts: RedriveParts, info: DeadLetterInfo, topic: string, topicOf: TopicOf): Promise<Outcome> {
+async function republish(parts: AcceptParts, info: DeadLetterInfo, topic: string, topicOf: TopicOf): Promise<Outcome> {
   const { publisher, sendNext } = parts;
   const message = info.reason === 'tooOld' ? await withAcceptedAt(parts, info) : restoreMessage(info);
   if (!message) return left('another redrive is at it');
@@ -147,7 +162,7 @@ async function republish(parts: RedriveParts, info: DeadLetterInfo, topic: strin
     // If its subscription is gone, another one must be free to run the message.
     const hasSource = isSubscription(info.source) && typeof (await topicOf(info)) === 'string';
     const again = hasSource ? withFormerSequence(message, info) : message;
-    const next = await sendNext({ message: withoutSequence(again), stream, deadLetterId: info.deadLetter.messageId, topic });
+    const next = await sendNext({ message: withoutSequence(again), stream, deadLetterId: onceIdOf(info), topic });
     if (next.kind === 'refused') return left(next.why);
     if (next.kind === 'sent') return { kind: 'decided', note: `as number ${next.sequence} of stream ${next.stream}` };
     note = `without its number: ${next.why}`;
@@ -161,6 +176,8 @@ async function republish(parts: RedriveParts, info: DeadLetterInfo, topic: strin
   return { kind: 'decided', ...(note !== undefined && { note }) };
 }
 
+const onceIdOf = ({ deadLetter }: DeadLetterInfo): string => deadLetter.onceId ?? deadLetter.messageId;
+
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {} };
 /** Longer than Pub/Sub retains a dead letter, which is at most 31 days. */
 const ttlSeconds = 40 * 86_400;
@@ -169,11 +186,11 @@ const ttlSeconds = 40 * 86_400;
  * The message with its acceptance time, which is the time of the dead letter's first redrive. With a later time, a second copy could run after its dedup
  * document has forgotten the first copy. `undefined`: a concurrent redrive is about to set the time.
  */
-async function withAcceptedAt({ store, system }: RedriveParts, info: DeadLetterInfo): Promise<OutgoingMessage | undefined> {
+async function withAcceptedAt({ store, system }: AcceptParts, info: DeadLetterInfo): Promise<OutgoingMessage | undefined> {
   const once = createIdempotent({ consumer: 'ptk-redrive', store, system, log: silent, options: { ttlSeconds } });
   const { attributes, ...message } = restoreMessage(info);
   try {
-    const key = `${info.source} ${info.deadLetter.messageId}`;
+    const key = `${info.source} ${onceIdOf(info)}`;
     const acceptedAt = await once(key, async () => new Date(system.clock.nowMs()).toISOString());
     return { ...message, attributes: { ...attributes, [attribute.acceptedAt]: acceptedAt } };
   } catch (error) {
@@ -183,7 +200,9 @@ async function withAcceptedAt({ store, system }: RedriveParts, info: DeadLetterI
 }
 
 /** Writes the operator's decision, unless the record already reflects it. */
-async function recordDecision({ store, system, as, dryRun, recordOf }: RedriveParts, info: DeadLetterInfo): Promise<Verdict> {
+async function recordDecision({ store, system, as, dryRun, recordOf, stored }: AcceptParts, info: DeadLetterInfo): Promise<Verdict> {
+  const taken = dryRun ? undefined : await stored?.hold(info);
+  if (taken !== undefined) return left(taken);
   const { evidence } = info;
   const parts = { store, system, storeTimeoutMs };
   const documentId = info.documentId ?? recordOf?.(info);

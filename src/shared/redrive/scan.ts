@@ -1,6 +1,6 @@
 import type { SequenceRef } from '../core/message.ts';
 import { type DeadLetterInfo, parseDeadLetter } from './parse.ts';
-import type { AckHandle, DeadLetterSubscription } from './subscription.ts';
+import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from './subscription.ts';
 
 /** A dead letter and the number of the pull that returned it. */
 export type Pulled = { readonly info: DeadLetterInfo; readonly pull: number };
@@ -24,7 +24,7 @@ export async function forEachDeadLetter(selection: Selection, isSettled: (pulled
   const unacked = new Map<string, AckHandle>();
   let visited = 0;
   try {
-    for await (const pulled of inOrder(selected(selection, pullUntilEmpty(deadLetters, unacked)))) {
+    for await (const pulled of inStreamOrder(selected(selection, pullUntilEmpty(deadLetters, unacked)), consumedPlaceOf)) {
       const { deadLetter } = pulled.info;
       if (await isSettled(pulled)) {
         await deadLetters.ack(unacked.get(deadLetter.messageId) ?? deadLetter);
@@ -40,6 +40,8 @@ export async function forEachDeadLetter(selection: Selection, isSettled: (pulled
   return unacked.size;
 }
 
+const consumedPlaceOf = ({ info }: Pulled): SequenceRef | undefined => (info.isSequenceConsumed ? info.sequenceRef : undefined);
+
 async function* selected({ messageIds, isChosen = () => true }: Selection, all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
   for await (const pulled of all) {
     const { deadLetter, originId } = pulled.info;
@@ -50,41 +52,56 @@ async function* selected({ messageIds, isChosen = () => true }: Selection, all: 
 
 const batchSize = 50;
 
-/** Yields each dead letter once, and keeps its latest ack id in `unacked`. */
 async function* pullUntilEmpty(deadLetters: DeadLetterSubscription, unacked: Map<string, AckHandle>): AsyncGenerator<Pulled> {
+  let pull = 0;
+  for await (const batch of batchesOf(deadLetters, unacked, batchSize)) {
+    pull += 1;
+    for (const deadLetter of batch) yield { info: parseDeadLetter(deadLetter), pull };
+  }
+}
+
+/** Yields each dead letter once, and keeps its latest ack id in `unacked`. The caller deletes from there what it acks. */
+export async function* batchesOf(
+  deadLetters: DeadLetterSubscription,
+  unacked: Map<string, AckHandle>,
+  size: number,
+): AsyncGenerator<readonly DeadLetterMessage[]> {
   const seen = new Set<string>();
-  for (let pull = 1; ; pull++) {
-    const pulled = await deadLetters.pull(batchSize);
-    const fresh = pulled.filter(({ messageId }) => !seen.has(messageId));
+  // Letters come back when their lease ends, and new ones may wait behind them.
+  for (let repeats = 0; repeats <= seen.size; ) {
+    const pulled = await deadLetters.pull(size);
+    if (pulled.length === 0) return;
+    const fresh: DeadLetterMessage[] = [];
     for (const deadLetter of pulled) {
+      const { ackId, messageId } = deadLetter;
+      if (!seen.has(messageId)) fresh.push(deadLetter);
       // Redelivered after an ack: the ack was lost, and repeating it is harmless.
-      if (seen.has(deadLetter.messageId) && !unacked.has(deadLetter.messageId)) await deadLetters.ack(deadLetter);
-      else unacked.set(deadLetter.messageId, { ackId: deadLetter.ackId, messageId: deadLetter.messageId });
-      seen.add(deadLetter.messageId);
+      if (seen.has(messageId) && !unacked.has(messageId)) await deadLetters.ack(deadLetter);
+      else unacked.set(messageId, { ackId, messageId });
+      seen.add(messageId);
     }
-    if (fresh.length === 0) return;
-    for (const deadLetter of fresh) yield { info: parseDeadLetter(deadLetter), pull };
+    repeats = fresh.length === 0 ? repeats + pulled.length : 0;
+    if (fresh.length > 0) yield fresh;
   }
 }
 
 /** The most dead letters, with their bodies, that are buffered for sorting. */
 const maxBuffered = 1_000;
 
-/** Yields dead letters that need a new sequence number last, sorted by their old sequence numbers, because pulls are unordered. */
-async function* inOrder(all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
-  const buffered: Sequenced[] = [];
-  for await (const pulled of all) {
-    const { sequenceRef, isSequenceConsumed } = pulled.info;
-    if (sequenceRef && isSequenceConsumed) buffered.push({ ...pulled, sequenceRef });
-    else yield pulled;
-    if (buffered.length === maxBuffered) yield* buffered.splice(0).sort(bySequence);
+/** Yields the items that have a place in a stream last, sorted by it: dead letters come in any order, and get their new sequence numbers in this one. */
+export async function* inStreamOrder<T>(all: AsyncIterable<T>, placeOf: (item: T) => SequenceRef | undefined): AsyncGenerator<T> {
+  const buffered: { readonly item: T; readonly place: SequenceRef }[] = [];
+  const sorted = () => buffered.splice(0).sort((a, b) => bySequence(a.place, b.place)).map(({ item }) => item);
+  for await (const item of all) {
+    const place = placeOf(item);
+    if (place) buffered.push({ item, place });
+    else yield item;
+    if (buffered.length === maxBuffered) yield* sorted();
   }
-  yield* buffered.sort(bySequence);
+  yield* sorted();
 }
 
-type Sequenced = Pulled & { readonly sequenceRef: SequenceRef };
-
-function bySequence({ sequenceRef: a }: Sequenced, { sequenceRef: b }: Sequenced): number {
+function bySequence(a: SequenceRef, b: SequenceRef): number {
   if (a.stream !== b.stream) return a.stream < b.stream ? -1 : 1;
   return a.epoch - b.epoch || a.sequence - b.sequence;
 }

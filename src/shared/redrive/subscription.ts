@@ -6,6 +6,8 @@ export type DeadLetterMessage = AckHandle & {
   readonly message: OutgoingMessage;
   /** When the message was dead-lettered. */
   readonly publishTimeMs?: number;
+  /** For a stored letter: the same for its record and its copies. What must happen once per letter goes by it, in place of `messageId`. */
+  readonly onceId?: string;
 };
 
 /** The settings of a subscription that decide whether dead letters can be read from it. Names are full names. */

@@ -1,7 +1,7 @@
 import type { DeadLetter } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import { attribute, deadAttempts, keyOrIdOf, type Message, traceIdOf } from '../core/message.ts';
+import { attribute, deadAttempts, deadRecord, keyOrIdOf, type Message, traceIdOf } from '../core/message.ts';
 import { most, mostMessageBytes, sizeOf } from '../core/message-limits.ts';
 import { forwarded } from '../core/onward.ts';
 import type { DeadLetters, Log, Publisher } from '../core/ports.ts';
@@ -12,7 +12,12 @@ import type { DeadLetters, Log, Publisher } from '../core/ports.ts';
  */
 export function deadLetterTopic(publisher: Publisher, topic: string): DeadLetters {
   checkParts('deadLetterTopic', { publisher, topic }, { publisher: 'publisher', topic: 'name' });
-  const publish = async (message: Message, verdict: DeadLetter, cut = '') => {
+  return deadLetterCopies(publisher, topic, () => undefined);
+}
+
+/** @param markOf the value of `ptk-dead-record`, for a message that is also stored */
+export function deadLetterCopies(publisher: Publisher, topic: string, markOf: (message: Message) => string | undefined): DeadLetters {
+  const publish = async (message: Message, verdict: DeadLetter, mark: string | undefined, cut = '') => {
     const letterOf = (before: string) =>
       forwarded(message, verdict.key ?? keyOrIdOf(message), {
         [attribute.deadReason]: verdict.reason,
@@ -22,20 +27,23 @@ export function deadLetterTopic(publisher: Publisher, topic: string): DeadLetter
     const whole = letterOf(cut);
     const count = Object.keys(whole.attributes).length;
     const letter = count > most.attributes && cut === '' ? letterOf('cut, as the letter has no room for them: attributes; ') : whole;
-    const attempts = message.deliveryAttempt !== undefined &&
-      count < most.attributes && { [deadAttempts]: String(message.deliveryAttempt) };
-    await publisher.publish(topic, [{ ...letter, attributes: withinSize(message, fitting({ ...letter.attributes, ...attempts })) }]);
+    const optional = Object.entries({ [deadRecord]: mark, [deadAttempts]: message.deliveryAttempt?.toString() })
+      .flatMap(([name, value]) => (value === undefined ? [] : [[name, value]]))
+      .slice(0, Math.max(most.attributes - count, 0));
+    const { [deadRecord]: _, ...own } = letter.attributes;
+    await publisher.publish(topic, [{ ...letter, attributes: withinSize(message, fitting({ ...own, ...Object.fromEntries(optional) })) }]);
   };
   return {
     async publish(message, verdict) {
       const { fits, cut } = publishable(message);
+      const mark = markOf(message);
       try {
-        await publish(fits, verdict, cut.length === 0 ? '' : `cut, as no topic takes it: ${cut.join(', ')}; `);
+        await publish(fits, verdict, mark, cut.length === 0 ? '' : `cut, as no topic takes it: ${cut.join(', ')}; `);
       } catch (error) {
         if (errorCodeOf(error) !== 'REFUSED') throw error;
         // Pub/Sub may refuse names and keys for reasons that are not known here, and the message would come again for ever.
         const attributes = Object.fromEntries(Object.entries(fits.attributes).filter(([name]) => isOurs(name)));
-        await publish({ ...fits, attributes, orderingKey: '' }, verdict, 'cut, as it was refused: own attributes, the ordering key; ');
+        await publish({ ...fits, attributes, orderingKey: '' }, verdict, mark, 'cut, as it was refused: own attributes, the ordering key; ');
       }
     },
   };
@@ -76,7 +84,7 @@ function fitting(attributes: Readonly<Record<string, string>>): Record<string, s
 }
 
 /** Attributes that a dead letter adds to its message, the most needed first. */
-const added = [attribute.deadReason, attribute.key, attribute.deadSource, attribute.originId, attribute.originTime, attribute.deadDetail];
+const added = [attribute.deadReason, attribute.key, attribute.deadSource, attribute.originId, attribute.originTime, attribute.deadDetail, deadRecord];
 
 /** A message of the largest size can be stored as it came, since it was published so; of what the letter adds it takes as much as there is room for. */
 function withinSize(message: Message, attributes: Record<string, string>): Record<string, string> {

@@ -1,0 +1,41 @@
+import { isReadable, settledGet } from '../core/records.ts';
+import type { Inspection } from '../store/inspection.ts';
+import { isDeadLetterId, matches } from './decide.ts';
+import type { Selection } from './filter.ts';
+import type { GroupRange } from './inspection.ts';
+import type { DeadLetterParts } from './parts.ts';
+import type { ListedDeadLetter } from './store.ts';
+
+const pageSize = 100;
+
+/** Records of a later format are left to the version that wrote them. */
+export async function* selected(parts: DeadLetterParts, { id, query }: Selection): AsyncGenerator<ListedDeadLetter> {
+  if (id !== undefined) {
+    const found = isDeadLetterId(id) ? await settledGet(parts, id) : undefined;
+    if (found && isReadable(found.record) && matches(found.record, query)) yield { ...found, id };
+    return;
+  }
+  for (let after: string | undefined; ; ) {
+    const page = await parts.store.page(query, pageSize, after);
+    yield* page.filter(({ record }) => isReadable(record));
+    if (page.length < pageSize) return;
+    after = page.at(-1)?.id;
+  }
+}
+
+/** The dead letters of a group, oldest first. One that changes while its page is read is left out. */
+export async function* ofGroup(parts: DeadLetterParts, inspect: Inspection, range: GroupRange): AsyncGenerator<ListedDeadLetter> {
+  const queries = inspect.begin();
+  for (let after: string | undefined; ; ) {
+    const { rows, next } = await queries.deadLettersOfGroup(range, pageSize, after);
+    const records = await Promise.all(rows.map(({ id }) => settledGet(parts, id)));
+    yield* rows.flatMap(({ id, rev }, index) => (records[index]?.record.rev === rev ? { ...records[index], id } : []));
+    if (next === undefined) return;
+    after = next;
+  }
+}
+
+/** Without those that were written after `untilMs`, by the store's clock, or that this batch has changed before. */
+export async function* unchangedSince(letters: AsyncIterable<ListedDeadLetter>, untilMs: number, batch: string): AsyncGenerator<ListedDeadLetter> {
+  for await (const letter of letters) if (letter.writtenAtMs <= untilMs && letter.record.batch !== batch) yield letter;
+}
