@@ -73,6 +73,9 @@ function first(schema: string): string[] {
 
 function second(schema: string): string[] {
   return [
+    // The registry of services.
+    table(`${schema}.services`, [], updated),
+    `CREATE INDEX services_expiry ON ${schema}.services (expires_at) WHERE expires_at IS NOT NULL`,
     // Groups of dead letters, and the progress of "retry all" and "discard all".
     `ALTER TABLE ${schema}.dead_letters ADD COLUMN ${name('batch')}`,
     `CREATE INDEX dead_letters_batch ON ${schema}.dead_letters (batch, state, id) WHERE batch IS NOT NULL`,
