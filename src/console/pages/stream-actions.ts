@@ -8,25 +8,25 @@ import { heldMs } from '../../shared/fifo/decide.ts';
 import type { FifoStore } from '../../shared/fifo/store.ts';
 import type { Action, Outcome, View } from '../view/view.ts';
 
-/** What the page of a stream showed when its button was made; each form sends it back. */
+/** What the page of a stream showed; each form sends it back. */
 export type Shown = {
   readonly consumer: string;
   readonly stream: string;
   readonly epoch: number;
   readonly round: number;
-  /** Of the consumer's position; empty where it had none. */
+  /** Of the consumer's cursor; empty if it had none. */
   readonly version: string;
-  /** The number that the button names. */
+  /** The sequence number that the button names. */
   readonly number: number;
 };
 
-/** `over`: the button was clicked twice, or somebody was faster. `moved`: the stream is not as it was shown, so that the button would do something else. */
-type Standing = 'as shown' | 'over' | 'moved';
+/** `over`: already done, by a second click or another operator. `moved`: the button would now do something else. `held`: it cannot work while a handler runs. */
+type Standing = 'as shown' | 'over' | 'moved' | 'held';
 
 type Now = {
   readonly cursor: Cursor;
   readonly isSameVersion: boolean;
-  /** A command is at the stream, for a moment. */
+  /** Another command holds the stream for a moment. */
   readonly isOfCommand: boolean;
   readonly isRunning: boolean;
 };
@@ -38,44 +38,47 @@ type Plan = {
   readonly told: (shown: Shown) => string;
 };
 
+export const noTakeOver =
+  'A live process keeps its message, so no other process can run it. If its handler is hung, restart that process: the message is then redelivered.';
+
 const isPast = ({ cursor: { epoch, last } }: Now, shown: Shown): boolean =>
   epoch > shown.epoch || (epoch === shown.epoch && last >= shown.number);
 const unlessMoved = ({ isSameVersion }: Now): Standing => (isSameVersion ? 'as shown' : 'moved');
-/** Since this number the stream goes to a lane. */
+/** The stream is diverted from this sequence number on. */
 const isDivertedAt = ({ cursor: { blocked } }: Now, { number }: Shown) => blocked?.lane !== undefined && blocked.seq === number;
 
 const plans: Readonly<Record<string, Plan>> = {
   'fifo.resume': {
     standing: (now, shown) => (isDivertedAt(now, shown) || !(now.isRunning || isPast(now, shown)) ? 'as shown' : 'over'),
     run: (commands, { stream }) => commands.resume(stream),
-    told: ({ number }) => `Number ${number} may run again.`,
+    told: ({ number }) => `Sequence number ${number} will be retried.`,
   },
   'fifo.takeOver': {
-    // Whoever holds the stream writes its position again and again.
-    standing: (now, shown) => (isPast(now, shown) ? 'over' : 'as shown'),
-    run: (commands, { stream }) => commands.resume(stream, { force: true }),
-    told: ({ number }) => `The stream was taken from the process that held it, and number ${number} may run again.`,
+    // A live process also keeps the key and the message, so taking its stream would run nothing and only hide the hung handler.
+    standing: (now, shown) => (isPast(now, shown) ? 'over' : now.isRunning ? 'held' : 'as shown'),
+    run: (commands, { stream }) => commands.resume(stream),
+    told: ({ number }) => `No process holds the stream any longer. Sequence number ${number} will be retried.`,
   },
   'fifo.skip': {
     standing: (now, shown) => (isPast(now, shown) ? 'over' : unlessMoved(now)),
-    // A consumer whose first number is missing has no position yet.
+    // A consumer whose first message is missing has no cursor yet.
     run: (commands, { stream, number, version }) =>
       version === '' ? commands.reset(stream, { to: number }) : commands.skip(stream, number),
-    told: ({ number }) => `Number ${number} is skipped.`,
+    told: ({ number }) => `Sequence number ${number} was skipped.`,
   },
   'fifo.reset': {
     standing: (now, shown) => (now.cursor.epoch > shown.epoch ? 'over' : unlessMoved(now)),
     run: (commands, { stream }) => commands.reset(stream, {}),
-    told: () => 'The stream follows the new counter of its publisher.',
+    told: () => 'The stream was reset to the publisher’s new counter.',
   },
   'fifo.replay': {
     standing: ({ cursor: { epoch, round } }, shown) => (epoch !== shown.epoch ? 'moved' : round > shown.round ? 'over' : 'as shown'),
     run: (commands, { stream, number }) => commands.replay(stream, number),
-    told: ({ number }) => `Numbers from ${number} on run again as they come back: now seek the subscription to a time before them.`,
+    told: ({ number }) => `Messages from sequence number ${number} on run again when they are redelivered. Now seek the subscription to a time before them.`,
   },
 };
 
-/** What can be done to a stream, by the names that its forms send. */
+/** The actions on a stream, by name. */
 export const streamActions: Readonly<Record<string, Action>> = Object.fromEntries(
   Object.entries(plans).map(([name, plan]): [string, Action] => [name, async (view, form) => change(view, shownIn(form), plan)]),
 );
@@ -92,7 +95,7 @@ function shownIn(form: URLSearchParams): Shown {
   return { consumer, stream, version, number: number('number'), epoch: number('epoch', '0'), round: number('round', '0') };
 }
 
-/** Another click may be at the stream for a moment; what became of it is told, and not that it was in the way. */
+/** Another click may hold the stream for a moment. This waits for it, and reports its result. */
 const pauseMs = 100;
 const mostTries = 30;
 
@@ -106,15 +109,16 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<Outcome> {
     const about = { consumer, stream, number, before: placeOf(now.cursor) };
     const standing = plan.standing(now, shown);
     if (standing === 'over') return { kind: 'nothing', text: `Nothing was left to do. ${placeText(now)}`, about };
+    if (standing === 'held') return { kind: 'refused', text: `Nothing was changed. ${noTakeOver}`, about };
     const isLastTry = tries === mostTries;
     if (!now.isOfCommand || isLastTry) {
-      const moved = 'the stream has moved since the button was shown';
+      const moved = 'the stream has changed since the page was loaded';
       if (standing === 'moved') return { kind: 'refused', text: `Nothing was changed: ${moved}. ${placeText(now)}`, about };
       const { outcome, isSent } = await run(view, shown, plan, asLookedAt(store, current));
       if (outcome.kind === 'done') {
         const { status } = outcome;
-        const waiting = status.lowestParked && 'What waits runs with the next sweep, within a minute.';
-        const next = isSent ? `Number ${status.last + 1} was sent to ${consumer} again.` : waiting;
+        const waiting = status.lowestParked && 'Parked messages run with the next sweep, within a minute.';
+        const next = isSent ? `Sequence number ${status.last + 1} was redelivered to ${consumer}.` : waiting;
         return { kind: 'done', text: [plan.told(shown), next].filter(Boolean).join(' '), about: { ...about, after: placeOf(status) } };
       }
       const isUnchanged = (await store.get(key))?.version === current?.version;
@@ -160,13 +164,13 @@ const placeOf = ({ epoch, last, blocked }: Pick<Cursor, 'epoch' | 'last' | 'bloc
 });
 
 function placeText({ cursor: { last, blocked }, isRunning }: Now): string {
-  if (isRunning) return `Number ${last + 1} runs now.`;
-  return blocked && blocked.lane === undefined ? `The stream stands at number ${blocked.seq}.` : `The stream has come to number ${last}.`;
+  if (isRunning) return `Sequence number ${last + 1} is running.`;
+  return blocked && blocked.lane === undefined ? `The stream is blocked at sequence number ${blocked.seq}.` : `The stream is done up to sequence number ${last}.`;
 }
 
 /**
- * A command begins with the position that was looked at, so that its first write is refused where somebody has written since. It counts no parked messages:
- * there may be a million.
+ * A command starts from the cursor that was checked, so its first write fails if anyone has written since. It counts no parked messages: there may be a
+ * million.
  */
 function asLookedAt(store: FifoStore, current: Stored<Cursor> | undefined): FifoStore {
   let isFirst = true;
