@@ -1,11 +1,7 @@
 import { isPermissionDenied } from '../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
-<<<<<<< HEAD
-import { keyOrIdOf, traceIdOf } from '../shared/core/message.ts';
-=======
-import { fullTopicName, type Message, traceIdOf } from '../shared/core/message.ts';
->>>>>>> letters
+import { fullTopicName, keyOrIdOf, type Message, traceIdOf } from '../shared/core/message.ts';
 import { readOptions, storeTimeout } from '../shared/core/options.ts';
 import type { DeadLetters, Log } from '../shared/core/ports.ts';
 import { timed } from '../shared/core/time.ts';
@@ -17,12 +13,8 @@ import { markingGivenUp } from '../shared/dedup/given-up.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
 import { cursorKeyOf } from '../shared/fifo/cursor.ts';
 import { grpcCode } from '../shared/google/grpc.ts';
-<<<<<<< HEAD
 import { validSequenceRefOf } from '../shared/redrive/parse.ts';
-import { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
-=======
 import { deadLetterCopies, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
->>>>>>> letters
 import type { Context } from './context.ts';
 import { defaultDeadLetterTopic, shortName } from './resources.ts';
 

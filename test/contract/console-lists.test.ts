@@ -162,7 +162,7 @@ describe('now', () => {
 
   test('runs do not end whose process has died, or works on for more than 10 minutes', async () => {
     const { sources, read } = open();
-    const store = notingLongRuns(sources.store.records, time);
+    const store = notingLongRuns(sources.store.records, time, 'host pid 7');
     const run = async (key: string, forMs: number) => {
       const sinceMs = time.nowMs() - forMs;
       await store.put(`billing~${key}`, dedupRecord({ key, leaseMs: minute, firstSeenAtMs: sinceMs }), 'absent', 'forever');

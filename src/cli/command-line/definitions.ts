@@ -162,20 +162,12 @@ const fifoFlags = {
 } as const satisfies Flags;
 
 const delayFlags = {
-<<<<<<< HEAD
-  rate: { type: 'string', value: 'R', about: 'messages a second; needed' },
-  queues: { type: 'string', value: 'N', about: 'the number of queues' },
-  hours: { type: 'string', value: 'N', about: 'how many hours of lateness to show (24)' },
-  state: { type: 'string', value: 'STATE', about: 'which messages to list (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
-  at: { type: 'string', value: 'INSTANT', about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required' },
-  generation: { type: 'string', value: 'N', about: 'refuses if the message no longer has the generation that get or list showed' },
-=======
   rate: { type: 'string', value: 'R', about: 'messages per second; required' },
   queues: { type: 'string', value: 'N', about: 'the number of queues to check' },
   hours: { type: 'string', value: 'N', about: 'the period of the lateness figures, in hours (default: 24)' },
   state: { type: 'string', value: 'STATE', about: 'list the messages in this state (default: pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
-  at: { type: 'string', value: 'INSTANT', about: 'the new due time, such as 2026-01-31T09:30:00Z; required' },
->>>>>>> letters
+  at: { type: 'string', value: 'INSTANT', about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required' },
+  generation: { type: 'string', value: 'N', about: 'refuses if the message no longer has the generation that get or list showed' },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -512,11 +504,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     },
   },
   delay: {
-<<<<<<< HEAD
-    about: 'shows and changes delayed messages',
-=======
     about: 'shows, cancels, reschedules and repairs delayed messages',
->>>>>>> letters
     needsVerb: true,
     flags: delayFlags,
     examples: [

@@ -1,4 +1,4 @@
-import type { Query, Timestamp } from '@google-cloud/firestore';
+import type { Timestamp } from '@google-cloud/firestore';
 import { retryingShards } from '../dedup/retrying.ts';
 import type { CountQueries } from '../store/inspection.ts';
 import { waitingStates } from './inspect-delays.ts';
@@ -16,13 +16,6 @@ export function countQueries({ collection, list, countIfIndexed, fetchNowMs }: R
     countDelayed(limit, of) {
       const waiting = collection('ptk-delays').where('state', 'in', waitingStates);
       return countIfIndexed(of ? waiting.where('target', 'in', of.topics) : waiting.orderBy('shard').orderBy('dueAt'), limit);
-    },
-    countDeadLetters(limit, of) {
-      const fields = Object.entries({ ...of, state: 'dead' });
-      return countIfIndexed(
-        fields.reduce<Query>((query, [name, value]) => query.where(name, '==', value), collection('ptk-dead-letters')),
-        limit,
-      );
     },
     async firstParkedAtMs(consumer) {
       const [first] = await list(parkedOf(consumer).limit(1).select('dueAt', 'parkedAt'));

@@ -1,6 +1,6 @@
 import type { DocumentReference, DocumentSnapshot, Firestore, Query, QueryDocumentSnapshot, Timestamp } from '@google-cloud/firestore';
 import { malformed } from '../core/errors.ts';
-import { consumerIn } from '../core/message.ts';
+import { consumerIn, encodeName } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
@@ -90,10 +90,10 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   const count = async (query: Query, limit: number): Promise<Count> => (await countIfIndexed(query, limit)) ?? { count: 0, isMore: false };
 
   /** Ids begin with the consumer, so this jumps from one consumer to the next, for one read each. */
-  async function consumers(name: 'ptk-cursors' | 'ptk-dedup', limit: number): Promise<readonly string[]> {
+  async function consumers(name: 'ptk-cursors' | 'ptk-dedup', limit: number, after?: string): Promise<readonly string[]> {
     const ids = collection(name).orderBy(idField).limit(1).select();
     const found: string[] = [];
-    for (let from = '', jumps = 0; jumps < limit; jumps++) {
+    for (let from = after === undefined ? '' : encodeName(after, 'the consumer'), jumps = 0; jumps < limit; jumps++) {
       const [document] = await list(from === '' ? ids : ids.startAfter(`${from}${afterNames}${afterNames}`));
       if (!document) break;
       from = document.id.split('~')[0] || document.id;

@@ -70,7 +70,7 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
       const [document] = await documents([records.doc(key)], ['result']);
       return document?.exists ? { result: document.get('result') } : undefined;
     },
-    recordConsumers: (limit) => consumers('ptk-dedup', limit),
+    recordConsumers: (limit, after) => consumers('ptk-dedup', limit, after),
     failedRuns: (limit) => some(byError, limit, by(failedRowOf)),
     retryingRuns,
     longRuns: (limit) => some(renewedAfter('running', 0), limit, by(runningRowOf)),

@@ -49,7 +49,7 @@ export function streamQueries({ collection, documents, list, some, count, consum
       });
       return { rows, isMore, next: isMore ? rows.at(-1)?.stream : undefined };
     },
-    cursorConsumers: (limit) => consumers('ptk-cursors', limit),
+    cursorConsumers: (limit, after) => consumers('ptk-cursors', limit, after),
     progress: async (streams) =>
       (await documents(streams.map(cursorRef), progressFields)).map((document) => {
         const cursor = storedOf<Cursor>(document);

@@ -4,11 +4,8 @@ import type { Clock, PayloadRef } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { IndexDefinition, Inspection, Queries } from '../store/inspection.ts';
-<<<<<<< HEAD
 import { countQueries } from './inspect-counts.ts';
-=======
 import { deadLetterQueries } from './inspect-dead-letters.ts';
->>>>>>> letters
 import { delayQueries } from './inspect-delays.ts';
 import { carriedEntry, entryFields, outboxQueries } from './inspect-outbox.ts';
 import { createReader, type Reader } from './inspect-reader.ts';
@@ -22,11 +19,8 @@ export const firestoreInspection = (db: Firestore, clock: Pick<Clock, 'nowMs'>, 
     const reader = createReader(db, clock, prefix);
     const { nowMs, fetchNowMs, summary } = reader;
     const lists = { ...streamQueries(reader), ...outboxQueries(reader), ...delayQueries(reader), ...recordQueries(reader) };
-<<<<<<< HEAD
-    return { ...lists, ...countQueries(reader), nowMs, fetchNowMs, summary, message: (body) => readMessage(reader, body) };
-=======
-    return { ...lists, ...deadLetterQueries(reader), nowMs, fetchNowMs, summary, message: (body) => readMessage(reader, body) };
->>>>>>> letters
+    const counts = { ...deadLetterQueries(reader), ...countQueries(reader) };
+    return { ...lists, ...counts, nowMs, fetchNowMs, summary, message: (body) => readMessage(reader, body) };
   },
   indexChecks: (definitions) =>
     definitions.map(({ table, fields }) => {

@@ -5,7 +5,7 @@ import type { Reader } from './inspect-reader.ts';
 import { instant, list, raw, sql } from './sql.ts';
 import type { Tables } from './tables.ts';
 
-export function countQueries({ first, count, fetchNowMs }: Reader, { dedup, parked, delays, deadLetters }: Tables): CountQueries {
+export function countQueries({ first, count, fetchNowMs }: Reader, { dedup, parked, delays }: Tables): CountQueries {
   const parkedOf = (consumer: string) => sql`t.consumer = ${storedName(consumer)} AND t.due_at IS NOT NULL ORDER BY t.due_at`;
   return {
     async countRetrying(limit, of) {
@@ -19,11 +19,6 @@ export function countQueries({ first, count, fetchNowMs }: Reader, { dedup, park
     countDelayed(limit, of) {
       const rest = of ? sql`AND t.target = ANY (${list(of.topics.map(storedName))}) ORDER BY t.target` : raw('ORDER BY t.due_at');
       return count(delays, sql`${isWaiting} ${rest}`, limit);
-    },
-    countDeadLetters(limit, of) {
-      const consumer = of ? sql`t.consumer = ${storedName(of.consumer)}` : raw('true');
-      const subscription = of?.subscription === undefined ? raw('true') : sql`t.subscription = ${storedName(of.subscription)}`;
-      return count(deadLetters, sql`t.state = 'dead' AND ${consumer} AND ${subscription} ORDER BY t.id`, limit);
     },
     firstParkedAtMs: async (consumer) => (await first(parked, parkedOf(consumer), 1, ({ record }) => record.parkedAtMs))[0],
   };

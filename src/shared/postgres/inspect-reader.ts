@@ -1,5 +1,5 @@
 import { errorCodeOf, malformed } from '../core/errors.ts';
-import { consumerIn } from '../core/message.ts';
+import { consumerIn, encodeName } from '../core/message.ts';
 import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
 import { nameIn, storedName } from './decide.ts';
 import type { Row } from './driver.ts';
@@ -92,9 +92,10 @@ export function createReader(server: Server) {
   }
 
   /** Ids begin with the consumer, so this jumps from one consumer to the next. */
-  async function consumers({ name }: Pick<Table<never>, 'name'>, limit: number): Promise<readonly string[]> {
+  async function consumers({ name }: Pick<Table<never>, 'name'>, limit: number, after?: string): Promise<readonly string[]> {
+    const from = after === undefined ? '' : `${encodeName(after, 'the consumer')}${afterNames}${afterNames}`;
     const rows = await run(sql`WITH RECURSIVE firsts AS (
-        (SELECT id FROM ${name} ORDER BY id LIMIT 1)
+        (SELECT id FROM ${name} WHERE id > ${from} ORDER BY id LIMIT 1)
         UNION ALL SELECT next.id FROM firsts, LATERAL (SELECT t.id FROM ${name} t
           WHERE t.id > greatest(firsts.id, split_part(firsts.id, '~', 1) || '~~') ORDER BY t.id LIMIT 1) next
       ) SELECT id FROM firsts LIMIT ${limit}`);

@@ -15,7 +15,7 @@ export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Rea
       });
     },
     result: async (key) => (await first(dedup, hasId([key]), 1, ({ record: { result } }) => ({ result })))[0],
-    recordConsumers: (limit) => consumers(dedup, limit),
+    recordConsumers: (limit, after) => consumers(dedup, limit, after),
     failedRuns: (limit) => some(dedup, raw('t.failure IS NOT NULL ORDER BY t.failure'), limit, (found) => failedRowOf(found.id, found)),
     async retryingRuns(limit) {
       const rest = sql`t.retrying_kind IN ('failed', 'waiting') AND t.retrying_until > ${instant(await fetchNowMs())}

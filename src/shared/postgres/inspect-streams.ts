@@ -34,7 +34,7 @@ export function streamQueries({ run, some, first, byIds, count, consumers }: Rea
       });
       return { rows, isMore, next: isMore ? rows.at(-1)?.stream : undefined };
     },
-    cursorConsumers: (limit) => consumers(cursors, limit),
+    cursorConsumers: (limit, after) => consumers(cursors, limit, after),
     async progress(asked) {
       const ids = asked.map(cursorIdOf);
       const find = await byIds([cursors, ids]);

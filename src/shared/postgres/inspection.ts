@@ -2,11 +2,8 @@ import { malformed } from '../core/errors.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef } from '../core/ports.ts';
 import type { Inspection, Queries } from '../store/inspection.ts';
-<<<<<<< HEAD
 import { countQueries } from './inspect-counts.ts';
-=======
 import { deadLetterQueries } from './inspect-dead-letters.ts';
->>>>>>> letters
 import { delayQueries } from './inspect-delays.ts';
 import { readHealth } from './inspect-health.ts';
 import { outboxQueries } from './inspect-outbox.ts';

@@ -76,7 +76,11 @@ function second(schema: string): string[] {
     // The registry of services.
     table(`${schema}.services`, [], updated),
     `CREATE INDEX services_expiry ON ${schema}.services (expires_at) WHERE expires_at IS NOT NULL`,
-<<<<<<< HEAD
+    // Groups of dead letters, and the progress of "retry all" and "discard all".
+    `ALTER TABLE ${schema}.dead_letters ADD COLUMN ${name('batch')}`,
+    `CREATE INDEX dead_letters_batch ON ${schema}.dead_letters (batch, state, id) WHERE batch IS NOT NULL`,
+    `CREATE INDEX dead_letters_group ON ${schema}.dead_letters
+      (subscription, consumer, reason, coalesce(error_name, ''), coalesce(error_code, ''), written_at, id) WHERE state = 'dead'`,
     ...inspectionColumns(schema),
   ];
 }
@@ -96,13 +100,6 @@ function inspectionColumns(schema: string): string[] {
     `UPDATE ${schema}.delays SET target = ${json} ->> 'target' WHERE ${isWaiting}`,
     `CREATE INDEX delays_waiting ON ${schema}.delays (due_at, id) WHERE ${isWaiting}`,
     `CREATE INDEX delays_target ON ${schema}.delays (target) WHERE ${isWaiting} AND target IS NOT NULL`,
-=======
-    // Groups of dead letters, and the progress of "retry all" and "discard all".
-    `ALTER TABLE ${schema}.dead_letters ADD COLUMN ${name('batch')}`,
-    `CREATE INDEX dead_letters_batch ON ${schema}.dead_letters (batch, state, id) WHERE batch IS NOT NULL`,
-    `CREATE INDEX dead_letters_group ON ${schema}.dead_letters
-      (subscription, consumer, reason, coalesce(error_name, ''), coalesce(error_code, ''), written_at, id) WHERE state = 'dead'`,
->>>>>>> letters
   ];
 }
 

@@ -47,11 +47,7 @@ export type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
  * The cost of a query depends on its limit, never on how much is stored. Only `message` and `result` return users' data. A row in a later format fails no
  * query, and a list may leave it out. Every query throws STORE_UNAVAILABLE, and MALFORMED_MESSAGE for an invalid name or an `after` that no page returned.
  */
-<<<<<<< HEAD
-export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries, CountQueries {
-=======
-export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries, DeadLetterQueries {
->>>>>>> letters
+export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries, DeadLetterQueries, CountQueries {
   /** The store's clock at the latest read; the local clock before the first. */
   nowMs(): number;
   /** The store's clock; reads it if nothing has been read yet. */
@@ -92,8 +88,8 @@ export type ParkedRow = Omit<Parked, 'message'> & Written & HasBody & { readonly
 export interface StreamQueries {
   /** The streams whose names begin with `prefix`, by name. */
   counters(prefix: string, limit: number, after?: string): Promise<Slice<CounterRow & { readonly stream: string }>>;
-  /** The consumers that have a cursor. */
-  cursorConsumers(limit: number): Promise<readonly string[]>;
+  /** The consumers that have a cursor, in the order of their rows' ids; with `after`, those that follow that consumer. */
+  cursorConsumers(limit: number, after?: string): Promise<readonly string[]>;
   /** In the order asked for. Only `last`, `epoch`, `runId`, `leaseMs` and `blocked` need be read. */
   progress(streams: readonly ConsumerStream[]): Promise<readonly (Stored<Cursor> | undefined)[]>;
   /** Counter and cursor from one snapshot. */
@@ -163,8 +159,8 @@ export interface RecordQueries {
   records(keys: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Written) | undefined)[]>;
   /** `undefined` if there is no such record. */
   result(key: string): Promise<{ readonly result: unknown } | undefined>;
-  /** The consumers that have a dedup record. */
-  recordConsumers(limit: number): Promise<readonly string[]>;
+  /** The consumers that have a dedup record, as `cursorConsumers` lists them. */
+  recordConsumers(limit: number, after?: string): Promise<readonly string[]>;
   /** Keys whose last run failed, by the name and code of the error. */
   failedRuns(limit: number): Promise<Some<FailedRow>>;
   /**
@@ -186,8 +182,6 @@ export interface CountQueries {
   countAllParked(limit: number, of?: { readonly consumer: string }): Promise<Count | undefined>;
   /** `pending` and `releasing`. @param of every name by which a publisher may have called the topic */
   countDelayed(limit: number, of?: { readonly topics: readonly string[] }): Promise<Count | undefined>;
-  /** Stored dead letters that wait for an operator. */
-  countDeadLetters(limit: number, of?: { readonly consumer: string; readonly subscription?: string }): Promise<Count | undefined>;
   /** When the message was parked that a sweep of this consumer checks first; that is its oldest, or close to it. One read. */
   firstParkedAtMs(consumer: string): Promise<number | undefined>;
 }

@@ -3,21 +3,24 @@ import { markIfLong, notingLongRuns } from '../../../src/shared/dedup/long-runs.
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { dedupRecord } from '../../support/dedup-records.ts';
 
+const process = 'host pid 7';
+
 test.each([
   ['a claim', {}, 10, undefined],
   ['the first renewal, after a third of the lease', {}, 10 + 200, 210],
+  ['the claim of a later attempt', { startedAtMs: 20 }, 20, 20],
   ['the end of a long run', { state: 'done' }, 9_000, undefined],
   ['a run that has failed', { state: 'failed' }, 9_000, undefined],
 ] as const)('%s is noted as it should be', (_, changes, nowMs, renewedAtMs) => {
   const record = dedupRecord({ firstSeenAtMs: 10, leaseMs: 600, ...changes });
-  expect(markIfLong(record, nowMs)).toEqual(renewedAtMs === undefined ? record : { ...record, renewedAtMs });
+  expect(markIfLong(record, nowMs, process)).toEqual(renewedAtMs === undefined ? record : { ...record, renewedAtMs, process });
 });
 
 test('a write that is sent again, as its answer was lost, is the same to the last field', async () => {
   let nowMs = 0;
   const clock = { nowMs: () => nowMs };
   const store = memoryRecordStore<ReturnType<typeof dedupRecord>>(clock);
-  const noting = notingLongRuns(store, clock);
+  const noting = notingLongRuns(store, clock, process);
   const record = dedupRecord({ firstSeenAtMs: 0, leaseMs: 600 });
   const written: unknown[] = [];
   for (const [key, atMs] of [

@@ -1,0 +1,58 @@
+import { malformed } from '../core/errors.ts';
+import { decodeName, encodeName } from '../core/message.ts';
+import type { RegisteredSubscription } from '../services/read.ts';
+import type { Count, Some } from '../store/inspection.ts';
+import type { OverviewRow } from './overview.ts';
+
+/** A row before its counts are read. `id` sorts as the ids of the consumer's records do. */
+export type Subject = Pick<OverviewRow, 'consumer' | 'name' | 'registered'> & { readonly id: string };
+
+const idOf = (consumer: string, name = ''): string => `${encodeName(consumer, 'the consumer')}~${name}`;
+
+/** @throws MALFORMED_MESSAGE for a string that no page returned */
+export function consumerOfPage(after: string): string {
+  const consumer = after.includes('~') ? decodeName(after.slice(0, after.indexOf('~'))) : undefined;
+  if (!consumer) throw malformed('no page begins there');
+  return consumer;
+}
+
+/** The rows that follow `after`: the registered subscriptions, and the other consumers. */
+export function subjectsOf(registered: readonly RegisteredSubscription[], consumers: readonly string[], after = ''): Subject[] {
+  const known = new Set(registered.map(({ consumer }) => consumer));
+  const others = [...new Set(consumers)].filter((consumer) => !known.has(consumer));
+  return [
+    ...registered.map((one) => ({ id: idOf(one.consumer, one.name), consumer: one.consumer, name: one.name || one.consumer, registered: one })),
+    ...others.map((consumer) => ({ id: idOf(consumer), consumer, name: consumer, registered: undefined })),
+  ]
+    .filter(({ id }) => id > after)
+    .sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+/** Firestore bills a count as one read for each 1,000 index entries, and a count looks one beyond its limit. */
+const countedPerRead = 1_000;
+export const countedInOneRead = countedPerRead - 1;
+
+/** The highest limit at which `counts` counts take no more than `reads`. None can find more than the total of its kind. */
+export function limitWithin(reads: number, counts: readonly Count[], most: number): number {
+  const cost = counts.reduce((sum, { count }) => sum + Math.ceil((count + 1) / countedPerRead), 0);
+  return cost <= reads ? most : Math.min(Math.max(Math.floor(reads / counts.length), 1) * countedPerRead - 1, most);
+}
+
+export const isAny = (total: Count | undefined): total is Count => total !== undefined && total.count > 0;
+
+/** The rows of a list that belong to a consumer, and how many there are at least. */
+export function shareOf<Row extends { readonly consumer: string }>({ rows, isMore }: Some<Row>, consumer: string): Some<Row> & Count {
+  const own = rows.filter((row) => row.consumer === consumer);
+  return { rows: own, count: own.length, isMore };
+}
+
+export const countOf = ({ rows, isMore }: Some<unknown>): Count => ({ count: rows.length, isMore });
+
+/** A list also has the records of version 0.2.0, which no count finds. */
+export const largerOf = (counted: Count | undefined, listed: Count): Count | undefined =>
+  counted && (listed.count > counted.count ? listed : counted);
+
+export function earliestOf(times: readonly (number | undefined)[]): number | undefined {
+  const known = times.filter((atMs) => atMs !== undefined);
+  return known.length === 0 ? undefined : Math.min(...known);
+}

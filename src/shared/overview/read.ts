@@ -1,0 +1,142 @@
+import { type Answer, mostCounted, type Sources } from '../diagnosis/sources.ts';
+import { type Registry, readRegistry } from '../services/read.ts';
+import type { Count, Queries, Some } from '../store/inspection.ts';
+import {
+  consumerOfPage,
+  countedInOneRead,
+  countOf,
+  earliestOf,
+  isAny,
+  largerOf,
+  limitWithin,
+  type Subject,
+  shareOf,
+  subjectsOf,
+} from './decide.ts';
+import type { Overview, OverviewRow, Totals } from './overview.ts';
+
+export type OverviewOptions = {
+  /** The `next` of the page before. */
+  readonly after?: string | undefined;
+  /** A page has as many rows as fit into this many reads, the registry's included, and at least one. */
+  readonly reads?: number;
+  /** If the caller has just read it. */
+  readonly registry?: Registry | undefined;
+};
+
+/** The lists of running and retrying messages are this long. */
+const listed = 10;
+const mostRows = 50;
+
+/** The totals alone, for badges: 5 reads with the default limit. @throws STORE_UNAVAILABLE */
+export async function readTotals(sources: Sources, limit = countedInOneRead): Promise<Totals & Answer> {
+  const queries = sources.store.inspect.begin();
+  return { ...(await totalsOf(sources, queries, limit)), ...queries.summary() };
+}
+
+async function totalsOf({ redis }: Sources, queries: Queries, limit: number): Promise<Totals> {
+  // This count comes first, because only the summary tells whether its index is missing.
+  const dead = await queries.countDeadLetters({ state: 'dead' }, limit);
+  const deadLetters = queries.summary().lacksIndex ? undefined : dead;
+  const [retrying, parked, delayed] = await Promise.all([
+    redis ? undefined : queries.countRetrying(limit),
+    queries.countAllParked(limit),
+    queries.countDelayed(limit),
+  ]);
+  return { retrying, parked, delayed, deadLetters };
+}
+
+type Run = { readonly consumer: string; readonly firstSeenAtMs: number };
+
+/** `undefined` without its index. */
+async function readRunning(queries: Queries): Promise<Some<Run> | undefined> {
+  const { rows, isMore } = await queries.longRuns(listed);
+  const live = rows.filter(({ record, writtenAtMs, nowMs }) => nowMs < writtenAtMs + record.leaseMs);
+  return queries.summary().lacksIndex ? undefined : { rows: live.map(({ record }) => record), isMore };
+}
+
+/**
+ * One row for each subscription, with its counts. A kind that the whole store has none of costs no read for a row, so a page is shorter the more there is
+ * to count.
+ * @throws STORE_UNAVAILABLE; MALFORMED_MESSAGE for an `after` that no page returned
+ */
+export async function readOverview(sources: Sources, options: OverviewOptions = {}): Promise<Overview> {
+  const { store, redis } = sources;
+  const { after, reads = 140 } = options;
+  const afterConsumer = after === undefined ? undefined : consumerOfPage(after);
+  const [queries, runQueries] = [store.inspect.begin(), store.inspect.begin()];
+  const [registry, totals, running] = await Promise.all([
+    options.registry ?? readRegistry(store),
+    totalsOf(sources, queries, mostCounted),
+    redis ? undefined : readRunning(runQueries),
+  ]);
+  const retrying = totals.retrying ? await queries.retryingRuns(listed) : { rows: [], isMore: false };
+  const used = () => registry.reads + runQueries.summary().reads + queries.summary().reads;
+
+  const counted = [retrying.isMore ? totals.retrying : undefined, totals.parked, totals.delayed, totals.deadLetters].filter(isAny);
+  const oldestReads = Number(isAny(totals.parked));
+  // Finding a consumer in the store takes two reads.
+  const size = Math.min(Math.max(Math.floor((reads - used() - 2) / (2 + counted.length + oldestReads)), 1), mostRows);
+  const found = await Promise.all([queries.cursorConsumers(size + 1, afterConsumer), queries.recordConsumers(size + 1, afterConsumer)]);
+  const all = subjectsOf(registry.subscriptions, [...found.flat(), ...(sources.consumers ?? [])], after);
+  const subjects = all.slice(0, size);
+  const counts = subjects.flatMap(() => counted);
+  const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, mostCounted);
+
+  const rowOf = createRows({ queries, registry, totals, running, retrying, limit });
+  const rows = await Promise.all(subjects.map(rowOf));
+  const next = all.length > size ? subjects.at(-1)?.id : undefined;
+  return {
+    rows: rows.sort((a, b) => a.name.localeCompare(b.name, 'en')),
+    totals: { ...totals, retrying: largerOf(totals.retrying, countOf(retrying)), running: running && countOf(running) },
+    next,
+    isMore: next !== undefined || registry.isMore,
+    reads: used(),
+    nowMs: queries.nowMs(),
+    lacksIndex: queries.summary().lacksIndex || runQueries.summary().lacksIndex,
+  };
+}
+
+type RowParts = {
+  readonly queries: Queries;
+  readonly registry: Registry;
+  readonly totals: Totals;
+  readonly running: Some<Run> | undefined;
+  readonly retrying: Some<Run>;
+  readonly limit: number;
+};
+
+function createRows({ queries, registry, totals, running, retrying, limit }: RowParts) {
+  const part = async (total: Count | undefined, count: () => Promise<Count | undefined>) => (isAny(total) ? count() : total);
+
+  const countRetrying = async (consumer: string) => {
+    const { count, isMore } = shareOf(retrying, consumer);
+    const counted = isMore ? await part(totals.retrying, () => queries.countRetrying(limit, { consumer })) : totals.retrying && { count, isMore };
+    return largerOf(counted, { count, isMore });
+  };
+
+  const countDeadLetters = async ({ consumer, name, registered }: Subject) => {
+    const isShared = registry.subscriptions.filter((other) => other.consumer === consumer).length > 1;
+    const query = { state: 'dead', consumer, ...(isShared && { subscription: name }) } as const;
+    const count = await part(totals.deadLetters, () => queries.countDeadLetters(query, limit));
+    // Those of other services are on a topic.
+    return registered?.storesDeadLetters || isAny(count) ? count : undefined;
+  };
+
+  return async (subject: Subject): Promise<OverviewRow> => {
+    const { consumer, name, registered } = subject;
+    const { topic = '', keys = 'database' } = registered ?? {};
+    const hasRecords = keys === 'database' || keys === 'two-tier';
+    const topics = [topic, topic.slice(topic.lastIndexOf('/') + 1)];
+    const [retries, parked, delayed, deadLetters] = await Promise.all([
+      hasRecords ? countRetrying(consumer) : undefined,
+      part(totals.parked, () => queries.countAllParked(limit, { consumer })),
+      part(totals.delayed, async () => (topic === '' ? undefined : queries.countDelayed(limit, { topics }))),
+      countDeadLetters(subject),
+    ]);
+    const runs = hasRecords && running ? shareOf(running, consumer) : undefined;
+    const seenAtMs = [...(runs?.rows ?? []), ...shareOf(retrying, consumer).rows].map(({ firstSeenAtMs }) => firstSeenAtMs);
+    const oldestAtMs = earliestOf([...seenAtMs, isAny(parked) ? await queries.firstParkedAtMs(consumer) : undefined]);
+    return { consumer, name, registered, running: runs && countOf(runs), retrying: retries, parked, delayed, deadLetters, oldestAtMs };
+  };
+}
