@@ -36,7 +36,7 @@ const repeatable = { type: 'string', multiple: true } as const;
 
 const databaseFlags = {
   'database-url': { type: 'string', value: 'URL', about: 'or DATABASE_URL: use this Postgres database instead of Firestore' },
-  'database-schema': { type: 'string', value: 'NAME', about: 'or DATABASE_SCHEMA: the toolkit's schema (default: pubsub_toolkit)' },
+  'database-schema': { type: 'string', value: 'NAME', about: "or DATABASE_SCHEMA: the toolkit's schema (default: pubsub_toolkit)" },
 } as const satisfies Flags;
 const databaseFlagNames = Object.keys(databaseFlags);
 
@@ -125,6 +125,7 @@ const redriveFlags = {
 } as const satisfies Flags;
 
 const deadLetterFilterFlags = {
+  group: { type: 'string', value: 'ID', about: 'only the dead letters of this group, as `dead-letters groups` names it' },
   subscription: { type: 'string', value: 'NAME', about: 'only dead letters of this subscription' },
   consumer: { type: 'string', value: 'NAME', about: 'only dead letters of this consumer' },
   reason: { type: 'string', value: 'REASON', about: 'only dead letters with this reason, such as attempts or conflict' },
@@ -162,10 +163,10 @@ const fifoFlags = {
 } as const satisfies Flags;
 
 const delayFlags = {
-  rate: { type: 'string', value: 'R', about: 'messages per second; required' },
-  queues: { type: 'string', value: 'N', about: 'the number of queues to check' },
-  hours: { type: 'string', value: 'N', about: 'the period of the lateness figures, in hours (default: 24)' },
-  state: { type: 'string', value: 'STATE', about: 'list the messages in this state (default: pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
+  rate: { type: 'string', value: 'R', about: 'messages a second; needed' },
+  queues: { type: 'string', value: 'N', about: 'the number of queues' },
+  hours: { type: 'string', value: 'N', about: 'how many hours of lateness to show (24)' },
+  state: { type: 'string', value: 'STATE', about: 'which messages to list (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
   at: { type: 'string', value: 'INSTANT', about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required' },
   generation: { type: 'string', value: 'N', about: 'refuses if the message no longer has the generation that get or list showed' },
   ...databaseFlags,
@@ -300,7 +301,7 @@ const deadLetterImport = deadLetterVerb(
   'moves dead letters that exist only on a topic into the database',
   [],
   [['pubsub-toolkit dead-letters import', 'from the subscription of the dead-letter topic']],
-  'Each letter is stored and then acked, so other programs that pull the same subscription no longer get it. Safe to interrupt and repeat. Exit code 1: letters were left, or a retry policy may hide some.',
+  'Each letter is stored and then acked, so other programs that pull the same subscription no longer get it. Safe to interrupt and repeat. Exit code 1: letters were left, or none was found while a retry policy may hide some.',
 );
 
 const delayVerb = (
@@ -427,8 +428,8 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         ...deadLetterVerb(
           'runs dead letters again',
           [...deadLetterFilters, 'all', 'limit', 'dry-run'],
-          [['pubsub-toolkit dead-letters retry --subscription billing --error TypeError', 'one group']],
-          'The service runs a stored letter; an imported letter is published to its topic again. Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not retried.',
+          [['pubsub-toolkit dead-letters retry --group 9c1e5b7d4086', 'one group']],
+          'A service that stores dead letters runs them itself; for any other the message is published to its topic again. Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not retried.',
         ),
         operands: '[id]',
       },
@@ -436,7 +437,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         ...deadLetterVerb(
           'deletes dead letters without handling them',
           [...deadLetterFilters, 'all', 'limit', 'dry-run', 'yes'],
-          [['pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes', 'one group']],
+          [['pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes', 'what the handler cannot read']],
           'Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not discarded.',
         ),
         operands: '[id]',
@@ -504,7 +505,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     },
   },
   delay: {
-    about: 'shows, cancels, reschedules and repairs delayed messages',
+    about: 'shows and changes delayed messages',
     needsVerb: true,
     flags: delayFlags,
     examples: [

@@ -17,7 +17,19 @@ const relay = ['streams', 'leases', 'publisher', 'system', 'log', 'options'] as 
 
 /** The members that each call reads. `test/unit/core/ignored-members.test.ts` holds them to the types. */
 export const knownMembers = {
-  createDedup: [...layer, ...effects, ...keyRules, 'store', 'onMissingKey', 'onOutage', 'shadow', 'replay', 'tombstones', 'retry', 'retryFacts'],
+  createDedup: [
+    ...layer,
+    ...effects,
+    ...keyRules,
+    'store',
+    'onMissingKey',
+    'onOutage',
+    'shadow',
+    'replay',
+    'tombstones',
+    'retry',
+    'retryFacts',
+  ],
   createIdempotent: [...layer, ...effects, 'store'],
   // `createInboxFifo` hands its parts on.
   createInbox: [...inboxFifo, 'replay', 'shadow'],

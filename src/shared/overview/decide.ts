@@ -21,7 +21,12 @@ export function subjectsOf(registered: readonly RegisteredSubscription[], consum
   const known = new Set(registered.map(({ consumer }) => consumer));
   const others = [...new Set(consumers)].filter((consumer) => !known.has(consumer));
   return [
-    ...registered.map((one) => ({ id: idOf(one.consumer, one.name), consumer: one.consumer, name: one.name || one.consumer, registered: one })),
+    ...registered.map((one) => ({
+      id: idOf(one.consumer, one.name),
+      consumer: one.consumer,
+      name: one.name || one.consumer,
+      registered: one,
+    })),
     ...others.map((consumer) => ({ id: idOf(consumer), consumer, name: consumer, registered: undefined })),
   ]
     .filter(({ id }) => id > after)

@@ -111,7 +111,9 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
 
   const countRetrying = async (consumer: string) => {
     const { count, isMore } = shareOf(retrying, consumer);
-    const counted = isMore ? await part(totals.retrying, () => queries.countRetrying(limit, { consumer })) : totals.retrying && { count, isMore };
+    const counted = isMore
+      ? await part(totals.retrying, () => queries.countRetrying(limit, { consumer }))
+      : totals.retrying && { count, isMore };
     return largerOf(counted, { count, isMore });
   };
 
