@@ -3,6 +3,7 @@ import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef } from '../core/ports.ts';
 import type { Inspection, Queries } from '../store/inspection.ts';
 import { countQueries } from './inspect-counts.ts';
+import { deadLetterQueries } from './inspect-dead-letters.ts';
 import { delayQueries } from './inspect-delays.ts';
 import { readHealth } from './inspect-health.ts';
 import { outboxQueries } from './inspect-outbox.ts';
@@ -25,7 +26,7 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
       ...recordQueries(reader, tables),
       ...countQueries(reader, tables),
     };
-    return { ...lists, nowMs, fetchNowMs, summary, message: (body) => readMessage(tables, body) };
+    return { ...lists, ...deadLetterQueries(reader, tables), nowMs, fetchNowMs, summary, message: (body) => readMessage(tables, body) };
   },
   indexChecks: () => [],
   health: () => readHealth(server, tables),
