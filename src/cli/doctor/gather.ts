@@ -23,7 +23,7 @@ import type { soundSettings } from './sound-settings.ts';
 export type Asked = {
   readonly sound: ReturnType<typeof soundSettings>;
   readonly scope: Scope;
-  /** If empty: the registered ones, or on an emulator without those, all. */
+  /** If empty: the registered ones, and on an emulator all. */
   readonly subscriptions: readonly string[];
   readonly postgres?: PostgresTarget | undefined;
   readonly own: ReturnType<typeof ownPackage>;
@@ -67,7 +67,7 @@ export async function gatherFacts({ sound, scope, subscriptions: named, postgres
     const queues = 'value' in resolved ? resolved.value.queues : runtime.config.delays.namedQueues;
     const narrowing = { subscriptions: named, storesLetters: !without.deadLetters, hasPubsub: isPubsub };
     const [listed, indexes, outbox, attention, tasks] = await Promise.all([
-      isPubsub ? subscriptionsOf(pubsub, named, registered, place) : [],
+      isPubsub ? subscriptionsOf(pubsub, named, registered, settings.CONSUMER !== '', place) : [],
       firestore && isFirestore ? indexesOf(firestore, place, scope) : [],
       hasDatabase && !without.outbox ? told(place, () => outboxTopicsOf(runtime)) : unread,
       hasDatabase ? told({ ...place, timeoutMs: place.timeoutMs * requestsInTurn }, () => readAttention(runtime, narrowing)) : unread,
@@ -115,6 +115,7 @@ async function subscriptionsOf(
   pubsub: PubSub,
   named: readonly string[],
   registered: readonly RegisteredSubscription[],
+  isNarrowed: boolean,
   place: Asking,
 ): Promise<readonly Subscription[]> {
   if (named.length > 0) return Promise.all(named.map((name) => readSubscription(pubsub, name, place)));
@@ -122,11 +123,11 @@ async function subscriptionsOf(
   const all = async () => (await pubsub.getSubscriptions())[0].map(({ name }) => nameIn(name, place));
   const none = topics.size > 0 ? { value: [] } : { unchecked: 'none is registered, and neither --subscription nor SUBSCRIPTION names one' };
   // A project in the cloud may have the subscriptions of many other programs.
-  const others = place.emulators.pubsub && topics.size === 0 ? await told(place, all) : none;
+  const others = place.emulators.pubsub && !(isNarrowed && topics.size > 0) ? await told(place, all) : none;
   if ('unchecked' in others) return [{ name: 'of the consumer', found: others }];
   return Promise.all([
     ...[...topics].map(async ([name, registeredTopic]) => ({ ...(await readSubscription(pubsub, name, place)), registeredTopic })),
-    ...others.value.map((name) => readSubscription(pubsub, name, place)),
+    ...others.value.filter((name) => !topics.has(name)).map((name) => readSubscription(pubsub, name, place)),
   ]);
 }
 
