@@ -157,13 +157,13 @@ export const teamsProtections: readonly Protection[] = [
   {
     name: 'a retry gives its message an attempt',
     file: 'shared/dead-letters/retries.ts',
-    line: 'await freeKey(parts, record)',
+    line: 'await freeKey(parts, { ...record, key })',
     without: 'undefined',
   },
   {
     name: 'a discarded dead letter does not run',
     file: 'shared/dead-letters/commands.ts',
-    line: 'change(seen, ({ record }) => closed(record))',
-    without: 'change(seen, retryRequested)',
+    line: 'change(parts, seen, ({ record }) => ({ ...closed(record), batch }))',
+    without: 'change(parts, seen, retryRequested)',
   },
 ];

@@ -1,10 +1,15 @@
 import { delivered } from '../runtime/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
+import { invalid } from '../shared/core/errors.ts';
 import { type DeadLetterFilter, explicitSelectionOf, selectionOf } from '../shared/dead-letters/filter.ts';
 import type { Toolkit } from './api.ts';
 
 /** Each argument is checked and copied before the store opens. */
-export function deadLetterCallsOf<Transaction>({ deadLetterCommands: open, whileOpen }: Runtime<Transaction>): Toolkit['deadLetters'] {
+export function deadLetterCallsOf<Transaction>({ config, deadLetterCommands, whileOpen }: Runtime<Transaction>): Toolkit['deadLetters'] {
+  const open = async () => {
+    if (config.deadLetters.records) return deadLetterCommands();
+    throw invalid("dead letters are stored only if the keys are in the database: give connect store: 'two-tier', or use deadLetterTopic");
+  };
   const changing = (name: 'retry' | 'discard') => async (idOrFilter: string | DeadLetterFilter) => {
     const selection = explicitSelectionOf(`deadLetters.${name}`, idOrFilter);
     return whileOpen(async () => (await open())[name](selection));

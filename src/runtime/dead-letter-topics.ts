@@ -1,26 +1,87 @@
 import { isPermissionDenied } from '../shared/core/denials.ts';
 import { invalid, textOf } from '../shared/core/errors.ts';
-import { fullTopicName, type Message } from '../shared/core/message.ts';
+import { fullSubscriptionName, fullTopicName, type Message } from '../shared/core/message.ts';
 import { recordIdOfCopy } from '../shared/dead-letters/copies.ts';
-import { listSubscriptions, peekAt } from '../shared/google/dead-letter-subscription.ts';
-import { defaultSubscriptionOf, ofDeadLetterTopics, refusalOfImport, shortNameOf } from '../shared/redrive/decide.ts';
+import { deadLetterSubscription, listSubscriptions, peekAt, readSubscription } from '../shared/google/dead-letter-subscription.ts';
+import { defaultSubscriptionOf, ofDeadLetterTopics, refusalOfImport, refusalOfReading, shortNameOf, warningOfHiding } from '../shared/redrive/decide.ts';
 import type { SubscriptionSetup } from '../shared/redrive/subscription.ts';
+import { type ImportCounts, importDeadLetters } from '../shared/dead-letters/import.ts';
+import type { Registry } from '../shared/services/registry.ts';
+import { registrationOf } from './dead-letter-commands.ts';
+import { deadLetterPartsOf } from './dead-letters.ts';
 import type { OpenRuntime } from './open.ts';
 import { defaultDeadLetterTopic } from './resources.ts';
 
-/** What services have registered: their dead-letter topics, and the consumer of each subscription by its short name. */
-export async function registeredIn(runtime: OpenRuntime) {
-  const { projectId, deadLetterTopic } = runtime.config;
-  const topics = (deadLetterTopic === undefined ? [defaultDeadLetterTopic] : [deadLetterTopic]).map((name) =>
-    fullTopicName(name, projectId),
-  );
-  return { topics, consumers: new Map<string, string>() };
+/** With the keys in Redis alone, or Pub/Sub alone on an emulator, there may be no database to ask. */
+export const hasDeadLetterStore = ({ config }: OpenRuntime): boolean =>
+  config.keyStore !== 'redis' && (config.database === 'postgres' || !config.emulators.pubsub || config.emulators.firestore !== undefined);
+
+type Registered = Pick<Registry, 'subscriptions' | 'deadLetterTopics'>;
+
+const registryOf = async (runtime: OpenRuntime): Promise<Registered> =>
+  hasDeadLetterStore(runtime) ? runtime.registry() : { subscriptions: [], deadLetterTopics: [] };
+
+/** `DEAD_LETTER_TOPIC` overrides the default, and not the topics of other services. */
+const knownTopicsOf = ({ config }: OpenRuntime, registry: Registered): string[] => [
+  fullTopicName(config.deadLetterTopic ?? defaultDeadLetterTopic, config.projectId),
+  ...registry.deadLetterTopics,
+];
+
+/** The subscriptions from which dead letters can be imported. @throws STORE_UNAVAILABLE, and the error of the Pub/Sub client */
+async function findDeadLetterSubscriptions(runtime: OpenRuntime, known?: Registered): Promise<readonly SubscriptionSetup[]> {
+  const [all, registry] = await Promise.all([runtime.pubsub().then(listSubscriptions), known ?? registryOf(runtime)]);
+  const isFree = (one: SubscriptionSetup) => refusalOfImport(one, registrationOf(registry, one.name)?.consumer) === undefined;
+  return ofDeadLetterTopics(all, knownTopicsOf(runtime, registry)).filter(isFree);
 }
 
-/** The subscriptions from which dead letters can be imported. @throws the error of the Pub/Sub client */
-export async function findDeadLetterSubscriptions(runtime: OpenRuntime): Promise<readonly SubscriptionSetup[]> {
-  const [all, { topics, consumers }] = await Promise.all([runtime.pubsub().then(listSubscriptions), registeredIn(runtime)]);
-  return ofDeadLetterTopics(all, topics).filter((one) => refusalOfImport(one, consumers.get(shortNameOf(one.name))) === undefined);
+/**
+ * The settings of a subscription from which dead letters are about to be read; `undefined`, with a warning, if this account may not read them.
+ * @throws INVALID_SETTINGS if reading would harm its messages
+ */
+export async function readableSubscription(runtime: OpenRuntime, name: string): Promise<SubscriptionSetup | undefined> {
+  const setup = await readSubscription(await runtime.pubsub(), name).catch((error: unknown) => {
+    if (isPermissionDenied(error)) return undefined;
+    throw new Error(`no dead letter can be pulled from ${fullSubscriptionName(name, runtime.config.projectId)}: ${textOf(error)}`, { cause: error });
+  });
+  const refusal = setup && refusalOfReading(setup);
+  if (refusal !== undefined) throw invalid(refusal);
+  if (!setup)
+    runtime.log.warn(
+      { subscription: name },
+      'this account may not read the subscription, so its policies are not checked and imported letters are not found; roles/pubsub.viewer grants the permission',
+    );
+  return setup;
+}
+
+/** `warning`: why letters may still be on the subscription. */
+export type ImportResult = ImportCounts & { readonly warning: string | undefined };
+
+/**
+ * Checks that dead letters may be taken off a subscription.
+ * @returns runs the import; it throws INVALID_SETTINGS if the subscription turns out to hold live messages
+ * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
+ */
+export async function prepareImport(runtime: OpenRuntime, name: string, waitMs?: number) {
+  const { config } = runtime;
+  if (!hasDeadLetterStore(runtime))
+    throw invalid('an import needs the database, and STORE is redis or FIRESTORE_EMULATOR_HOST is missing: use redrive, which works on the topic');
+  const [setup, registry] = await Promise.all([readableSubscription(runtime, name), runtime.registry()]);
+  if (!setup) throw invalid('this account may not read the subscription, so it cannot be checked: grant roles/pubsub.viewer');
+  const refusal = refusalOfImport(setup, registrationOf(registry, setup.name)?.consumer);
+  if (refusal !== undefined) throw invalid(refusal);
+  const request = {
+    deadLetters: deadLetterSubscription(await runtime.pubsub(), setup.name, waitMs === undefined ? {} : { waitMs }),
+    ...{ topic: setup.topic, keepMs: config.deadLetters.keepMs },
+    isDeadLetterTopic: knownTopicsOf(runtime, registry).includes(setup.topic),
+    consumerOf: (source: string) => registrationOf(registry, source)?.consumer ?? '',
+  };
+  return async (onProgress?: (counts: ImportCounts) => void): Promise<ImportResult> => {
+    const { hasLiveMessages, ...counts } = await importDeadLetters(await deadLetterPartsOf(runtime), { ...request, onProgress });
+    if (!hasLiveMessages) return { ...counts, warning: warningOfHiding(setup) };
+    throw invalid(
+      `${shortNameOf(setup.name)} holds messages that are no dead letters, so the import stopped after ${counts.imported} letters and left them. If ${shortNameOf(setup.topic)} is a dead-letter topic, set DEAD_LETTER_TOPIC to it`,
+    );
+  };
 }
 
 /** The subscription of a command without `--subscription`. @throws INVALID_SETTINGS unless there is one obvious choice */
@@ -51,10 +112,10 @@ export type Peek = (subscription: string) => readonly Message['attributes'][];
 const peekedAtOnce = 100;
 
 /**
- * Looks for dead letters that exist only on a topic. It reads no document, and takes about a second: it pulls one batch and nacks it, but only where that
+ * Looks for dead letters that exist only on a topic. It reads the registry unless that is given, and takes about a second: it pulls one batch and nacks it, but only where that
  * neither hides a letter nor uses up a delivery attempt. It never rejects; if the subscriptions cannot be listed, `subscription` is empty.
  */
-export async function checkDeadLetterTopics(runtime: OpenRuntime, peek?: Peek): Promise<readonly TopicCheck[]> {
+export async function checkDeadLetterTopics(runtime: OpenRuntime, peek?: Peek, registry?: Registered): Promise<readonly TopicCheck[]> {
   const check = async ({ name, maxBackOffSeconds }: SubscriptionSetup): Promise<TopicCheck> => {
     const subscription = shortNameOf(name);
     const notChecked = (why: string) => ({ subscription, kind: 'not-checked', why }) as const;
@@ -71,7 +132,7 @@ export async function checkDeadLetterTopics(runtime: OpenRuntime, peek?: Peek): 
     }
   };
   try {
-    return await Promise.all((await findDeadLetterSubscriptions(runtime)).map(check));
+    return await Promise.all((await findDeadLetterSubscriptions(runtime, registry)).map(check));
   } catch (error) {
     const why = isPermissionDenied(error) ? 'this account may not list subscriptions (roles/pubsub.viewer)' : textOf(error);
     return [{ subscription: '', kind: 'not-checked', why }];

@@ -1,27 +1,13 @@
-import { textOf } from '../shared/core/errors.ts';
-import { documentId, hash, type KeyOf, keyOrIdOf, type Message } from '../shared/core/message.ts';
+import { keyOrIdOf, type Message } from '../shared/core/message.ts';
 import { forwarded } from '../shared/core/onward.ts';
 import { readOptions } from '../shared/core/options.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
-import { findStoredCopy } from '../shared/dead-letters/redriven.ts';
-import { consumerScope } from '../shared/dedup/run.ts';
 import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
-import { type DeadLetterInfo, keyOfDeadLetter } from '../shared/redrive/parse.ts';
-import { type RedriveCounts, type RedriveParts, redrive } from '../shared/redrive/redrive.ts';
-import type { Selection } from '../shared/redrive/scan.ts';
-import { createSendNext, type SendNext } from '../shared/redrive/send-next.ts';
 import type { Context } from './context.ts';
-import { deadLetterPartsOf, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
+import { deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
 import { gapsOf } from './gaps.ts';
-
-export type RedriveRequest = Selection &
-  Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
-    /** Whose records are reset, where a dead letter does not name its record; empty for nobody's. */
-    readonly consumer: string;
-    /** How that consumer finds a message's key. */
-    readonly keyOf: KeyOf | undefined;
-  };
+import { type RedriveRequest, runRedrive } from './redrive.ts';
 
 /** What operators do, from `connect`, the CLI or the console. */
 export function createOperations<Transaction>(context: Context<Transaction>) {
@@ -56,32 +42,6 @@ export function createOperations<Transaction>(context: Context<Transaction>) {
       await publisher.publish(topic ?? '', [forwarded(message, keyOrIdOf(message))]);
     },
 
-    /** Sends dead letters again, or drops them. */
-    async redrive({ consumer, keyOf, ...request }: RedriveRequest): Promise<RedriveCounts> {
-      // Tried once, for the first dead letter that needs the database: with the keys in Redis there may be none.
-      let opening: ReturnType<typeof context.store> | undefined;
-      const database = () => (opening ??= context.store());
-      let sendNext: SendNext | undefined;
-      return redrive({
-        ...{ ...request, publisher, system, store: await context.records() },
-        recordOf: consumer === '' ? undefined : recordIdsOf(consumer, keyOf),
-        findStored: context.config.deadLetters.records ? async (info) => findStoredCopy(await deadLetterPartsOf(context), info) : undefined,
-        openPayloads: async () => (await database()).payloads,
-        async sendNext(next) {
-          const store = await database().catch(textOf);
-          if (typeof store === 'string') return { kind: 'refused', why: `its stream is not known: ${store}` };
-          sendNext ??= createSendNext({ streams: store.streams, publisher, system, log });
-          return await sendNext(next);
-        },
-      });
-    },
-  };
-}
-
-function recordIdsOf(consumer: string, keyOf: KeyOf | undefined): (info: DeadLetterInfo) => string | undefined {
-  const scope = consumerScope(consumer);
-  return ({ deadLetter, source, originId, key: known }) => {
-    const key = keyOf ? keyOfDeadLetter(deadLetter, source, originId, keyOf) : known;
-    return key === '' ? undefined : documentId(scope, hash(key));
+    redrive: (request: RedriveRequest) => runRedrive(context, request),
   };
 }

@@ -125,6 +125,7 @@ const redriveFlags = {
 } as const satisfies Flags;
 
 const deadLetterFilterFlags = {
+  group: { type: 'string', value: 'ID', about: 'only the dead letters of this group, as `dead-letters groups` names it' },
   subscription: { type: 'string', value: 'NAME', about: 'only dead letters of this subscription' },
   consumer: { type: 'string', value: 'NAME', about: 'only dead letters of this consumer' },
   reason: { type: 'string', value: 'REASON', about: 'only dead letters with this reason, such as attempts or conflict' },
@@ -299,7 +300,7 @@ const deadLetterImport = deadLetterVerb(
   'moves dead letters that exist only on a topic into the database',
   [],
   [['pubsub-toolkit dead-letters import', 'from the subscription of the dead-letter topic']],
-  'Each letter is stored and then acked, so other programs that pull the same subscription no longer get it. Safe to interrupt and repeat. Exit code 1: letters were left, or a retry policy may hide some.',
+  'Each letter is stored and then acked, so other programs that pull the same subscription no longer get it. Safe to interrupt and repeat. Exit code 1: letters were left, or none was found while a retry policy may hide some.',
 );
 
 const delayVerb = (
@@ -426,8 +427,8 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         ...deadLetterVerb(
           'runs dead letters again',
           [...deadLetterFilters, 'all', 'limit', 'dry-run'],
-          [['pubsub-toolkit dead-letters retry --subscription billing --error TypeError', 'one group']],
-          'The service runs a stored letter; an imported letter is published to its topic again. Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not retried.',
+          [['pubsub-toolkit dead-letters retry --group 9c1e5b7d4086', 'one group']],
+          'A service that stores dead letters runs them itself; for any other the message is published to its topic again. Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not retried.',
         ),
         operands: '[id]',
       },
@@ -435,7 +436,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         ...deadLetterVerb(
           'deletes dead letters without handling them',
           [...deadLetterFilters, 'all', 'limit', 'dry-run', 'yes'],
-          [['pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes', 'one group']],
+          [['pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes', 'what the handler cannot read']],
           'Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not discarded.',
         ),
         operands: '[id]',

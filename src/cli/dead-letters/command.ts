@@ -1,16 +1,159 @@
+import { checkDeadLetterTopics, defaultDeadLetterSubscription, prepareImport } from '../../runtime/dead-letter-topics.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import { readDeadLetterBody } from '../../shared/dead-letters/body.ts';
+import type { Verb } from '../../shared/dead-letters/commands.ts';
+import type { Selection } from '../../shared/dead-letters/filter.ts';
+import { findGroup, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import type { GroupRange } from '../../shared/dead-letters/inspection.ts';
+import { shortNameOf } from '../../shared/redrive/decide.ts';
+import type { Queries } from '../../shared/store/inspection.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
 import type { Progress } from '../progress.ts';
+import { withHeader } from '../redrive/command.ts';
+import { checkedLimit } from '../redrive/input.ts';
+import { type Choice, checkedId, choiceOf } from './input.ts';
+import { bodyJson, bodyLines, groupJson, groupLines, letterHeader, letterJson, letterLine, letterLines, lettersText, topicLines } from './lines.ts';
 
-export async function runDeadLetters(
-  { verb, flags }: Invocation<'dead-letters'>,
-  { environment, print }: Progress & { readonly environment: Environment },
-) {
-  if (verb !== 'groups') throw new UsageError(`${verb} is not available yet`);
-  await withRuntime(await commandConfig('redrive', flags, environment), async (runtime) =>
-    print(JSON.stringify(await readDeadLetterGroups({ store: await runtime.store() }))),
-  );
+type Call = Invocation<'dead-letters'>;
+type Output = Pick<Progress, 'print' | 'say'>;
+/** Checks the command line, before anything is opened. Its result runs the verb, and resolves to the exit code. */
+type Runner = (call: Call, output: Output) => (runtime: OpenRuntime) => Promise<number>;
+
+export async function runDeadLetters(call: Call, context: Output & { readonly environment: Environment }): Promise<number> {
+  const run = runners[call.verb](call, context);
+  return withRuntime(await commandConfig('redrive', call.flags, context.environment), run);
 }
+
+/** A command has no bound on its reads, as a page has. */
+const mostGroups = 500;
+const pageSize = 200;
+
+const groups: Runner =
+  ({ flags }, { print }) =>
+  async (runtime) => {
+    const [found, topics] = await Promise.all([readDeadLetterGroups({ store: await runtime.store() }, { mostGroups }), checkDeadLetterTopics(runtime)]);
+    const { total, retrying, isMore, lacksIndex } = found;
+    if (flags.json) print(JSON.stringify({ deadLetters: { total, retrying, groups: found.groups.map(groupJson), isMore, lacksIndex, topics } }));
+    else for (const line of [...groupLines(found), ...topicLines(topics)]) print(line);
+    return 0;
+  };
+
+const missingIndex = () => invalid('an index of ptk-dead-letters is missing or still being built: run terraform apply');
+
+/** `undefined` for a group without dead letters. */
+async function targetOf(queries: Queries, choice: Choice): Promise<Selection | GroupRange | undefined> {
+  if (!('groupId' in choice)) return choice;
+  const group = await findGroup(queries, choice.groupId);
+  if (queries.summary().lacksIndex) throw missingIndex();
+  return group && { group };
+}
+
+const list: Runner = (call, { print }) => {
+  const [choice, limit, { json }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
+  return async (runtime) => {
+    const queries = (await runtime.store()).inspect.begin();
+    const target = await targetOf(queries, choice);
+    const show = withHeader(print, json ? undefined : letterHeader);
+    let [listed, isMore] = [0, false];
+    for (let after: string | undefined; target && listed < limit; ) {
+      const size = Math.min(pageSize, limit - listed);
+      const page = await ('group' in target ? queries.deadLettersOfGroup(target, size, after) : queries.deadLetters(target.query, size, after));
+      if (queries.summary().lacksIndex) throw missingIndex();
+      for (const row of page.rows) show(json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, queries.nowMs()));
+      [listed, isMore, after] = [listed + page.rows.length, page.isMore, page.next];
+      if (!isMore) break;
+    }
+    print(json ? JSON.stringify({ deadLetters: { listed, isMore } }) : `${lettersText(listed)}${isMore ? '; there are more' : ''}`);
+    return 0;
+  };
+};
+
+const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
+  const id = checkedId(given);
+  return async (runtime) => {
+    const store = await runtime.store();
+    const letter = await store.inspect.begin().deadLetter(id);
+    if (!letter || letter.state === 'closed') {
+      print(flags.json ? JSON.stringify({ deadLetter: null }) : `There is no dead letter ${id}${letter ? ': it was retried or discarded' : ''}.`);
+      return 1;
+    }
+    const body = flags.body ? await readDeadLetterBody(store, id) : undefined;
+    const lines = flags.json
+      ? [JSON.stringify({ deadLetter: { ...letterJson(letter, true), ...(flags.body && { message: body ? bodyJson(body) : null }) } })]
+      : [...letterLines(letter), ...(body ? bodyLines(body) : flags.body ? ['The body is no longer stored.'] : [])];
+    for (const line of lines) print(line);
+    return 0;
+  };
+};
+
+const changing =
+  (verb: Verb): Runner =>
+  (call, { print, say }) => {
+    const [choice, limit, { json, yes, 'dry-run': isDryRun }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
+    const [id] = call.operands;
+    return async (runtime) => {
+      const [commands, queries] = [await runtime.deadLetterCommands(), (await runtime.store()).inspect.begin()];
+      const batch = { id: runtime.system.randomId(), untilMs: await queries.fetchNowMs() };
+      const of = await targetOf(queries, choice);
+      const counted = of && ('group' in of ? (await queries.countDeadLetterGroup(of, 2 ** 30)).count : await commands.count(of));
+      const selected = Math.min(counted ?? 0, limit);
+      if (isDryRun) {
+        print(json ? JSON.stringify({ deadLetters: { selected } }) : `${lettersText(selected)} selected. Nothing was changed.`);
+        return 0;
+      }
+      if (verb === 'discard' && id === undefined && selected > 0 && !yes)
+        throw new UsageError(`this would discard ${lettersText(selected)}, which cannot be undone; add --yes to confirm`);
+      const counts = { requested: 0, published: 0, discarded: 0, left: 0 };
+      if (of)
+        await commands.work(verb, {
+          ...{ of, limit, batch: id === undefined ? batch : undefined },
+          onResult({ id: left, record: { key } }, result) {
+            counts[result.kind] += 1;
+            say(`${Object.values(counts).reduce((sum, count) => sum + count)} of ${selected}`);
+            if (result.kind === 'left') print(json ? JSON.stringify({ left: { id: left, key, why: result.why } }) : `${left} left: ${result.why}`);
+          },
+        });
+      print(json ? JSON.stringify({ deadLetters: { selected, ...counts } }) : summaryOf(selected, counts));
+      return counts.left > 0 || (id !== undefined && selected === 0) ? 1 : 0;
+    };
+  };
+
+function summaryOf(selected: number, { requested, published, discarded, left }: Record<'requested' | 'published' | 'discarded' | 'left', number>) {
+  if (selected === 0) return 'No dead letter matches.';
+  return [
+    requested > 0 && `Requested the retry of ${lettersText(requested)}; \`dead-letters groups\` shows how many are still being retried.`,
+    published > 0 && `Published ${lettersText(published)} again.`,
+    discarded > 0 && `Discarded ${lettersText(discarded)}.`,
+    left > 0 && `Left ${lettersText(left)}.`,
+    requested + published + discarded + left === 0 && 'Nothing was changed: the selected dead letters changed meanwhile.',
+  ]
+    .filter(Boolean)
+    .join(' ');
+}
+
+const importing: Runner = ({ flags: { subscription: given, json } }, { print, say }) => {
+  if (given === '') throw new UsageError('--subscription is empty; name the subscription of the dead letters, or leave the flag out');
+  return async (runtime) => {
+    const name = given ?? (await defaultDeadLetterSubscription(runtime));
+    const run = await prepareImport(runtime, name);
+    const { warning, ...counts } = await run(({ imported, known }) => say(`${imported + known} imported`));
+    const { imported, known, left } = counts;
+    const subscription = shortNameOf(name);
+    if (warning !== undefined) runtime.log.warn({}, warning);
+    print(
+      json
+        ? JSON.stringify({ import: { subscription, ...counts, mayHideLetters: warning !== undefined } })
+        : `Imported ${lettersText(imported)} from ${subscription}; ${known} were known already, and ${left} were left.`,
+    );
+    return left > 0 || (warning !== undefined && imported + known === 0) ? 1 : 0;
+  };
+};
+
+const runners: Readonly<Record<Call['verb'], Runner>> = {
+  ...{ groups, list, show, import: importing },
+  ...{ retry: changing('retry'), discard: changing('discard') },
+};

@@ -1,9 +1,16 @@
+import { defaultDeadLetterSubscription, hasDeadLetterStore, readableSubscription } from '../../runtime/dead-letter-topics.ts';
+import { deadLetterPartsOf } from '../../runtime/dead-letters.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
+import { withStoredLetters } from '../../shared/dead-letters/redriven.ts';
 import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
 import { keyOfSetting } from '../../shared/keys/keys.ts';
+import { warningOfHiding } from '../../shared/redrive/decide.ts';
 import type { RedriveCounts } from '../../shared/redrive/redrive.ts';
 import { forEachDeadLetter, type Selection } from '../../shared/redrive/scan.ts';
+import type { DeadLetterSubscription } from '../../shared/redrive/subscription.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
@@ -11,16 +18,26 @@ import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
 
 type Print = (line: string) => void;
 
-/** Shows dead letters, or decides them; prints a line for each, and the counts as one line of JSON. */
-export async function runRedrive(invocation: Invocation<'redrive'>, environment: Environment, print: Print): Promise<void> {
+/**
+ * Lists or resolves dead letters; prints a line for each, and the counts as one line of JSON.
+ * @returns the exit code: 1 if it found none while a retry policy may hide some
+ */
+export async function runRedrive(invocation: Invocation<'redrive'>, environment: Environment, print: Print): Promise<number> {
   const command = redriveCommandOf(invocation);
   const { messageIds, limit, choice, as, topic, dryRun, json } = command;
   const config = await commandConfig('redrive', invocation.flags, { ...environment, ...command.settings });
   const { CONSUMER: consumer, DEDUP_KEY } = config.settings;
-  await withRuntime(config, async (runtime) => {
+  return withRuntime(config, async (runtime) => {
+    const name = command.subscription ?? (await defaultDeadLetterSubscription(runtime));
+    const setup = await readableSubscription(runtime, name);
+    let found = 0;
     const selection: Selection = {
-      deadLetters: deadLetterSubscription(await runtime.pubsub(), command.subscription),
-      isChosen: (info) => isChosen(choice, info, system.clock.nowMs()),
+      deadLetters: deadLetterSubscription(await runtime.pubsub(), name),
+      isChosen(info) {
+        const isOne = isChosen(choice, info, system.clock.nowMs());
+        found += Number(isOne);
+        return isOne;
+      },
       messageIds,
       limit,
     };
@@ -28,12 +45,27 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
     const counts = as
       ? await runtime.redrive({
           ...{ ...selection, as, topic, dryRun, consumer, keyOf: consumer ? keyOfSetting(DEDUP_KEY) : undefined },
+          deadLetterTopic: setup?.topic,
           namesUnhandled: choice.keys.length > 0 || choice.reasons.includes('attempts'),
           report: (info, outcome) => show(json ? jsonOf(info, system.clock.nowMs(), outcome) : rowOf(info, outcome)),
         })
-      : await list(command, selection, print);
-    print(JSON.stringify({ redrive: counts }));
+      : await list(command, { ...selection, deadLetters: await withStore(runtime, selection.deadLetters, setup?.topic) }, print);
+    const warning = setup && found < limit ? warningOfHiding(setup) : undefined;
+    if (warning !== undefined) runtime.log.warn({}, warning);
+    print(JSON.stringify({ redrive: { ...counts, ...(warning !== undefined && { mayHideLetters: true }) } }));
+    return warning !== undefined && found === 0 ? 1 : 0;
   });
+}
+
+/** A list needs only Pub/Sub, so it goes on without the database. */
+async function withStore(runtime: OpenRuntime, deadLetters: DeadLetterSubscription, topic: string | undefined): Promise<DeadLetterSubscription> {
+  if (!hasDeadLetterStore(runtime)) return deadLetters;
+  try {
+    return withStoredLetters(await deadLetterPartsOf(runtime), deadLetters, { topic, isLooking: true });
+  } catch (error) {
+    runtime.log.warn({ reason: textOf(error) }, 'the database was not read: imported letters are missing, and resolved ones may be listed');
+    return deadLetters;
+  }
 }
 
 async function list({ json }: RedriveCommand, selection: Selection, print: Print): Promise<RedriveCounts> {
@@ -47,7 +79,7 @@ async function list({ json }: RedriveCommand, selection: Selection, print: Print
 }
 
 /** Prints the header before the first row, and not at all without rows. */
-function withHeader(print: Print, title: string | undefined): Print {
+export function withHeader(print: Print, title: string | undefined): Print {
   let isFirst = title !== undefined;
   return (line) => {
     if (isFirst) print(title ?? '');

@@ -6,7 +6,8 @@ import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 
 export type RedriveCommand = {
-  readonly subscription: string;
+  /** Undefined: that of the project's dead-letter topic. */
+  readonly subscription: string | undefined;
   /** Undefined: the letters are only shown. */
   readonly as: Redrive | undefined;
   readonly messageIds: ReadonlySet<string>;
@@ -32,7 +33,7 @@ export type Choice = {
 /** Validates the flags; throws an error that names the invalid flag and the allowed values. */
 export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveCommand {
   const { subscription, topic, list, store, consumer } = flags;
-  if (!subscription) throw new UsageError('--subscription is missing; it names the subscription of the dead letters');
+  if (subscription === '') throw new UsageError('--subscription is empty; name the subscription of the dead letters, or leave the flag out');
   if (list && flags.as !== undefined)
     throw new UsageError('--list decides nothing, so it goes without --as; --dry-run shows what --as would do');
   const as = list ? undefined : checkedAs(flags.as);
@@ -62,13 +63,13 @@ function checkedAs(text: string | undefined): Redrive {
   throw new UsageError(`--as is ${text === undefined ? 'missing' : `"${text}"`}; it must be accept-new or keep-old`);
 }
 
-function checkedLimit(text: string | undefined): number {
+export function checkedLimit(text: string | undefined): number {
   if (text === undefined) return Number.POSITIVE_INFINITY;
   if (!/^[1-9]\d{0,8}$/.test(text)) throw new UsageError(`--limit is "${text}"; it must be a whole number from 1 to 999999999`);
   return Number(text);
 }
 
-function checkedReason(text: string): Reason {
+export function checkedReason(text: string): Reason {
   if (isReason(text)) return text;
   throw new UsageError(`--reason is "${text}"; it must be one of ${reasons.join(', ')}`);
 }

@@ -2,7 +2,7 @@ import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 
 const unprintable = /[\p{C}\p{Z}]/gu;
 
-const row = (widths: readonly number[], cells: readonly string[], last: string): string =>
+export const row = (widths: readonly number[], cells: readonly string[], last: string): string =>
   [...widths.map((width, index) => shown(cells[index] ?? '', width).padEnd(width)), last].join('  ');
 
 const decidedWidths = [20, 24, 32, 12, 12, 24] as const;
@@ -54,7 +54,7 @@ const ageUnits = [
   [60_000, 'm'],
 ] as const;
 
-function ageText(ms: number): string {
+export function ageText(ms: number): string {
   const [unitMs, unit] = ageUnits.find(([unitMs]) => ms >= unitMs) ?? [1_000, 's'];
   return `${Math.max(Math.floor(ms / unitMs), 0)}${unit}`;
 }

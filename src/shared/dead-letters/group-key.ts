@@ -1,4 +1,5 @@
 import { malformed } from '../core/errors.ts';
+import { hash } from '../core/message.ts';
 import { isReason } from '../redrive/reasons.ts';
 import type { GroupKey } from './inspection.ts';
 import type { DeadLetterRecord } from './store.ts';
@@ -21,6 +22,9 @@ export const groupValues = ({ subscription, consumer, reason, errorName, errorCo
 
 /** A group as one string, for links and indexes (**wire**). */
 export const encodeGroup = (group: GroupKey): string => JSON.stringify(groupValues(group));
+
+/** What the command line calls a group. */
+export const shortIdOf = (group: GroupKey): string => hash(encodeGroup(group)).slice(0, 12);
 
 /** @throws MALFORMED_MESSAGE for a string that `encodeGroup` did not return */
 export function decodeGroup(text: string): GroupKey {

@@ -1,6 +1,6 @@
 import type { Failure } from '../core/errors.ts';
 import type { Count, Inspection, Queries, Summary } from '../store/inspection.ts';
-import { encodeGroup, groupOf } from './group-key.ts';
+import { encodeGroup, groupOf, shortIdOf } from './group-key.ts';
 import type { DeadLetterRow, GroupKey } from './inspection.ts';
 
 /** Dead letters with the same subscription, consumer, reason, and class and code of the error. */
@@ -64,6 +64,15 @@ export async function readDeadLetterGroups(
   const grouped = groups.reduce((sum, { count }) => sum + (count.isMore ? Number.POSITIVE_INFINITY : count.count), 0);
   const isMore = last !== undefined || (after === undefined && grouped < total.count);
   return { ...queries.summary(), total, retrying, groups, isMore, next: last && groupOf(last), startedAtMs };
+}
+
+/** The group with this `shortIdOf`, if it has dead letters. One read for each group before it. @throws STORE_UNAVAILABLE */
+export async function findGroup(queries: Queries, shortId: string): Promise<GroupKey | undefined> {
+  for (let group: GroupKey | undefined; ; ) {
+    const row = await queries.nextDeadLetterGroup(group);
+    group = row && groupOf(row);
+    if (!group || shortIdOf(group) === shortId) return group;
+  }
 }
 
 async function latestOfGroups(queries: Queries, limit: number, first: GroupKey | undefined): Promise<DeadLetterRow[]> {

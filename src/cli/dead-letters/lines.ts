@@ -1,0 +1,104 @@
+import type { TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import { failureLine, withoutDetails } from '../../shared/core/errors.ts';
+import type { Message } from '../../shared/core/message.ts';
+import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { shortIdOf } from '../../shared/dead-letters/group-key.ts';
+import type { DeadLetterGroup, DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
+import { evidenceOf } from '../../shared/redrive/parse.ts';
+import type { Count } from '../../shared/store/inspection.ts';
+import { quoted } from '../command-line/quoted.ts';
+import { ageText, row } from '../redrive/table.ts';
+
+const countText = ({ count, isMore }: Count): string => `${count}${isMore ? '+' : ''}`;
+const instant = (atMs: number): string => new Date(atMs).toISOString();
+const errorText = ({ failure }: Partial<Pick<DeadLetterGroup | DeadLetterRow, 'failure'>>): string =>
+  failure ? failureLine(withoutDetails(failure)) : '';
+
+export const lettersText = (count: number | Count): string =>
+  typeof count === 'number'
+    ? lettersText({ count, isMore: false })
+    : `${countText(count)} dead letter${count.count === 1 && !count.isMore ? '' : 's'}`;
+
+const groupWidths = [12, 7, 24, 14, 6, 6] as const;
+
+export function groupLines({ total, retrying, groups, isMore, lacksIndex, nowMs }: DeadLetterGroups): string[] {
+  const lineOf = (group: DeadLetterGroup) => {
+    const ages = [group.oldestAtMs, group.latestAtMs].map((atMs) => ageText(nowMs - atMs));
+    return row(groupWidths, [shortIdOf(group), countText(group.count), group.subscription || '-', group.reason, ...ages], errorText(group));
+  };
+  const header = row(groupWidths, ['group', 'letters', 'subscription', 'reason', 'oldest', 'latest'], 'last error');
+  const reasons = [...new Set(groups.map(({ reason }) => reason))].map((reason) => `${reason}: ${reasonSentences[reason]}`);
+  const cut = lacksIndex ? 'the index of the groups is missing; run terraform apply' : 'some dead letters are in none of these groups';
+  return [
+    `${lettersText(total)} in the database${retrying.count > 0 ? `, and ${countText(retrying)} being retried` : ''}`,
+    ...(groups.length > 0 ? ['', header, ...groups.map(lineOf), '', ...reasons] : []),
+    ...(isMore ? [`The list is incomplete: ${cut}. \`dead-letters list\` prints all.`] : []),
+  ].map((line) => line.trimEnd());
+}
+
+export function topicLines(checks: readonly TopicCheck[]): string[] {
+  return checks.flatMap((check) => {
+    const command = `\`pubsub-toolkit dead-letters import${check.subscription && ` --subscription ${quoted(check.subscription)}`}\``;
+    if (check.kind === 'none') return [];
+    if (check.kind === 'waiting') return `At least ${lettersText(check.atLeast)} on ${check.subscription}, not imported: ${command} stores them.`;
+    return `Not checked: ${check.subscription || 'dead-letter topics'}: ${check.why}. ${command} stores what is there.`;
+  });
+}
+
+export const groupJson = ({ id: _, latestOrderMs: __, failure, count, oldestAtMs, latestAtMs, detail: ___, ...group }: DeadLetterGroup) => ({
+  ...{ id: shortIdOf(group), ...group, count: count.count, isMore: count.isMore, error: failure ?? null },
+  ...{ oldestAt: instant(oldestAtMs), latestAt: instant(latestAtMs), explanation: reasonSentences[group.reason] },
+});
+
+const letterWidths = [32, 20, 14, 5, 8, 28] as const;
+export const letterHeader = row(letterWidths, ['id', 'subscription', 'reason', 'age', 'attempts', 'key'], 'last error');
+
+export const letterLine = (letter: DeadLetterRow, nowMs: number): string => {
+  const { id, subscription, reason, deadAtMs, attempts, key } = letter;
+  return row(letterWidths, [id, subscription || '-', reason, ageText(nowMs - deadAtMs), String(attempts), key], errorText(letter)).trimEnd();
+};
+
+/** @param withDetails with the message and stack of the error, where the service stores them */
+export function letterJson(letter: DeadLetterRow, withDetails = false) {
+  const { id, state, key, consumer, subscription, stream, seq, reason, detail, attempts, failure } = letter;
+  return {
+    ...{ id, state, key, consumer, subscription, ...(stream !== '' && { stream, sequence: seq }), reason, detail, attempts },
+    error: failure && (withDetails ? failure : withoutDetails(failure)),
+    ...{ firstDeadAt: instant(letter.firstDeadAtMs), deadAt: instant(letter.deadAtMs), imported: Boolean(letter.imported) },
+  };
+}
+
+const indented = (text: string | undefined): string[] => (text ? text.split('\n').map((line) => `  ${line}`) : []);
+
+export function letterLines(letter: DeadLetterRow): string[] {
+  const { id, state, key, consumer, subscription, stream, seq, reason, detail, attempts, failure, topic } = letter;
+  const evidence = evidenceOf(reason, detail);
+  const facts = {
+    ...{ id, state, key, subscription, consumer, stream: stream && `${stream}, sequence number ${seq}` },
+    ...{ reason: `${reason}: ${reasonSentences[reason]}`, detail: evidence ? '' : detail },
+    ...(evidence && reason === 'conflict' && { 'this content': evidence.fingerprint, handled: `${evidence.stored}, first seen ${evidence.firstSeenAt}` }),
+    ...{ attempts: String(attempts), 'dead since': instant(letter.deadAtMs), imported: letter.imported ? `from ${topic}` : '' },
+    'last error': errorText(letter),
+  };
+  return [
+    ...Object.entries(facts).flatMap(([name, value]) => (value === '' ? [] : `${name.padEnd(13)} ${value}`)),
+    ...indented(failure?.message),
+    ...indented(failure?.stack),
+  ];
+}
+
+type Body = Pick<Message, 'data' | 'attributes'>;
+
+/** Data that is no UTF-8 is in base64. */
+export function bodyJson({ data, attributes }: Body) {
+  const bytes = Buffer.from(data);
+  const isText = Buffer.from(bytes.toString()).equals(bytes);
+  return { attributes, encoding: isText ? 'utf8' : 'base64', data: bytes.toString(isText ? 'utf8' : 'base64') };
+}
+
+export function bodyLines(body: Body): string[] {
+  const { attributes, encoding, data } = bodyJson(body);
+  const named = Object.entries(attributes).map(([name, value]) => `  ${name}: ${value}`);
+  return ['attributes', ...named, encoding === 'base64' ? 'body (base64)' : 'body', ...indented(data)];
+}

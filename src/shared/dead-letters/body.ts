@@ -1,0 +1,14 @@
+import type { Message } from '../core/message.ts';
+import { isReadable } from '../core/records.ts';
+import type { Store } from '../store/store.ts';
+import { asOriginal } from './copies.ts';
+import { isDeadLetterId } from './decide.ts';
+import { loadMessage } from './messages.ts';
+
+/** The message of a dead letter; `undefined` if it is no longer stored. @throws STORE_UNAVAILABLE */
+export async function readDeadLetterBody(store: Pick<Store<unknown>, 'deadLetters' | 'payloads'>, id: string): Promise<Message | undefined> {
+  const { record } = (isDeadLetterId(id) ? await store.deadLetters.get(id) : undefined) ?? {};
+  if (!record?.message || !isReadable(record)) return undefined;
+  const { message, isWhole } = await loadMessage(store.payloads, record.message);
+  return isWhole ? asOriginal(record, message) : undefined;
+}
