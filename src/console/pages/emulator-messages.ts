@@ -4,7 +4,7 @@ import { distance, form, instant, linkTo, named, pager, plural, table } from '..
 import type { Action, Page, Section, View } from '../view/view.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
-import { readable } from './message.ts';
+import { readable } from './message-actions.ts';
 
 const perPage = 50;
 

@@ -1,42 +1,54 @@
+import { diagnose } from '../../shared/diagnosis/decide.ts';
+import type { Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
 import type { EntryRow } from '../../shared/store/inspection.ts';
 import { readOutbox } from '../reads/outbox.ts';
-import { html } from '../view/html.ts';
-import { button, distance, keyLink, linkTo, lookButton, pager, table, topicName } from '../view/parts.ts';
+import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
+import { html, link } from '../view/html.ts';
+import { distance, empty, keyLink, lookButton, numberColumn, pager, type Row, streamLink, table, tabs, topicName } from '../view/parts.ts';
+import { diagnosisBadge } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
+import { remedies } from './remedies.ts';
 
 const page: Page = async (view, query) => {
   const isDead = query.get('list') === 'dead';
-  const { rows, next, nowMs } = await view.read(readOutbox, isDead ? 'dead' : 'overdue', query.get('after') ?? undefined);
-  const tab = (list: string | undefined, text: string, isCurrent: boolean) =>
-    html`<a href="outbox${list && `?list=${list}`}"${isCurrent && html` aria-current="true"`}>${text}</a>`;
-  const why = isDead
-    ? 'Their topics refused them for good. Publish what they should have said again, under another key.'
-    : 'A relay might have published them a minute ago or more: none runs, or it does not reach their topics.';
-  const nothing = isDead ? 'No topic has refused a message.' : 'Nothing waits for longer than a minute.';
+  const { rows, next, nowMs } = await view.read(readOutbox, isDead ? 'dead' : 'pending', query.get('after') ?? undefined);
+  const entries = rows.map((entry) => ({ entry, diagnosis: diagnose({ of: 'message', entry, nowMs }) }));
+  const worst = entries.find(({ diagnosis }) => diagnosis.level === 'problem') ?? entries[0];
+  const head = ['State', 'Key', 'Stream', 'Topic', isDead ? 'Refused' : 'Next attempt', numberColumn('Attempts'), ''];
+  const list =
+    worst &&
+    html`<section class="why ${toneOf(worst.diagnosis)}">
+${diagnosisOf(worst.diagnosis, nowMs, [['Message', keyLink(worst.entry.key)]])}
+<div class="buttons">${remedies(view, worst.diagnosis, {})}</div>
+</section>
+${table(
+  head,
+  entries.map(({ entry, diagnosis }) => rowOf(view, entry, diagnosis, nowMs)),
+)}`;
   return html`
 <h1>Outbox</h1>
-<nav class="tabs" aria-label="Which">${tab(undefined, 'Overdue', !isDead)}${tab('dead', 'Refused', isDead)}</nav>
+${tabs('Filter', [
+  { label: 'Pending', href: 'outbox', isCurrent: !isDead },
+  { label: 'Refused', href: link('outbox', { list: 'dead' }), isCurrent: isDead },
+])}
 <div id="outbox" data-live>
-<p class="hint">${rows.length > 0 ? why : nothing}</p>
-${!isDead && rows.length > 0 && html`<div class="buttons">${button(view, { action: 'relay.once', label: 'Publish now', fields: {} })}</div>`}
-${
-  rows.length > 0 &&
-  table(
-    ['Message', 'Stream', 'Topic', isDead ? 'Written' : 'Due', 'Tries', ''],
-    rows.map((row) => cellsOf(view, row, nowMs)),
-  )
-}
+${list ?? empty(isDead ? 'No topic has refused a message.' : 'No message is pending in the outbox.')}
 ${pager('outbox', query, next)}
 </div>`;
 };
 
-const cellsOf = (view: View, { key, stream, seq, topic, nextAttemptAtMs, writtenAtMs, attempts, body }: EntryRow, nowMs: number) => [
-  keyLink(key),
-  stream !== '' && html`${linkTo('stream', { stream }, html`<bdi class="id">${stream}</bdi>`)} ${seq}`,
-  topicName(topic),
-  distance(nextAttemptAtMs ?? writtenAtMs, nowMs),
-  attempts,
-  lookButton(view, body),
-];
+function rowOf(view: View, entry: EntryRow, diagnosis: Diagnosis, nowMs: number): Row {
+  const { key, stream, seq, topic, nextAttemptAtMs, writtenAtMs, attempts, body } = entry;
+  const cells = [
+    diagnosisBadge(diagnosis),
+    keyLink(key),
+    stream !== '' && html`${streamLink(stream)} #${seq}`,
+    topicName(topic),
+    distance(nextAttemptAtMs ?? writtenAtMs, nowMs),
+    attempts,
+    html`<div class="buttons">${lookButton(view, body)}</div>`,
+  ];
+  return { id: `entry ${body}`, isProblem: diagnosis.level === 'problem', cells };
+}
 
 export const outbox: Section = { path: 'outbox', title: 'Outbox', page };

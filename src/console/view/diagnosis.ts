@@ -1,0 +1,34 @@
+import type { Cause, Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
+import { failureLine } from './failure.ts';
+import { type Html, html, type Shown } from './html.ts';
+import { distance, facts } from './parts.ts';
+import { diagnosisBadge } from './states.ts';
+
+/** The class of a `.why` panel. */
+export const toneOf = ({ level, cause }: Pick<Diagnosis, 'level' | 'cause'>): string =>
+  level === 'problem' ? 'bad' : level === 'waiting' ? 'wait' : cause === 'done' ? 'good' : 'plain';
+
+const dueLabels: Partial<Record<Cause, string>> = {
+  'handler-failed': 'Next attempt',
+  'retry-requested': 'Next attempt',
+  unpublished: 'Next attempt',
+  parked: 'Next sweep',
+  'not-swept': 'Sweep was due',
+};
+
+/**
+ * The contents of a `.why` panel: summary and advice as the diagnosis has them, then its error and its times.
+ * @param nowMs by the store's clock
+ */
+export function diagnosisOf(diagnosis: Diagnosis, nowMs: number, more: readonly (readonly [string, Shown])[] = []): Html {
+  const { summary, advice, cause, failure, sinceMs, dueAtMs } = diagnosis;
+  const rows = [
+    ['Last error', failure && failureLine(failure)],
+    ['Since', sinceMs === undefined || sinceMs === dueAtMs ? undefined : distance(sinceMs, nowMs)],
+    [dueLabels[cause] ?? 'Due', dueAtMs === undefined ? undefined : distance(dueAtMs, nowMs)],
+    ...more,
+  ] as const;
+  return html`<p>${diagnosisBadge(diagnosis)} ${summary}</p>
+${advice !== '' && html`<span class="hint">${advice}</span>`}
+${rows.some(([, value]) => value !== undefined) && facts(rows)}`;
+}
