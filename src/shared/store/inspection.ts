@@ -1,6 +1,7 @@
 import type { Failure } from '../core/errors.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
+import type { DeadLetterQueries } from '../dead-letters/inspection.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { Histogram } from '../delay/status.ts';
@@ -27,6 +28,9 @@ export type DatabaseHealth = {
   readonly role: string;
   readonly isReadOnly: boolean;
   readonly hasAutovacuum: boolean;
+  /** Whether these settings are other than `off`, for this role. */
+  readonly hasFsync: boolean;
+  readonly hasSynchronousCommit: boolean;
   /** 0 without the schema; `undefined` if this role may not read it. */
   readonly version: number | undefined;
   readonly neededVersion: number;
@@ -43,7 +47,7 @@ export type IndexCheck = IndexDefinition & { exists(): Promise<boolean> };
  * The cost of a query depends on its limit, never on how much is stored. Only `message` and `result` return users' data. A row in a later format fails no
  * query, and a list may leave it out. Every query throws STORE_UNAVAILABLE, and MALFORMED_MESSAGE for an invalid name or an `after` that no page returned.
  */
-export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries, CountQueries {
+export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, RecordQueries, DeadLetterQueries, CountQueries {
   /** The store's clock at the latest read; the local clock before the first. */
   nowMs(): number;
   /** The store's clock; reads it if nothing has been read yet. */
@@ -84,8 +88,8 @@ export type ParkedRow = Omit<Parked, 'message'> & Written & HasBody & { readonly
 export interface StreamQueries {
   /** The streams whose names begin with `prefix`, by name. */
   counters(prefix: string, limit: number, after?: string): Promise<Slice<CounterRow & { readonly stream: string }>>;
-  /** The consumers that have a cursor. */
-  cursorConsumers(limit: number): Promise<readonly string[]>;
+  /** The consumers that have a cursor, in the order of their rows' ids; with `after`, those that follow that consumer. */
+  cursorConsumers(limit: number, after?: string): Promise<readonly string[]>;
   /** In the order asked for. Only `last`, `epoch`, `runId`, `leaseMs` and `blocked` need be read. */
   progress(streams: readonly ConsumerStream[]): Promise<readonly (Stored<Cursor> | undefined)[]>;
   /** Counter and cursor from one snapshot. */
@@ -155,8 +159,8 @@ export interface RecordQueries {
   records(keys: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Written) | undefined)[]>;
   /** `undefined` if there is no such record. */
   result(key: string): Promise<{ readonly result: unknown } | undefined>;
-  /** The consumers that have a dedup record. */
-  recordConsumers(limit: number): Promise<readonly string[]>;
+  /** The consumers that have a dedup record, as `cursorConsumers` lists them. */
+  recordConsumers(limit: number, after?: string): Promise<readonly string[]>;
   /** Keys whose last run failed, by the name and code of the error. */
   failedRuns(limit: number): Promise<Some<FailedRow>>;
   /**
@@ -178,8 +182,6 @@ export interface CountQueries {
   countAllParked(limit: number, of?: { readonly consumer: string }): Promise<Count | undefined>;
   /** `pending` and `releasing`. @param of every name by which a publisher may have called the topic */
   countDelayed(limit: number, of?: { readonly topics: readonly string[] }): Promise<Count | undefined>;
-  /** Stored dead letters that wait for an operator. */
-  countDeadLetters(limit: number, of?: { readonly consumer: string; readonly subscription?: string }): Promise<Count | undefined>;
   /** When the message was parked that a sweep of this consumer checks first; that is its oldest, or close to it. One read. */
   firstParkedAtMs(consumer: string): Promise<number | undefined>;
 }
