@@ -19,7 +19,8 @@ export const firestoreInspection = (db: Firestore, clock: Pick<Clock, 'nowMs'>, 
     const reader = createReader(db, clock, prefix);
     const { nowMs, fetchNowMs, summary } = reader;
     const lists = { ...streamQueries(reader), ...outboxQueries(reader), ...delayQueries(reader), ...recordQueries(reader) };
-    return { ...lists, ...countQueries(reader), ...deadLetterQueries(reader), nowMs, fetchNowMs, summary, message: (body) => readMessage(reader, body) };
+    const counts = { ...deadLetterQueries(reader), ...countQueries(reader) };
+    return { ...lists, ...counts, nowMs, fetchNowMs, summary, message: (body) => readMessage(reader, body) };
   },
   indexChecks: (definitions) =>
     definitions.map(({ table, fields }) => {
