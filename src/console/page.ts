@@ -26,19 +26,21 @@ export type AskedPage = {
 export async function pageReply({ view, path, query, outcome, cost }: AskedPage): Promise<Reply> {
   const isThere = ({ needsEmulator }: Section) => !needsEmulator || view.emulator !== undefined;
   const section = sections.find((known) => known.path === path && isThere(known));
-  const reply = (status: number, main: Html): Reply => {
+  const reply = (status: number, main: Html, hasOutcome = false): Reply => {
     const about = query.get('stream') ?? query.get('key');
     const title = [about, section?.title ?? 'Not found'].filter(Boolean).join(' – ');
     const menu = sections.filter((known) => known.under === undefined && isThere(known));
-    const frame = { view, title, current: section?.under ?? path, menu, outcome, cost };
+    const frame = { view, title, current: section?.under ?? path, menu, outcome: hasOutcome ? undefined : outcome, cost };
     return { status, type: 'text/html', body: framed(frame, main).toString() };
   };
   if (!section) return reply(404, notice('Page not found.'));
+  if (outcome?.location !== undefined) return { status: 303, headers: { location: outcome.location } };
+  if (outcome?.isPage) return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back</a></p>`);
   if (outcome?.kind === 'question')
     return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back without changes</a></p>`);
   try {
-    const main = await section.page(view, query);
-    return reply(outcome?.kind === 'refused' ? 409 : 200, main);
+    const main = await section.page(view, query, section.showsOutcome && outcome);
+    return reply(outcome?.kind === 'refused' ? 409 : 200, main, section.showsOutcome);
   } catch (error) {
     if (errorCodeOf(error) === 'MALFORMED_MESSAGE') return reply(400, notice(`Invalid request: ${textOf(error)}.`));
     view.log.error({ page: path, ...failureOf(error) }, 'console: a page failed');

@@ -63,7 +63,8 @@ export type Cost = {
   readonly lacksIndex: boolean;
 };
 
-export type Page = (view: View, query: URLSearchParams) => Promise<Html>;
+/** It gets the outcome of an action only if its section has `showsOutcome`. */
+export type Page = (view: View, query: URLSearchParams, outcome?: Outcome) => Promise<Html>;
 
 /** What an action did. It is shown above the page that the form was on, and logged with who did it. */
 export type Outcome = {
@@ -73,6 +74,10 @@ export type Outcome = {
    */
   readonly kind: 'done' | 'nothing' | 'refused' | 'question';
   readonly text: string | Html;
+  /** `text` has a heading, and is shown in place of the page. */
+  readonly isPage?: true;
+  /** The browser is sent to this page instead, so that a reload posts nothing. */
+  readonly location?: string;
   /** For the log: ids, numbers and states; no payload and no attribute of the user's. */
   readonly about?: Readonly<Record<string, unknown>>;
 };
@@ -86,6 +91,8 @@ export type Section = {
   readonly path: string;
   readonly title: string;
   readonly page: Page;
+  /** The page shows the outcome of an action itself, below its heading. */
+  readonly showsOutcome?: true;
   /** By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the address that it is on. */
   readonly actions?: Readonly<Record<string, Action>>;
   /** Those that change nothing and show what is hidden before a click. Who may read may do them. */

@@ -1,4 +1,4 @@
-import type { Failure } from '../core/errors.ts';
+import { type Failure, withoutDetails } from '../core/errors.ts';
 import type { Count, Inspection, Queries, Summary } from '../store/inspection.ts';
 import { encodeGroup, groupOf, shortIdOf } from './group-key.ts';
 import type { DeadLetterRow, GroupKey } from './inspection.ts';
@@ -34,6 +34,13 @@ export type DeadLetterGroups = Summary & {
   readonly startedAtMs: number;
 };
 
+type GroupOptions = {
+  readonly mostGroups?: number;
+  /** Only the dead letters of this subscription, by its short name. */
+  readonly subscription?: string | undefined;
+  readonly after?: GroupKey | undefined;
+};
+
 type Inspected = { readonly store: { readonly inspect: Inspection } };
 
 /** Counts stop here. */
@@ -50,13 +57,13 @@ const largeCountReads = 44;
  */
 export async function readDeadLetterGroups(
   { store }: Inspected,
-  { mostGroups = 20, after }: { readonly mostGroups?: number; readonly after?: GroupKey | undefined } = {},
+  { mostGroups = 20, subscription, after }: GroupOptions = {},
 ): Promise<DeadLetterGroups> {
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
-  const countOf = (state: 'dead' | 'retrying') => queries.countDeadLetters({ state }, mostCountedLetters);
+  const countOf = (state: 'dead' | 'retrying') => queries.countDeadLetters({ state, ...(subscription !== undefined && { subscription }) }, mostCountedLetters);
   const [total, retrying] = await Promise.all([countOf('dead'), countOf('retrying')]);
-  const found = await latestOfGroups(queries, mostGroups + 1, after);
+  const found = await latestOfGroups(queries, mostGroups + 1, after, subscription);
   const latest = found.slice(0, mostGroups);
   const counted = await countedFurther(queries, await Promise.all(latest.map((row) => described(queries, row))));
   const groups = counted.filter(({ count }) => count.count > 0).sort((a, b) => b.count.count - a.count.count || (a.id < b.id ? -1 : 1));
@@ -75,10 +82,10 @@ export async function findGroup(queries: Queries, shortId: string): Promise<Grou
   }
 }
 
-async function latestOfGroups(queries: Queries, limit: number, first: GroupKey | undefined): Promise<DeadLetterRow[]> {
+async function latestOfGroups(queries: Queries, limit: number, first: GroupKey | undefined, subscription?: string): Promise<DeadLetterRow[]> {
   const rows: DeadLetterRow[] = [];
   for (let after = first; rows.length < limit; ) {
-    const row = await queries.nextDeadLetterGroup(after);
+    const row = await queries.nextDeadLetterGroup(after, subscription);
     if (!row) break;
     rows.push(row);
     after = groupOf(row);
@@ -93,13 +100,11 @@ async function described(queries: Queries, latest: DeadLetterRow): Promise<DeadL
     queries.deadLettersOfGroup(range, 1),
   ]);
   return {
-    ...{ ...range.group, id: encodeGroup(range.group), count, failure: latest.failure ? withoutText(latest.failure) : undefined, detail: latest.detail },
+    ...{ ...range.group, id: encodeGroup(range.group), count, failure: latest.failure ? withoutDetails(latest.failure) : undefined, detail: latest.detail },
     ...{ oldestAtMs: (oldest.rows[0] ?? latest).deadAtMs, latestAtMs: latest.deadAtMs, latestOrderMs: latest.orderMs },
     isImported: Boolean(latest.imported),
   };
 }
-
-const withoutText = ({ name, code, place, causes }: Failure): Failure => ({ name, code, place, ...(causes && { causes }) });
 
 function countedFurther(queries: Queries, groups: readonly DeadLetterGroup[]): Promise<DeadLetterGroup[]> {
   const readsEach = Math.floor(largeCountReads / groups.filter(({ count }) => count.isMore).length);

@@ -23,7 +23,8 @@ export interface DeadLetterQueries {
   deadLetters(query: DeadLetterQuery, limit: number, after?: string): Promise<Slice<DeadLetterRow>>;
   countDeadLetters(query: DeadLetterQuery, limit: number): Promise<Count>;
   /** The latest dead letter of the group that follows `after`, in an order that the database chooses. One read, however large the groups are. */
-  nextDeadLetterGroup(after: GroupKey | undefined): Promise<DeadLetterRow | undefined>;
+  nextDeadLetterGroup(after: GroupKey | undefined, subscription?: string): Promise<DeadLetterRow | undefined>;
+  latestOfDeadLetterGroup(group: GroupKey): Promise<DeadLetterRow | undefined>;
   /** Oldest first. */
   deadLettersOfGroup(range: GroupRange, limit: number, after?: string): Promise<Slice<DeadLetterRow>>;
   countDeadLetterGroup(range: GroupRange, limit: number): Promise<Count>;

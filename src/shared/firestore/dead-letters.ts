@@ -14,8 +14,11 @@ const pathOf: Readonly<Record<string, string>> = { errorName: 'failure.name', er
 export const matching = (letters: Query, query: DeadLetterQuery): Query =>
   Object.entries(query).reduce((found, [name, value]) => found.where(pathOf[name] ?? name, '==', value), letters);
 
-/** The field `groupOrder` (**wire**): the group, and when the message became a dead letter. */
-export const groupOrderOf = (group: GroupKey, deadAtMs: number): string => orderOf(hash(encodeGroup(group)).slice(0, 32), deadAtMs);
+/** What the `groupOrder` of a subscription's dead letters begins with. */
+export const groupPrefixOf = (subscription: string): string => hash(subscription).slice(0, 16);
+
+/** The field `groupOrder` (**wire**): subscription, group, and when the message became a dead letter. */
+export const groupOrderOf = (group: GroupKey, deadAtMs: number): string => orderOf(groupPrefixOf(group.subscription) + hash(encodeGroup(group)).slice(0, 32), deadAtMs);
 
 function withoutOrder(stored: Stored<Document> | undefined): Stored<DeadLetterRecord> | undefined {
   if (!stored) return undefined;

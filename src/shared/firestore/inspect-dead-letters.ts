@@ -3,7 +3,7 @@ import { isReadable } from '../core/records.ts';
 import { isDeadLetterId } from '../dead-letters/decide.ts';
 import type { DeadLetterQueries, DeadLetterRow, GroupRange } from '../dead-letters/inspection.ts';
 import type { DeadLetterRecord } from '../dead-letters/store.ts';
-import { groupOrderOf, matching } from './dead-letters.ts';
+import { groupOrderOf, groupPrefixOf, matching } from './dead-letters.ts';
 import type { Reader } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
@@ -37,6 +37,11 @@ export function deadLetterQueries({ collection, documents, list, page, count }: 
       .where('groupOrder', '>=', groupOrderOf(group, 0))
       .where('groupOrder', '<=', groupOrderOf(group, untilOrderMs))
       .orderBy('groupOrder');
+  // A range of strings leaves out the records whose `groupOrder` is null.
+  const lastBetween = async (from: string, before: string) => {
+    const [document] = await list(rows.where('groupOrder', '>=', from).where('groupOrder', '<', before).orderBy('groupOrder', 'desc').limit(1));
+    return document && rowOf(document);
+  };
   return {
     async deadLetter(id) {
       const [document] = isDeadLetterId(id) ? await documents([letters.doc(id)], rowFields) : [];
@@ -44,12 +49,11 @@ export function deadLetterQueries({ collection, documents, list, page, count }: 
     },
     deadLetters: (query, limit, after) => page(matching(rows, query), [], limit, after, rowOf),
     countDeadLetters: (query, limit) => count(matching(letters, query), limit),
-    async nextDeadLetterGroup(after) {
-      // A range of strings leaves out the records whose `groupOrder` is null.
-      const before = rows.where('groupOrder', '<', after ? groupOrderOf(after, 0) : '~');
-      const [document] = await list(before.orderBy('groupOrder', 'desc').limit(1));
-      return document && rowOf(document);
+    nextDeadLetterGroup(after, subscription) {
+      const prefix = subscription === undefined ? '' : groupPrefixOf(subscription);
+      return lastBetween(prefix, after ? groupOrderOf(after, 0) : `${prefix}~`);
     },
+    latestOfDeadLetterGroup: (group) => lastBetween(groupOrderOf(group, 0), groupOrderOf(group, Number.MAX_SAFE_INTEGER)),
     deadLettersOfGroup: (range, limit, after) => page(within(rows, range), ['groupOrder'], limit, after, rowOf),
     countDeadLetterGroup: (range, limit) => count(within(letters, range), limit),
   };

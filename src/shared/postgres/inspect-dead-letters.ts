@@ -20,12 +20,16 @@ const within = ({ group, untilOrderMs = Number.POSITIVE_INFINITY }: GroupRange):
   sql`t.state = 'dead' AND ${compared('=', group)} AND t.written_at < ${instant(untilOrderMs + 1)}`;
 
 export function deadLetterQueries({ first, page, count }: Reader, { deadLetters }: Tables): DeadLetterQueries {
+  const last = async (where: Sql) => (await first(deadLetters, sql`${where} ORDER BY ${latestFirst}`, 1, rowOf))[0];
   return {
     deadLetter: async (id) => (await first(deadLetters, hasId([id]), 1, rowOf))[0],
     deadLetters: (query, limit, after) => page(deadLetters, { where: matching(query), order: [], limit, after }, rowOf),
     countDeadLetters: (query, limit) => count(deadLetters, sql`${matching(query)} ORDER BY t.id`, limit),
-    nextDeadLetterGroup: async (after) =>
-      (await first(deadLetters, sql`t.state = 'dead' AND ${after ? compared('<', after) : always} ORDER BY ${latestFirst}`, 1, rowOf))[0],
+    nextDeadLetterGroup(after, subscription) {
+      const ofSubscription = subscription === undefined ? always : sql`t.subscription = ${storedName(subscription)}`;
+      return last(sql`t.state = 'dead' AND ${ofSubscription} AND ${after ? compared('<', after) : always}`);
+    },
+    latestOfDeadLetterGroup: (group) => last(within({ group })),
     deadLettersOfGroup: (range, limit, after) =>
       page(deadLetters, { where: within(range), order: [['written_at', 'time']], limit, after }, rowOf),
     countDeadLetterGroup: (range, limit) => count(deadLetters, sql`${within(range)} ORDER BY t.written_at`, limit),

@@ -1,0 +1,134 @@
+import { malformed } from '../../shared/core/errors.ts';
+import type { Verb } from '../../shared/dead-letters/commands.ts';
+import { decodeGroup, encodeGroup } from '../../shared/dead-letters/group-key.ts';
+import { mostCountedLetters } from '../../shared/dead-letters/groups.ts';
+import type { GroupKey } from '../../shared/dead-letters/inspection.ts';
+import type { Count } from '../../shared/store/inspection.ts';
+import { type BatchCounts, readBatch } from '../reads/dead-letters.ts';
+import { confirmButton, isAsking, question } from '../view/confirm.ts';
+import { type Html, html, link } from '../view/html.ts';
+import { countCell, facts, linkTo, plural } from '../view/parts.ts';
+import type { Action, Outcome, View } from '../view/view.ts';
+import { createJobs, type Job, reloading } from './letters-jobs.ts';
+import { allGroups, consequenceOfRetry, factsOfGroup, heading, letters, path, sourceOf, wholeNumberIn, withCheckedRuntime } from './letters-parts.ts';
+
+/** "Retry all" and "Discard all". */
+
+/** A group as a page showed it: the store's clock then, and the position of its latest letter. */
+export type ShownGroup = { readonly group: GroupKey; readonly untilMs: number; readonly untilOrderMs: number };
+type Batch = ShownGroup & { readonly id: string };
+
+const labels: Readonly<Record<Verb, string>> = { retry: 'Retry all', discard: 'Discard all' };
+
+/** The script takes the field `form` for a nonce. */
+const fieldsOf = ({ id, group, untilMs, untilOrderMs }: Batch) => ({ form: id, group: encodeGroup(group), until: untilMs, latest: untilOrderMs });
+
+/** @throws MALFORMED_MESSAGE */
+function batchIn(fields: URLSearchParams): Batch {
+  const id = fields.get('form') ?? '';
+  if (!/^[\w-]{1,64}$/.test(id)) throw malformed('the id of the form is missing');
+  return { id, group: decodeGroup(fields.get('group') ?? ''), untilMs: wholeNumberIn(fields, 'until'), untilOrderMs: wholeNumberIn(fields, 'latest') };
+}
+
+const batchButton = (view: View, verb: Verb, batch: Batch, label = labels[verb]) =>
+  confirmButton(view, { action: `letters.${verb}All`, label, fields: fieldsOf(batch) }, verb === 'retry' ? 'main' : 'quiet');
+
+export const groupButtons = (view: View, shown: ShownGroup): Html =>
+  html`<div class="buttons">${(['retry', 'discard'] as const).map((verb) => batchButton(view, verb, { ...shown, id: view.system.randomId() }))}</div>`;
+
+/** How many letters were left, by the reason. */
+const jobs = createJobs<Map<string, number>>();
+const mostReasons = 5;
+
+export const actOnGroup =
+  (verb: Verb): Action =>
+  async (view, form): Promise<Outcome> => {
+    const batch = batchIn(form);
+    const { id, group, untilMs, untilOrderMs } = batch;
+    const about = { ...group, batch: id };
+    const queries = view.sources.store.inspect.begin();
+    const [count, latest] = await Promise.all([queries.countDeadLetterGroup(batch, mostCountedLetters), queries.latestOfDeadLetterGroup(group)]);
+    if (queries.summary().lacksIndex) return { kind: 'refused', text: 'Nothing was changed: a database index is missing.', about };
+    if (untilMs > queries.nowMs()) return { kind: 'refused', text: 'Nothing was changed: the form names a time in the future.', about };
+    if (isAsking(form)) {
+      if (count.count === 0) return { kind: 'nothing', text: 'These dead letters were already retried or discarded.', about };
+      const consequence =
+        verb === 'retry' ? consequenceOfRetry(group.reason, Boolean(latest?.imported)) : 'The messages are deleted and never handled. This cannot be undone.';
+      return question(form, {
+        ...{ title: `${verb === 'retry' ? 'Retry' : 'Discard'} ${letters(count)}?`, about: factsOfGroup(group), label: labels[verb] },
+        consequence: `${consequence} Messages that failed after the page was shown are not included.`,
+      });
+    }
+    const known = jobs.find(view, id);
+    const run = ({ progress: left }: Job<Map<string, number>>) =>
+      withCheckedRuntime(view, async (runtime) =>
+        (await runtime.deadLetterCommands()).work(verb, {
+          ...{ of: { group, untilOrderMs }, batch: { id, untilMs } },
+          onResult(_, result) {
+            if (result.kind !== 'left') return;
+            const why = left.has(result.why) || left.size < mostReasons ? result.why : 'other reasons, which are in the log';
+            left.set(why, (left.get(why) ?? 0) + 1);
+          },
+        }),
+      );
+    const isStarted = (!known || known.error !== undefined) && (await jobs.start(view, id, new Map(), run));
+    const location = link(path, { run: verb, ...fieldsOf(batch) });
+    return { kind: isStarted ? 'done' : 'nothing', text: `${labels[verb]} was started.`, about: { ...about, letters: count.count }, location };
+  };
+
+const none: Count = { count: 0, isMore: false };
+
+export async function batchPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+  const [verb, batch] = [query.get('run'), batchIn(query)];
+  if (verb !== 'retry' && verb !== 'discard') throw malformed('run must be retry or discard');
+  const { id, group, untilOrderMs } = batch;
+  // Before the counts: a job that ends while they are read must not make them look final.
+  const job = jobs.find(view, id);
+  const [isRunning, error] = [job?.isRunning ?? false, job?.error];
+  const isOver = job !== undefined && !isRunning && error === undefined;
+  const read = await view.read(readBatchAt, { group, untilOrderMs }, id, isOver);
+  const counts = { ...read, pending: isOver ? none : read.pending };
+  const { pending, retrying, done, failed } = counts;
+  const isStopped = !isRunning && pending.count > 0;
+  const listOf = (state: string) => link(path, { batch: id, state });
+  const tiles = [
+    ['Pending', countCell(pending)],
+    ...(verb === 'retry'
+      ? [
+          ['Retrying', countCell(retrying, { href: listOf('retrying'), tone: 'wait' })],
+          ['Done', countCell(done)],
+          ['Failed again', countCell(failed, { href: listOf('dead'), tone: 'bad' })],
+        ]
+      : [['Discarded', countCell(done)]]),
+  ];
+  const { kind, text } = statusOf(verb, counts, isRunning, error);
+  const finished = done.count + failed.count;
+  return html`
+${heading(html`${labels[verb]}: ${sourceOf(group)}, ${group.reason}`, outcome, allGroups)}
+${(isRunning || retrying.count > 0) && reloading}
+<div id="batch" data-live>
+<div class="outcome ${kind}" role="status">${text}</div>
+<section class="panel">
+<progress value="${finished}" max="${Math.max(finished + pending.count + retrying.count, 1)}" aria-label="Progress"></progress>
+<ul class="tiles">${tiles.map(([name, cell]) => html`<li>${name} ${cell}</li>`)}</ul>
+${[...(job?.progress ?? [])].map(([why, count]) => html`<p class="left">${plural(count, 'letter')} left: ${why}.</p>`)}
+${facts(factsOfGroup(group))}
+<div class="buttons">${isStopped && batchButton(view, verb, batch, 'Continue')}${linkTo(path, {}, 'Back to all dead letters')}</div>
+</section>
+</div>`;
+}
+
+/** `isOver` is only part of the key under which viewers share the answer, so that the final counts are read anew. */
+const readBatchAt = (sources: View['sources'], range: Parameters<typeof readBatch>[1], id: string, _isOver: boolean) => readBatch(sources, range, id);
+
+function statusOf(verb: Verb, { pending, retrying, done, failed, lacksIndex }: BatchCounts, isRunning: boolean, error: string | undefined) {
+  const safe = 'No letter is lost, and continuing does nothing twice.';
+  if (error !== undefined) return { kind: 'refused', text: `This was interrupted: ${error}. ${safe}` };
+  if (isRunning) return { kind: 'wait', text: 'In progress. You can leave this page.' };
+  if (lacksIndex) return { kind: 'wait', text: 'The progress cannot be counted without its index.' };
+  if (pending.count > 0) return { kind: 'wait', text: `This console is not working on it: it was restarted, or another instance has the work. ${safe}` };
+  if (retrying.count > 0) return { kind: 'wait', text: 'All retries are requested. They run as soon as their service is running.' };
+  if (failed.count > 0) return { kind: 'refused', text: `Finished. ${letters(failed)} failed again, or could not be retried.` };
+  if (done.count === 0) return { kind: 'nothing', text: 'Finished, with no dead letter to show: they had changed, or this was long ago.' };
+  return { kind: 'done', text: `Finished: ${letters(done)} ${verb === 'retry' ? 'handled, or published again' : 'discarded'}.` };
+}

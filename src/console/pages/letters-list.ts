@@ -1,0 +1,69 @@
+import { malformed } from '../../shared/core/errors.ts';
+import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { decodeGroup } from '../../shared/dead-letters/group-key.ts';
+import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
+import type { DeadLetterQuery } from '../../shared/dead-letters/store.ts';
+import { letterBodyName } from '../reads/body.ts';
+import { type LetterList, readLetters } from '../reads/dead-letters.ts';
+import { type Html, html } from '../view/html.ts';
+import { distance, empty, linkTo, lookButton, named, numberColumn, pager, streamLink, table } from '../view/parts.ts';
+import type { Outcome, View } from '../view/view.ts';
+import { groupButtons } from './letters-batch.ts';
+import { letterButtons } from './letters-one.ts';
+import { allGroups, causeOf, heading, letters, path, reasonBadge, sourceOf } from './letters-parts.ts';
+
+/** The letters of a group, oldest first. */
+export async function groupPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+  const group = decodeGroup(query.get('group') ?? '');
+  const list = await view.read(readLetters, { group }, query.get('after') ?? undefined);
+  const { latest, total, startedAtMs: untilMs } = list;
+  const summary =
+    latest &&
+    html`
+<section class="why dead">
+<p>${reasonBadge(group.reason)} ${reasonSentences[group.reason]}</p>
+<div>${causeOf(latest)}</div>
+${groupButtons(view, { group, untilMs, untilOrderMs: latest.orderMs })}
+</section>
+<h2>${letters(total)} <small>oldest first</small></h2>`;
+  return html`
+${heading(html`${sourceOf(group)}, ${group.reason}`, outcome, allGroups)}
+<div id="letters" data-live>${summary}${rowsOf(view, query, list, false)}</div>`;
+}
+
+const filters = ['key', 'stream', 'consumer', 'subscription', 'batch'] as const;
+
+/** Letters of any group: all, those of a key, stream or batch, or those that are being retried. */
+export async function listPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+  const state = query.get('state') ?? 'dead';
+  if (state !== 'dead' && state !== 'retrying') throw malformed('state must be dead or retrying');
+  const given = filters.flatMap((name) => (query.get(name) ? [[name, query.get(name) ?? ''] as const] : []));
+  const filter: DeadLetterQuery = { state, ...Object.fromEntries(given) };
+  const list = await view.read(readLetters, filter, query.get('after') ?? undefined);
+  const about = given.map(([name, value]) => (name === 'batch' ? ' of this "Retry all"' : html` with ${name} ${named(value)}`));
+  return html`
+${heading(state === 'dead' ? (filter.batch ? 'Failed again' : 'Dead letters') : 'Retrying', outcome, allGroups)}
+<div id="letters" data-live>
+<h2>${letters(list.total)}${about}${state === 'retrying' && html` <small>They run as soon as their service is running.</small>`}</h2>
+${rowsOf(view, query, list, true)}
+</div>`;
+}
+
+function rowsOf(view: View, query: URLSearchParams, { rows, next, nowMs, lacksIndex }: LetterList, isMixed: boolean): Html {
+  if (rows.length === 0) return empty(lacksIndex ? 'This list cannot be read without its index.' : 'No dead letters here.');
+  const hasStreams = rows.some(({ stream }) => stream !== '');
+  const cellsOf = (letter: DeadLetterRow) => [
+    linkTo(path, { id: letter.id }, html`<bdi class="id">${letter.key}</bdi>`),
+    ...(isMixed ? [sourceOf(letter), reasonBadge(letter.reason)] : []),
+    ...(hasStreams ? [letter.stream !== '' && html`${streamLink(letter.stream, letter.consumer)} #${letter.seq}`] : []),
+    causeOf(letter),
+    letter.attempts,
+    distance(letter.deadAtMs, nowMs),
+    html`<div class="buttons">${lookButton(view, letterBodyName(letter.id))}${letterButtons(view, letter, nowMs, 'quiet')}</div>`,
+  ];
+  const head = ['Key', ...(isMixed ? ['Subscription', 'Reason'] : []), ...(hasStreams ? ['Stream'] : []), 'Last error', numberColumn('Attempts'), 'Failed', ''];
+  return html`${table(
+    head,
+    rows.map((letter) => ({ id: `letter-${letter.id}`, cells: cellsOf(letter) })),
+  )}${pager(path, query, next)}`;
+}

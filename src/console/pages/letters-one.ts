@@ -1,0 +1,142 @@
+import { malformed } from '../../shared/core/errors.ts';
+import type { Result, Verb } from '../../shared/dead-letters/commands.ts';
+import { heldMs, isDeadLetterId } from '../../shared/dead-letters/decide.ts';
+import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { encodeGroup, groupOf } from '../../shared/dead-letters/group-key.ts';
+import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
+import { evidenceOf } from '../../shared/redrive/parse.ts';
+import { letterBodyName } from '../reads/body.ts';
+import { type Handled, readLetter } from '../reads/dead-letters.ts';
+import { confirmButton, isAsking, question } from '../view/confirm.ts';
+import { failureDetails } from '../view/failure.ts';
+import { type Html, html } from '../view/html.ts';
+import { button, distance, empty, facts, form, instant, keyLink, linkTo, lookButton, named, streamLink, topicName } from '../view/parts.ts';
+import { stateBadge } from '../view/states.ts';
+import type { Action, Outcome, View } from '../view/view.ts';
+import { allGroups, causeOf, consequenceOfRetry, factsOfGroup, heading, isRiskyToRetry, path, reasonBadge, sourceOf, wholeNumberIn, withCheckedRuntime } from './letters-parts.ts';
+
+/** One dead letter. */
+
+/** @throws MALFORMED_MESSAGE */
+function idIn(fields: URLSearchParams): string {
+  const id = fields.get('id') ?? '';
+  if (!isDeadLetterId(id)) throw malformed('the id of a dead letter has 32 hex digits');
+  return id;
+}
+
+const labels: Readonly<Record<Verb, string>> = { retry: 'Retry', discard: 'Discard' };
+
+/** In place of the buttons while a run holds the letter. A retry that no service has started can be discarded. */
+export function letterButtons(view: View, letter: DeadLetterRow, nowMs: number, kind: 'main' | 'quiet'): Html {
+  const { id, rev, state, reason } = letter;
+  if (heldMs({ record: letter, writtenAtMs: letter.writtenAtMs, nowMs }) > 0) return stateBadge('running', { label: 'being retried' });
+  const deedOf = (verb: Verb) => ({ action: `letters.${verb}`, label: labels[verb], fields: { id, rev } });
+  const retry = state === 'dead' && (isRiskyToRetry(reason) ? confirmButton : button)(view, deedOf('retry'), kind);
+  return html`${retry}${confirmButton(view, deedOf('discard'), 'quiet')}`;
+}
+
+export async function letterPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+  const { letter, handled, nowMs } = await view.read(readLetter, idIn(query));
+  if (!letter) return html`${heading('Dead letter', outcome, allGroups)}${empty('There is no such dead letter. It was retried, discarded or has expired.')}`;
+  const group = linkTo(path, { group: encodeGroup(groupOf(letter)) }, `${letter.subscription || 'No subscription'}, ${letter.reason}`);
+  return html`
+${heading(named(letter.key), outcome, allGroups, ...(letter.state === 'dead' ? [group] : []))}
+<div id="letter" data-live>${letter.state === 'closed' ? closed(letter) : open(view, letter, handled, nowMs)}</div>`;
+}
+
+const closed = ({ key, writtenAtMs }: DeadLetterRow): Html =>
+  html`<section class="why plain"><p>This is no longer a dead letter: it was retried or discarded at ${instant(writtenAtMs)}.</p>${linkTo('message', { key }, 'Show the message')}</section>`;
+
+function open(view: View, letter: DeadLetterRow, handled: Handled | undefined, nowMs: number): Html {
+  const { id, key, state, reason, detail, failure, consumer, stream, seq, attempts, retries, firstDeadAtMs, deadAtMs, imported, topic = '' } = letter;
+  const evidence = evidenceOf(reason, detail);
+  const cause = causeOf(letter);
+  const hasDetails = view.showsPayloads && Boolean(failure?.message || failure?.stack);
+  return html`
+<section class="why ${state === 'dead' ? 'dead' : 'wait'}">
+<p>${state === 'dead' ? html`${reasonBadge(reason)} ${reasonSentences[reason]}` : html`${stateBadge('retrying')} A retry was requested. It runs as soon as its service is running.`}</p>
+${cause && html`<div>${cause}</div>`}
+<div class="buttons">${letterButtons(view, letter, nowMs, 'main')}${lookButton(view, letterBodyName(id))}${hasDetails && form({ action: 'letters.error', label: 'Show error', fields: { id } }, 'quiet')}</div>
+</section>
+${state === 'dead' && reason === 'conflict' && evidence && conflict(view, letter, evidence, handled)}
+<section class="panel">${facts([
+    ['Key', keyLink(key)],
+    ['Subscription', sourceOf(letter)],
+    ['Consumer', consumer && named(consumer)],
+    ['Stream', stream && html`${streamLink(stream, consumer)}, sequence number ${seq}`],
+    ['Attempts', attempts],
+    ['Retries by operators', retries || undefined],
+    ['Failed', html`${instant(deadAtMs)} <small>${distance(deadAtMs, nowMs)}</small>`],
+    ['First failed', firstDeadAtMs === deadAtMs ? undefined : instant(firstDeadAtMs)],
+    ['Detail', failure && !evidence ? detail : undefined],
+    ['Imported from', imported ? topicName(topic) : undefined],
+    ['Id', named(id)],
+  ])}</section>`;
+}
+
+type Evidence = NonNullable<ReturnType<typeof evidenceOf>>;
+
+function conflict(view: View, { deadAtMs }: DeadLetterRow, evidence: Evidence, handled: Handled | undefined): Html {
+  const firstSeenAtMs = Date.parse(evidence.firstSeenAt);
+  const fingerprint = (digest: string) => html`<code title="${digest}">${digest.slice(0, 16)}</code>`;
+  return html`
+<div class="sides">
+<section class="panel"><h2>Handled first</h2>
+${facts([
+  ['Received', Number.isNaN(firstSeenAtMs) ? undefined : instant(firstSeenAtMs)],
+  ['Done', handled ? instant(handled.doneAtMs) : 'The key is no longer recorded as done.'],
+  ['Message id', handled?.messageId && named(handled.messageId)],
+  ['Fingerprint', fingerprint(evidence.stored)],
+])}
+<p class="hint">Deduplication keeps only the fingerprint of a handled message. Look up its content in your own data, by key or message id.</p>
+<div class="buttons">${lookButton(view, handled?.body, 'Show handled body')}${lookButton(view, handled?.result, 'Show result')}</div>
+</section>
+<section class="panel"><h2>This dead letter</h2>
+${facts([
+  ['Received', instant(deadAtMs)],
+  ['Done', 'It has not run.'],
+  ['Fingerprint', fingerprint(evidence.fingerprint)],
+])}
+<p class="hint"><b>Discard</b> it if the first message is the right one. <b>Retry</b> runs this one too, with another idempotency key; the first one is not undone.</p>
+</section>
+</div>`;
+}
+
+export const showError: Action = async (view, posted) => {
+  const id = idIn(posted);
+  if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads, and an error message may quote one.', about: { id } };
+  const { failure } = (await readLetter(view.sources, id)).letter ?? {};
+  if (!failure?.message && !failure?.stack) return { kind: 'nothing', text: 'No error message is stored.', about: { id } };
+  return { kind: 'done', text: failureDetails(failure), about: { id } };
+};
+
+const resultTexts: Readonly<Record<Exclude<Result['kind'], 'left'>, string>> = {
+  requested: 'will be retried: it runs as soon as its service is running',
+  published: 'was published to its topic again',
+  discarded: 'was discarded',
+};
+
+export const actOnLetter =
+  (verb: Verb): Action =>
+  async (view, posted) => {
+    const [id, rev] = [idIn(posted), wholeNumberIn(posted, 'rev')];
+    const { letter } = await readLetter(view.sources, id);
+    const about = { id, consumer: letter?.consumer, key: letter?.key, before: letter?.state };
+    if (!letter || letter.state === 'closed') return { kind: 'nothing', text: 'This dead letter was already retried or discarded.', about };
+    if (verb === 'retry' && letter.state === 'retrying') return { kind: 'nothing', text: 'This dead letter is already being retried.', about };
+    const changed = { kind: 'refused', text: 'Nothing was changed: this dead letter has changed since the page was shown. Look at it again.', about } as const;
+    if (letter.rev !== rev) return changed;
+    if (isAsking(posted))
+      return question(posted, {
+        ...{ title: `${labels[verb]} this dead letter?`, label: labels[verb], about: [['Key', named(letter.key)], ...factsOfGroup(groupOf(letter))] },
+        consequence:
+          verb === 'retry' ? consequenceOfRetry(letter.reason, Boolean(letter.imported)) : 'The message is deleted and never handled. This cannot be undone.',
+      });
+    const results: Result[] = [];
+    const work = { of: { id, rev, query: { state: letter.state } }, onResult: (_: unknown, result: Result) => void results.push(result) };
+    await withCheckedRuntime(view, async (runtime) => (await runtime.deadLetterCommands()).work(verb, work));
+    const [result] = results;
+    if (!result) return changed;
+    if (result.kind === 'left') return { kind: 'refused', text: `This dead letter was left: ${result.why}.`, about };
+    return { kind: 'done', text: html`${named(letter.key)} ${resultTexts[result.kind]}.`, about: { ...about, after: result.kind } };
+  };

@@ -1,0 +1,61 @@
+import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { decodeGroup, encodeGroup, shortIdOf } from '../../shared/dead-letters/group-key.ts';
+import type { DeadLetterGroup, DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
+import { readTopicChecks } from '../reads/dead-letter-topics.ts';
+import { readGroups } from '../reads/dead-letters.ts';
+import { type Html, html, link } from '../view/html.ts';
+import { countCell, distance, empty, linkTo, named, pager, shortCount } from '../view/parts.ts';
+import type { Outcome, View } from '../view/view.ts';
+import { groupButtons } from './letters-batch.ts';
+import { importStatus, topicNotices, topicSection } from './letters-import.ts';
+import { reloading } from './letters-jobs.ts';
+import { allGroups, causeOf, heading, path, reasonBadge, sourceOf } from './letters-parts.ts';
+
+/** The totals and the groups, of all subscriptions or of one. */
+export async function overviewPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
+  const [subscription, after] = [query.get('subscription') || undefined, query.get('after')];
+  const importing = importStatus(view, query.get('import') ?? '');
+  const [found, checks] = await Promise.all([
+    view.read(readGroups, subscription, after === null ? undefined : decodeGroup(after)),
+    // An import would see the letters that a check holds too late.
+    importing?.isRunning ? [] : readTopicChecks(view),
+  ]);
+  const { total, retrying, groups, next, isMore } = found;
+  const listOf = (state: string) => link(path, { state, subscription });
+  const isAllChecked = checks.every(({ kind }) => kind === 'none') && !importing?.isRunning;
+  const none = `No dead letters${isAllChecked ? '' : ' in the database'}${subscription === undefined ? '' : ' for this subscription'}.`;
+  return html`
+${subscription === undefined ? heading('Dead letters', outcome) : heading(html`Dead letters of ${named(subscription)}`, outcome, allGroups)}
+${importing?.isRunning && reloading}
+<div id="groups" data-live>
+${importing?.status}
+${topicNotices(view, checks)}
+<ul class="tiles panel">
+<li>Dead letters ${countCell(total, { href: listOf('dead'), tone: 'bad' })}</li>
+<li>Retrying ${countCell(retrying, { href: listOf('retrying'), tone: 'wait' })}</li>
+<li>Groups ${countCell({ count: groups.length, isMore: isMore || after !== null })}</li>
+</ul>
+${groups.map((group) => card(view, group, found))}
+${total.count === 0 && empty(none)}
+${pager(path, query, next && encodeGroup(next))}
+${isMore && !next && html`<p class="cut">Some dead letters are in none of these groups. <a href="${listOf('dead')}">List all</a></p>`}
+</div>
+<form class="line"><label>Key <input name="key" type="search" required></label><button>Find dead letters</button></form>
+${topicSection(view, checks, subscription)}`;
+}
+
+function card(view: View, group: DeadLetterGroup, { nowMs, startedAtMs: untilMs }: DeadLetterGroups): Html {
+  const { id, count, reason, consumer, subscription, oldestAtMs, latestAtMs, latestOrderMs: untilOrderMs, isImported } = group;
+  const cause = causeOf(group);
+  return html`
+<section class="why dead group" id="group-${shortIdOf(group)}">
+<a class="size" href="${link(path, { group: id })}">${shortCount(count)}</a>
+<div>
+<h2>${sourceOf(group)} ${reasonBadge(reason)}</h2>
+${cause && html`<div>${cause}</div>`}
+<div>${reasonSentences[reason]}</div>
+<small>Latest ${distance(latestAtMs, nowMs)}${count.count > 1 && html`, oldest ${distance(oldestAtMs, nowMs)}`}${consumer !== subscription && consumer !== '' && html` · consumer ${named(consumer)}`}${isImported && ' · imported'} · ${linkTo(path, { group: id }, 'Show letters')}</small>
+</div>
+${groupButtons(view, { group, untilMs, untilOrderMs })}
+</section>`;
+}

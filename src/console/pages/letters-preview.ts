@@ -1,0 +1,140 @@
+import { hasDeadLetterStore, readableSubscription } from '../../runtime/dead-letter-topics.ts';
+import { deadLetterPartsOf } from '../../runtime/dead-letters.ts';
+import { malformed } from '../../shared/core/errors.ts';
+import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { withStoredLetters } from '../../shared/dead-letters/redriven.ts';
+import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
+import { keyOfSetting } from '../../shared/keys/keys.ts';
+import { shortNameOf, warningOfHiding } from '../../shared/redrive/decide.ts';
+import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
+import { forEachDeadLetter } from '../../shared/redrive/scan.ts';
+import type { DeadLetterSubscription } from '../../shared/redrive/subscription.ts';
+import { hiddenFields } from '../view/fields.ts';
+import { type Html, html } from '../view/html.ts';
+import { button, distance, keyLink, named, numberColumn, plural, table } from '../view/parts.ts';
+import type { Action, View } from '../view/view.ts';
+import { reasonBadge, withCheckedRuntime } from './letters-parts.ts';
+
+/** Works on a subscription without importing it: for read-only viewers, and where the keys are in Redis alone. */
+
+const lettersAtOnce = 50;
+export const previewLabel = `Fetch up to ${lettersAtOnce}`;
+/** The letters of a form are searched for in this many pulls. Pub/Sub may put a nacked letter behind all others. */
+const mostPulls = 100;
+/** For how long a subscription may send nothing. A letter that was just nacked may take longer. */
+const [waitMs, waitAgainMs] = [2_000, 10_000];
+
+/** Ends a search after so many pulls, or once all `ids` have come. With `ids` it returns only those, and nacks the others at the end. */
+function searched(letters: DeadLetterSubscription, pulls: number, ids: readonly string[] = []): DeadLetterSubscription {
+  const missing = new Set(ids);
+  const others: Parameters<DeadLetterSubscription['release']>[0][number][] = [];
+  let left = pulls;
+  return {
+    ...letters,
+    async pull(most) {
+      while (left > 0 && (ids.length === 0 || missing.size > 0)) {
+        left -= 1;
+        const pulled = await letters.pull(most);
+        if (ids.length === 0 || pulled.length === 0) return pulled;
+        const { wanted = [], other = [] } = Object.groupBy(pulled, ({ messageId }) => (ids.includes(messageId) ? 'wanted' : 'other'));
+        others.push(...other.map(({ ackId, messageId }) => ({ ackId, messageId })));
+        for (const { messageId } of wanted) missing.delete(messageId);
+        if (wanted.length > 0) return wanted;
+      }
+      return [];
+    },
+    release: (handles) => letters.release([...handles, ...others.splice(0)]),
+  };
+}
+
+function subscriptionIn(form: URLSearchParams): string {
+  const subscription = form.get('subscription')?.trim() ?? '';
+  if (subscription === '') throw malformed('the form names no subscription');
+  return subscription;
+}
+
+export const fetchLetters: Action = async (view, form) => {
+  const { runtime } = view;
+  const subscription = subscriptionIn(form);
+  const setup = await readableSubscription(runtime, subscription);
+  const pulled = searched(deadLetterSubscription(view.pubsub, subscription, { waitMs }), 1);
+  const rules = { topic: undefined, isLooking: true };
+  const deadLetters = hasDeadLetterStore(runtime) ? withStoredLetters(await deadLetterPartsOf(runtime), pulled, rules) : pulled;
+  const found: DeadLetterInfo[] = [];
+  await forEachDeadLetter({ deadLetters, messageIds: new Set(), limit: lettersAtOnce }, async ({ info }) => {
+    found.push(info);
+    return false;
+  });
+  const warning = setup && warningOfHiding(setup);
+  const groups = Map.groupBy(found, ({ reason, source, evidence }) => JSON.stringify([reason, source, evidence?.consumer]));
+  const text = html`
+<h1>${plural(found.length, 'letter')} fetched from ${named(subscription)}</h1>
+<p class="hint">This is one batch, so more may be waiting. Every letter was returned to the subscription. Copies of letters that were retried or discarded are left out.</p>
+${warning && html`<p class="notice">${warning}.</p>`}
+${[...groups.values()].sort((a, b) => b.length - a.length).map((group) => groupOf(view, subscription, group))}`;
+  return { kind: 'done', isPage: true, text, about: { subscription, letters: found.length } };
+};
+
+/** Letters with one reason, source and consumer, which one decision fits. */
+function groupOf(view: View, subscription: string, letters: readonly DeadLetterInfo[]): Html | undefined {
+  const [first] = letters;
+  if (!first) return undefined;
+  const { reason, source, evidence } = first;
+  const nowMs = view.system.clock.nowMs();
+  const rows = letters.map(({ deadLetter, key, firstPublishedMs, attempts, detail }) => [
+    deadLetter.messageId,
+    key !== '' && keyLink(key),
+    firstPublishedMs !== undefined && distance(firstPublishedMs, nowMs),
+    attempts,
+    evidence ? '' : detail,
+  ]);
+  const ids = letters.map(({ deadLetter }) => deadLetter.messageId).join(' ');
+  const decision = html`
+<form method="post" class="line">${hiddenFields({ action: 'letters.try', subscription, ids })}
+<label>Other topic <input name="topic"></label>
+${!evidence && html`<label>Reset the attempts of consumer <input name="consumer" value="${view.settings.CONSUMER}"></label>`}
+<button class="main" name="as" value="accept-new">Send again …</button>${evidence && html`<button class="quiet" name="as" value="keep-old">Discard …</button>`}
+</form>`;
+  return html`
+<h2>${source === '' ? 'Unknown source' : named(shortNameOf(source))} ${reasonBadge(reason)} <small>${plural(letters.length, 'letter')}. ${reasonSentences[reason]}</small></h2>
+${view.may('letters.redrive') && decision}
+${table(['Message id', 'Key', 'First published', numberColumn('Attempts'), 'Detail'], rows)}`;
+}
+
+/** Does what `redrive` does to the letters of a form, or only shows what it would do. */
+export const redriveLetters =
+  (dryRun: boolean): Action =>
+  async (view, form) => {
+    const as = form.get('as');
+    if (as !== 'accept-new' && as !== 'keep-old') throw malformed('the form says neither accept-new nor keep-old');
+    const ids = (form.get('ids') ?? '').split(' ').filter((id) => id !== '');
+    const [subscription, topic, consumer] = [subscriptionIn(form), form.get('topic')?.trim() ?? '', form.get('consumer')?.trim() ?? ''];
+    const about = { subscription, as, letters: ids.length };
+    if (ids.length === 0) return { kind: 'refused', text: 'The form names no letter.', about };
+    await readableSubscription(view.runtime, subscription);
+    const { settings, system } = view;
+    const owner = consumer || settings.CONSUMER;
+    const outcomes: (readonly [DeadLetterInfo, string])[] = [];
+    const counts = await withCheckedRuntime(view, (runtime) =>
+      runtime.redrive({
+        deadLetters: searched(deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
+        ...{ messageIds: new Set(ids), limit: ids.length, as, topic: topic || undefined, dryRun },
+        ...{ consumer: owner, keyOf: owner ? keyOfSetting(settings.DEDUP_KEY) : undefined },
+        report: (found, outcome) => outcomes.push([found, outcome]),
+      }),
+    );
+    const confirmation = {
+      action: 'letters.redrive',
+      label: as === 'accept-new' ? 'Send them again' : 'Drop them',
+      fields: { form: system.randomId(), as, subscription, topic, consumer, ids: ids.join(' ') },
+    };
+    const done = counts.accepted + counts.kept + (counts.dropped ?? 0);
+    const missing = ids.length - outcomes.length;
+    const rows = outcomes.map(([{ deadLetter, key }, outcome]) => [deadLetter.messageId, key !== '' && keyLink(key), outcome]);
+    const text = html`
+<h1>${dryRun ? 'Nothing is changed yet.' : `${plural(done, 'letter')} ${as === 'accept-new' ? 'sent again' : 'dropped'}.`}</h1>
+${missing > 0 && html`<p>${plural(missing, 'letter')} of ${ids.length} not found: resolved or imported meanwhile, held by another program, or too far back on the subscription. An import finds all.</p>`}
+${dryRun && outcomes.some(([, outcome]) => !outcome.startsWith('left')) && html`<div class="buttons">${button(view, confirmation, 'danger')}</div>`}
+${rows.length > 0 && table(['Message id', 'Key', 'Outcome'], rows)}`;
+    return { kind: dryRun || done > 0 ? 'done' : 'nothing', isPage: true, text, about: { ...about, ...(!dryRun && { after: counts }) } };
+  };
