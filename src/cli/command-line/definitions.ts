@@ -165,9 +165,9 @@ const fifoFlags = {
 
 const delayFlags = {
   rate: { type: 'string', value: 'R', about: 'messages per second; required' },
-  queues: { type: 'string', value: 'N', about: 'the number of queues to check' },
-  hours: { type: 'string', value: 'N', about: 'the period of the lateness figures, in hours (default: 24)' },
-  state: { type: 'string', value: 'STATE', about: 'list the messages in this state (default: pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
+  queues: { type: 'string', value: 'N', about: 'the number of queues' },
+  hours: { type: 'string', value: 'N', about: 'how many hours of lateness to show (24)' },
+  state: { type: 'string', value: 'STATE', about: 'which messages to list (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
   at: { type: 'string', value: 'INSTANT', about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required' },
   generation: { type: 'string', value: 'N', about: 'refuses if the message no longer has the generation that get or list showed' },
   ...databaseFlags,
@@ -506,7 +506,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     },
   },
   delay: {
-    about: 'shows, cancels, reschedules and repairs delayed messages',
+    about: 'shows and changes delayed messages',
     needsVerb: true,
     flags: delayFlags,
     examples: [
