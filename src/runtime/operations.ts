@@ -2,33 +2,15 @@ import { keyOrIdOf, type Message } from '../shared/core/message.ts';
 import { forwarded } from '../shared/core/onward.ts';
 import { readOptions } from '../shared/core/options.ts';
 import type { DeadLetters } from '../shared/core/ports.ts';
-<<<<<<< HEAD
-=======
-import { findStoredCopy } from '../shared/dead-letters/redriven.ts';
-import { consumerScope } from '../shared/dedup/run.ts';
 import { diagnoseStream } from '../shared/diagnosis/read-stream.ts';
 import { within } from '../shared/core/time.ts';
->>>>>>> pages
 import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../shared/fifo/commands.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import type { Context } from './context.ts';
-<<<<<<< HEAD
 import { deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
-import { gapsOf } from './gaps.ts';
-import { type RedriveRequest, runRedrive } from './redrive.ts';
-=======
-import { deadLetterPartsOf, deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
 import type { DelayParts } from './delays.ts';
+import { type RedriveRequest, runRedrive } from './redrive.ts';
 import { sourcesOf } from './sources.ts';
-
-export type RedriveRequest = Selection &
-  Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
-    /** Whose records are reset, where a dead letter does not name its record; empty for nobody's. */
-    readonly consumer: string;
-    /** How that consumer finds a message's key. */
-    readonly keyOf: KeyOf | undefined;
-  };
->>>>>>> pages
 
 /** What operators do, from `connect`, the CLI or the console. */
 export function createOperations<Transaction>(context: Context<Transaction>, delays: DelayParts<Transaction>) {
