@@ -36,7 +36,7 @@ const repeatable = { type: 'string', multiple: true } as const;
 
 const databaseFlags = {
   'database-url': { type: 'string', value: 'URL', about: 'or DATABASE_URL: use this Postgres database instead of Firestore' },
-  'database-schema': { type: 'string', value: 'NAME', about: 'or DATABASE_SCHEMA: the toolkit's schema (default: pubsub_toolkit)' },
+  'database-schema': { type: 'string', value: 'NAME', about: "or DATABASE_SCHEMA: the toolkit's schema (default: pubsub_toolkit)" },
 } as const satisfies Flags;
 const databaseFlagNames = Object.keys(databaseFlags);
 
