@@ -69,9 +69,9 @@ module "sources" {
 locals {
   definitions = jsondecode(file("${path.module}/firestore.indexes.json"))
 
-  # Dedup alone touches two collections, unless its handler sends through the outbox.
+  # Dedup alone touches three collections, unless its handler sends through the outbox.
   needs_all   = var.features.fifo || var.features.delay || lookup(var.settings.dedup, "DEDUP_MODE", "lease") == "inbox"
-  collections = local.needs_all ? distinct(local.definitions.fieldOverrides[*].collectionGroup) : ["ptk-dedup", "ptk-duplicates"]
+  collections = local.needs_all ? distinct(local.definitions.fieldOverrides[*].collectionGroup) : ["ptk-dedup", "ptk-duplicates", "ptk-services"]
 }
 
 module "firestore" {

@@ -17,8 +17,8 @@ export type Meters = {
   close(): Promise<void>;
 };
 
-/** Statistics for the console, which a process writes by the clock and not by the message. */
-const statistics = /ptk[-:](duplicates|lateness)/;
+/** Statistics and the registry, which a process writes by the clock and not by the message. */
+const statistics = /ptk[-:](duplicates|lateness|services)/;
 
 const withTtl = indexes.fieldOverrides.filter(({ ttl, collectionGroup }) => ttl && !statistics.test(collectionGroup));
 

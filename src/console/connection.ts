@@ -1,5 +1,5 @@
 import type { Emulator } from '../emulator/server.ts';
-import { choosePostgres } from '../runtime/choose-database.ts';
+import { choosePostgres, withRegisteredProject } from '../runtime/choose-database.ts';
 import { configOf } from '../runtime/config.ts';
 import type { DatabaseFlags } from '../runtime/decide-database.ts';
 import { findProject, type OpenRuntime, openRuntime } from '../runtime/open.ts';
@@ -23,7 +23,7 @@ export type ConnectionParts = {
 export async function openConnection({ environment: given, log, emulator, database, databaseFlags }: ConnectionParts): Promise<Connection> {
   const environment = { ...given, ...emulator?.env };
   const postgres = database ? undefined : await choosePostgres(environment, databaseFlags, log);
-  const inProject = { ...environment, GOOGLE_CLOUD_PROJECT: await findProject(environment) };
+  const inProject = { ...environment, GOOGLE_CLOUD_PROJECT: await findProject(await withRegisteredProject(environment, postgres, log)) };
   const config = configOf('console', inProject, { relay: false, database, postgres });
   const runtime = openRuntime(config, { log, emulator, database });
   // The next request opens another one.
@@ -35,7 +35,7 @@ export async function openConnection({ environment: given, log, emulator, databa
 
 async function connectionOf(runtime: OpenRuntime, { environment, database, log, emulator }: ConnectionParts): Promise<Connection> {
   const { config } = runtime;
-  const { settings, projectId: project, isLocal, emulators } = config;
+  const { settings, projectId: project, isLocal } = config;
   const { FIRESTORE_DATABASE, COLLECTION_PREFIX, CONSUMER, STORE, TASK_QUEUES } = settings;
   const isPostgres = config.database === 'postgres';
   const pubsub = await runtime.pubsub();
@@ -56,7 +56,19 @@ async function connectionOf(runtime: OpenRuntime, { environment, database, log, 
       // An emulator's default queue does not exist before the first delayed message.
       ...(TASK_QUEUES !== '' && { queues: { names: queues, stateOf: scheduler.stateOf } }),
     },
-    delays: isPostgres || TASK_QUEUES !== '' || (isLocal && emulators.tasks) ? await runtime.delays.commands() : undefined,
+    delays: await delaysOf(runtime),
     ...{ runtime, pubsub, publisher, system, log, settings, environment, database, emulator },
+  };
+}
+
+/** What creates a task or asks its queue reads the registry again, because services may register while the console is open. */
+async function delaysOf({ delays: { commands } }: OpenRuntime): Promise<Connection['delays']> {
+  const { get, list, cancel, cancelSeen } = await commands();
+  return {
+    ...{ get, list, cancel, cancelSeen },
+    schedule: async (...call) => (await commands()).schedule(...call),
+    reschedule: async (...call) => (await commands()).reschedule(...call),
+    rescheduleSeen: async (...call) => (await commands()).rescheduleSeen(...call),
+    stoppedQueueOf: async (id) => (await commands()).stoppedQueueOf(id),
   };
 }

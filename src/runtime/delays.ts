@@ -159,7 +159,7 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
     /** For operators, by the registry as it is now. Unlike `client` it checks no queue, and starts nothing. */
     async commands() {
       const [parts, resolved, { location }] = await Promise.all([services(), context.resolvedSettings(), context.store()]);
-      return createDelayCommands(parts, resolved, (release) => schedulerOf(release, location));
+      return createDelayCommands(parts, resolved, (release) => (release === config.delays.release ? parts.scheduler : schedulerOf(release, location)));
     },
     client: async () => (await open()).client,
     /** Call it before a message is delayed. @throws INVALID_SETTINGS if the release would not find the message */

@@ -1,3 +1,5 @@
+import { textOf } from '../shared/core/errors.ts';
+import type { Log } from '../shared/core/ports.ts';
 import { fullTopicName } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
 import { within } from '../shared/core/time.ts';
@@ -28,19 +30,27 @@ type Handled = {
  * Records in the store what this process does, for commands and the console. No message waits for it, and it never throws. A timer renews the records
  * only while a subscription is pulled, which keeps the process alive anyway; otherwise requests and calls do.
  */
-export function createRegistration(config: Config, parts: RenewalParts) {
-  const { clock } = parts.system;
+export function createRegistration(config: Config, { store, system, log }: Pick<RenewalParts, 'store' | 'system'> & { readonly log: Log }) {
+  const { clock } = system;
   const { projectId, keyStore, delays } = config;
   const renewals = new Map<string, { readonly renew: ReturnType<typeof createRenewal>; readonly isPulled: boolean }>();
   const running = new Set<Promise<void>>();
   let cancelTimer: (() => void) | undefined;
   let isPublisher = false;
+  let hasWarned = false;
   let isOff = !config.registers;
 
   const full = (topic: string | undefined) => (topic ? fullTopicName(topic, projectId) : '');
   const service: ServiceFacts = {
     ...{ ...config.service, version: toolkitVersion, project: projectId },
     ...{ queues: delays.namedQueues, deadLetterTopic: full(namedDeadLetterTopic(config)) },
+  };
+
+  /** A process without CPU between requests times out without a fault, so one failure is no reason for a warning. */
+  const onFailure = (error: unknown, isRepeated: boolean): void => {
+    const level = isRepeated && !hasWarned ? 'warn' : 'debug';
+    hasWarned ||= isRepeated;
+    log[level]({ reason: textOf(error) }, 'service not registered; commands and the console may need flags to find it');
   };
 
   const touch = (): void => {
@@ -68,7 +78,7 @@ export function createRegistration(config: Config, parts: RenewalParts) {
   const add = (role: Partial<Registration>): (() => void) => {
     const registration = { service, subscription: null, delays: null, ...role };
     const key = keyOf(registration);
-    const own = { renew: createRenewal(registration, parts), isPulled: role.subscription?.delivery === 'pull' };
+    const own = { renew: createRenewal(registration, { store, system, onFailure }), isPulled: role.subscription?.delivery === 'pull' };
     renewals.set(key, own);
     touch();
     setTimer();

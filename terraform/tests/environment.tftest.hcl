@@ -183,7 +183,7 @@ run "dedup_alone_makes_nothing_for_other_collections" {
   }
 
   assert {
-    condition     = join(",", local.collections) == "ptk-dedup,ptk-duplicates"
+    condition     = join(",", local.collections) == "ptk-dedup,ptk-duplicates,ptk-services"
     error_message = "collections: ${join(", ", local.collections)}"
   }
 }

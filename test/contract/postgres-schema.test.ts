@@ -5,7 +5,8 @@ import type { ConnectOptions } from '../../src/connect/api.ts';
 import { postgres } from '../../src/entry/postgres.ts';
 import { serverFault } from '../../src/shared/postgres/decide.ts';
 import { expiryBatch } from '../../src/shared/postgres/expiry.ts';
-import { latestVersion } from '../../src/shared/postgres/migrations.ts';
+import { latestVersion, migrationScript } from '../../src/shared/postgres/migrations.ts';
+import { readRegistry } from '../../src/shared/services/registry.ts';
 import { dedupRecordOf } from '../../src/testing/contracts/record-store.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { patientSystem } from '../support/patient-system.ts';
@@ -13,7 +14,7 @@ import { begun, postgresConnections } from '../support/postgres-connections.ts';
 import { newPool, testPool } from '../support/postgres-schemas.ts';
 import { emptyStore, newSchema, unmigratedStore } from '../support/postgres-stores.ts';
 
-const { connectedAnew } = connections();
+const { connectedAnew, connected } = connections();
 const { begin } = postgresConnections();
 const on = (schema: string, more: object = {}, pool = newPool()) =>
   connectedAnew({ database: postgres(pool, { schema }), ...more } as never);
@@ -71,6 +72,46 @@ describe('the schema', () => {
     await ptk.publish('orders', { key: 'a', stream: 's', text: 'a', delayMs: 1 });
     await until(1);
     expect(got).toEqual(['a']);
+  });
+
+  test('is upgraded from version 1 with its data, and the roles of running services may use what is new', async () => {
+    const [source, schema, url] = [newSchema(), newSchema(), new URL(inject('postgresUrl'))];
+    const before = await on(source, { relay: false });
+    const { handle, until, got } = recorder();
+    const subscription = await before.subscribe('orders', handle);
+    await before.publish('orders', { key: 'done', stream: 's', text: 'done' });
+    await until(1);
+    await before.settled();
+    await subscription.close();
+    await before.publish('orders', { key: 'later', id: 'later', stream: 's', text: 'later', delayMs: 3_600_000 });
+    await before.close();
+
+    // The same rows, in the tables and columns that version 1 has.
+    await rows(migrationScript(schema, 1));
+    const tables = await rows(`select table_name::text as name, string_agg(column_name, ', ') as columns from information_schema.columns
+      where table_schema = '${schema}' and table_name <> 'schema_versions' group by table_name`);
+    for (const { name, columns } of tables) await rows(`insert into ${schema}.${name} (${columns}) select ${columns} from ${source}.${name}`);
+    const dump = () => Promise.all(tables.map(({ name, columns }) => rows(`select ${columns} from ${schema}.${name} order by id`)));
+    const stored = await dump();
+    expect(stored.flat().length).toBeGreaterThan(5);
+    [url.username, url.password] = [schema, 'secret'];
+    await rows(`create role ${schema} login password 'secret'; grant usage on schema ${schema} to ${schema};
+      grant select, insert, update, delete on all tables in schema ${schema} to ${schema}`);
+    const connecting = (more: object) =>
+      connected({ database: postgres(newPool({ connectionString: url.href }), { schema }), ...more } as never);
+    await expect(connecting({ create: false })).rejects.toThrow('has version 1, and this package needs');
+
+    const store = unmigratedStore({ schema });
+    await store.migrate?.();
+    expect(await dump()).toEqual(stored);
+    const after = await connecting({});
+    await after.subscribe('orders', handle);
+    await after.publish('orders', { key: 'done', text: 'done' });
+    await after.delays.reschedule('later', { delayMs: 1 });
+    await until(2);
+    await after.settled();
+    expect(got).toEqual(['done', 'later']);
+    await expect.poll(async () => (await readRegistry(store)).subscriptions).toMatchObject([{ name: 'orders' }]);
   });
 
   test.each([

@@ -4,7 +4,7 @@ import { type Import, importsOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, t
 /** From the inside out; the layer of a file is its folder. */
 const layers = {
   core: /^src\/shared\/core\//,
-  feature: /^src\/shared\/(batch|dead-letters|dedup|fifo|delay|outbox|keys|redrive|retries|store|wake)\//,
+  feature: /^src\/shared\/(batch|dead-letters|dedup|fifo|delay|outbox|keys|redrive|retries|services|store|wake)\//,
   backend: /^src\/(shared\/((firestore|postgres|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
   transport: /^src\/(shared\/transports|express)\//,
   entry: /^src\/entry\//,

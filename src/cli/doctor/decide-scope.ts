@@ -20,7 +20,7 @@ export type Scope = {
 };
 
 /** As `local.collections` in terraform/main.tf. */
-const dedupCollections = ['ptk-dedup', 'ptk-duplicates'];
+const dedupCollections = ['ptk-dedup', 'ptk-duplicates', 'ptk-services'];
 
 /**
  * The function that the root module gave these variables, by the names that it chooses.

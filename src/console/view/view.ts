@@ -1,10 +1,11 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../../emulator/server.ts';
+import type { DelayCommands } from '../../runtime/delays.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import type { Settings } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
-import type { Delays } from '../../shared/delay/client.ts';
+import type { CheckedDelays } from '../../shared/delay/client.ts';
 import type { Database } from '../../shared/store/database.ts';
 import type { Body } from '../reads/body.ts';
 import type { Answer, Sources } from '../reads/sources.ts';
@@ -27,8 +28,8 @@ export type Connection = {
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;
   readonly publisher: Publisher;
-  /** `undefined` where no queue is known. */
-  readonly delays: Delays | undefined;
+  /** `queueMismatch` tells beforehand whether a reschedule knows its queue and release. */
+  readonly delays: CheckedDelays & Pick<DelayCommands, 'stoppedQueueOf'>;
   readonly system: System;
   readonly log: Log;
   readonly settings: Settings;

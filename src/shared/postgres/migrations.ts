@@ -71,11 +71,19 @@ function first(schema: string): string[] {
   ];
 }
 
+/** Gives a new table the grants of an old one, so that the roles of running services may use it. */
+const grantedLike = (added: string, old: string): string => `DECLARE one record; BEGIN
+      FOR one IN SELECT a.privilege_type, a.grantee FROM pg_catalog.pg_class c, aclexplode(c.relacl) a WHERE c.oid = '${old}'::regclass LOOP
+        EXECUTE 'GRANT ' || one.privilege_type || ' ON ${added} TO ' || CASE one.grantee WHEN 0 THEN 'PUBLIC' ELSE one.grantee::regrole::text END;
+      END LOOP;
+    END`;
+
 function second(schema: string): string[] {
   return [
     // The registry of services.
     table(`${schema}.services`, [], updated),
     `CREATE INDEX services_expiry ON ${schema}.services (expires_at) WHERE expires_at IS NOT NULL`,
+    grantedLike(`${schema}.services`, `${schema}.consumers`),
   ];
 }
 
@@ -88,9 +96,9 @@ export const latestVersion = migrations.length;
  * Brings a schema to the latest version, inside a READ COMMITTED transaction. It may run twice, and in many processes at once.
  * @param name matches `schemaName`
  */
-export function migrationScript(name: string): string {
+export function migrationScript(name: string, toVersion = latestVersion): string {
   const schema = `"${name}"`;
-  const steps = migrations.map((statementsOf, index) => {
+  const steps = migrations.slice(0, toVersion).map((statementsOf, index) => {
     const statements = [...statementsOf(schema), `INSERT INTO ${schema}.schema_versions (version) VALUES (${index + 1})`];
     const body = statements.map((statement) => `    ${statement};\n`).join('');
     return `  IF NOT EXISTS (SELECT FROM ${schema}.schema_versions WHERE version = ${index + 1}) THEN\n${body}  END IF;\n`;

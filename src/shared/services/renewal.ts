@@ -1,5 +1,4 @@
-import { textOf } from '../core/errors.ts';
-import type { Log, RecordStore, System } from '../core/ports.ts';
+import type { RecordStore, System, Version } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
 import { within } from '../core/time.ts';
 import { keepMsOf, keyOf, renewalWaitMs, renewEveryMs } from './decide.ts';
@@ -9,46 +8,49 @@ export type RenewalParts = {
   /** `undefined` while this process has no database. */
   readonly store: () => Promise<RecordStore<ServiceRecord> | undefined>;
   readonly system: System;
-  readonly log: Log;
+  /** @param isRepeated the attempt before has failed too */
+  onFailure(error: unknown, isRepeated: boolean): void;
 };
 
 const storeTimeoutMs = 5_000;
 const retryMs = 60_000;
 
-/** Keeps one registration in the store: a read every five minutes at most, and a write only if no other instance has made it. */
-export function createRenewal(own: Registration, { store: open, system, log }: RenewalParts) {
+/** Keeps one registration in the store: about one write every five minutes, however many instances share it, and a read for each of the others. */
+export function createRenewal(own: Registration, { store: open, system, onFailure }: RenewalParts) {
   const { clock } = system;
   const key = keyOf(own);
-  let isFirstLook = true;
-  let hasWarned = false;
+  let isRegistered = false;
   /** By the wall clock, which runs while a process is frozen, and which manual time moves. */
   let last = { atMs: 0, waitMs: 0 };
   let running: Promise<void> | undefined;
+
+  /** This process's own last write. Unless another instance has written since, the next one needs no read. */
+  let written: { readonly version: Version; readonly rev: number } | undefined;
 
   /** @returns how long to wait for the next look */
   const renew = async (): Promise<number> => {
     const store = await open();
     if (!store) return 0;
-    const stored = await settledGet({ store, system, storeTimeoutMs }, key);
-    const waitMs = renewalWaitMs(stored, own, isFirstLook);
-    if (waitMs === 0) {
-      const record = { v: 1, rev: (stored?.record.rev ?? 0) + 1, runId: '', ...own } as const;
-      const put = store.put(key, record, stored?.version ?? 'absent', keepMsOf(own));
-      // After a conflict another instance has just written it.
-      await within(clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'put', put);
+    let expected = written;
+    written = undefined;
+    if (!expected) {
+      const stored = await settledGet({ store, system, storeTimeoutMs }, key);
+      const waitMs = renewalWaitMs(stored, own, !isRegistered);
+      isRegistered ||= waitMs > 0;
+      if (waitMs > 0) return waitMs;
+      expected = stored && { version: stored.version, rev: stored.record.rev };
     }
-    isFirstLook = false;
-    return waitMs || renewEveryMs;
+    const record = { v: 1, rev: (expected?.rev ?? 0) + 1, runId: '', ...own } as const;
+    const put = store.put(key, record, expected?.version ?? 'absent', keepMsOf(own));
+    const result = await within(clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'put', put);
+    if ('version' in result) written = { version: result.version, rev: record.rev };
+    else return result.conflict ? renewalWaitMs(result.conflict, own, !isRegistered) : 0;
+    isRegistered = true;
+    return renewEveryMs;
   };
 
   const failed = (error: unknown): number => {
-    // A process without CPU between requests times out without a fault, so one failure is no reason for a warning.
-    const isRepeated = last.waitMs === retryMs && !hasWarned;
-    hasWarned ||= isRepeated;
-    log[isRepeated ? 'warn' : 'debug'](
-      { reason: textOf(error) },
-      'service not registered; commands and the console may need flags to find it',
-    );
+    onFailure(error, last.waitMs === retryMs);
     return retryMs;
   };
 

@@ -13,12 +13,12 @@ export type Definitions = {
 const signature = (collection: string, fields: readonly (readonly [path: string, order: string])[]): string =>
   `${collection}: ${fields.map(([path, order]) => `${path} ${order}`).join(', ')}`;
 
-const ofReleases = ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-dead-letters'];
+const ofReleases = ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-dead-letters', 'ptk-services'];
 /** Where each deployable writes records that Firestore itself is to remove. */
 const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
-  dedup: ['ptk-dedup', 'ptk-duplicates'],
-  fifo: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox'],
-  delay: ['ptk-delays', 'ptk-payloads', 'ptk-lateness'],
+  dedup: ['ptk-dedup', 'ptk-duplicates', 'ptk-services'],
+  fifo: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox', 'ptk-services'],
+  delay: ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-services'],
   appengine: ofReleases,
   release: ofReleases,
 };

@@ -159,6 +159,7 @@ export const soundResources = {
   'google_firestore_field.delays': ending('ptk-delays'),
   'google_firestore_field.payloads': ending('ptk-payloads'),
   'google_firestore_field.dead_letters': ending('ptk-dead-letters'),
+  'google_firestore_field.services': ending('ptk-services'),
   'google_firestore_field.lateness': ending('ptk-lateness'),
   'google_firestore_index.a': index('ptk-outbox', 'state', 'stream', 'nextAttemptAt'),
   'google_firestore_index.b': index('ptk-outbox', 'state', 'stream', 'epoch', 'seq'),

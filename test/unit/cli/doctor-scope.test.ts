@@ -13,5 +13,5 @@ test.each([
 
 test('two tiers need the database', () => {
   const scope = scopeOf({ ...dedup, STORE: 'two-tier' }, ['dedup']);
-  expect(scope).toMatchObject({ collections: ['ptk-dedup', 'ptk-duplicates'], without: { database: false } });
+  expect(scope).toMatchObject({ collections: ['ptk-dedup', 'ptk-duplicates', 'ptk-services'], without: { database: false } });
 });

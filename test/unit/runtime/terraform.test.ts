@@ -51,6 +51,7 @@ describe('Terraform', () => {
     expect(ttl.map(({ collectionGroup, fieldPath }: Record<string, string>) => [collectionGroup, fieldPath])).toEqual([
       ['ptk-outbox', 'expireAt'],
       ['ptk-relays', 'expireAt'],
+      ['ptk-services', 'expireAt'],
       ['ptk-lateness', 'expireAt'],
       ['ptk-dedup', 'expireAt'],
       ['ptk-duplicates', 'expireAt'],

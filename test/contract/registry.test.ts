@@ -1,0 +1,175 @@
+/** Services register themselves, and commands find them with nothing but the project. */
+
+import { expect, onTestFinished, test } from 'vitest';
+import { commandConfig } from '../../src/cli/command-line/with-runtime.ts';
+import { runCli } from '../../src/cli/program.ts';
+import { openToolkit } from '../../src/connect/open.ts';
+import { openConnection } from '../../src/console/connection.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
+import { findConsumer } from '../../src/runtime/find-consumer.ts';
+import { openRuntime } from '../../src/runtime/open.ts';
+import { toolkitVersion } from '../../src/shared/core/version.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { connections, createSubscription, queueOf } from '../support/connected.ts';
+import { databaseOptions, onPostgres } from '../support/database-under-test.ts';
+
+const minuteMs = 60_000;
+const { connectedAnew, connected, withQueue, emulator, environment, tasks, waitingKeys } = connections({ time: manualTime(Date.now()) });
+
+async function operator(variables: Record<string, string> = {}) {
+  const runtime = openRuntime(await commandConfig('fifoCommand', {} as never, { ...environment(), ...variables }), { log: silentLog });
+  onTestFinished(() => runtime.close());
+  return runtime;
+}
+
+/** The exit code, and the lines. */
+async function delay(args: readonly string[], variables: Record<string, string> = environment()) {
+  const lines: string[] = [];
+  return [await runCli(['delay', ...args], variables, (line: string) => void lines.push(line)), ...lines] as const;
+}
+
+const queueCall = (queue: string, verb: string) =>
+  fetch(`http://${emulator().tasks.address}/v2/${queue}:${verb}`, { method: 'POST', body: '{}', headers: { 'content-type': 'application/json' } });
+
+test('a service records what it handles, a connection that only looks records nothing, and an idle receiver is not down', async () => {
+  const { projectId, deadLetters } = await connectedAnew();
+  await deadLetters.count();
+  const { registry } = await operator();
+  expect((await registry()).services).toEqual([]);
+
+  const options = { projectId, emulator: emulator(), log: silentLog, deadLetterTopic: 'letters', ...databaseOptions(projectId) };
+  const ptk = await openToolkit(options, { K_SERVICE: 'shop', K_REVISION: 'shop-7' });
+  onTestFinished(() => ptk.close());
+  await ptk.subscribe('billing-2', () => {}, { topic: 'orders', consumer: 'billing', fifo: { gapTimeoutMs: 7_000 } });
+  await ptk.receive('mail', () => {}, { topic: 'orders' });
+  await ptk.settled();
+  const topic = `projects/${projectId}/topics/orders`;
+  const letters = `projects/${projectId}/topics/letters`;
+  expect(await registry()).toMatchObject({
+    services: [{ program: 'connect', name: 'shop', revision: 'shop-7', version: toolkitVersion }],
+    subscriptions: [
+      { consumer: 'billing', name: 'billing-2', topic, delivery: 'pull', gapTimeoutMs: 7_000, deadLetterTopic: letters, keys: 'database' },
+      { consumer: 'mail', delivery: 'push', status: 'up' },
+    ],
+    ...{ queues: [], delays: [], deadLetterTopics: [letters] },
+  });
+
+  await emulator().time.advance(60 * minuteMs);
+  expect((await registry()).subscriptions).toMatchObject([{ status: 'up' }, { status: 'up' }]);
+  await ptk.close();
+  const other = await connected();
+  await emulator().time.advance(60 * minuteMs);
+  await other.settled();
+  const now = await openConnection({ environment: environment(), log: silentLog, emulator: emulator() });
+  onTestFinished(() => now.runtime.close());
+  expect((await now.runtime.registry()).subscriptions).toMatchObject([{ status: 'down' }, { status: 'idle' }]);
+});
+
+test('skip finds the consumer of a stream, and the dead-letter topic of that consumer', async () => {
+  const billing = await connectedAnew({ deadLetterTopic: 'billing-letters' });
+  await expect(findConsumer(await operator(), 's')).rejects.toThrow('no consumer is registered');
+  const shipping = await connected({ deadLetterTopic: 'shipping-letters' });
+  const fail = () => Promise.reject(new Error('declined'));
+  await billing.subscribe('billing', fail, { topic: 'payments', fifo: { maxAttempts: 1 } });
+  await shipping.subscribe('shipping', () => {}, { topic: 'parcels' });
+  await createSubscription(billing, 'watch', 'billing-letters');
+  await billing.publish('payments', { key: 'pay-1', stream: 's', text: 'a' });
+  await billing.settled();
+
+  const runtime = await operator();
+  expect(await findConsumer(runtime, 's')).toBe('billing');
+  await expect(findConsumer(runtime, 'other')).rejects.toThrow('("billing", "shipping"): give --consumer');
+  expect(await findConsumer(await operator({ CONSUMER: 'shipping' }), 's')).toBe('shipping');
+  expect(await (await runtime.streamCommands('billing')).skip('s', 1)).toMatchObject({ kind: 'done' });
+  expect(waitingKeys('watch')).toEqual(['pay-1']);
+});
+
+test('repair gives each service a task in its own queue, for its own release', async () => {
+  const { projectId } = await connectedAnew();
+  const keys = ['one', 'two'];
+  const got: string[] = [];
+  for (const key of keys) {
+    const ptk = await connected({ queues: [`${queueOf(projectId)}-${key}`], release: { service: key } });
+    await ptk.subscribe(key, (message) => void got.push(message.text()));
+    await ptk.publish(key, { key, id: key, text: key, delayMs: 10 * minuteMs });
+    await ptk.settled();
+    await queueCall(`${queueOf(projectId)}-${key}`, 'purge');
+  }
+  await emulator().time.advance(2 * minuteMs);
+  expect(tasks()).toEqual([]);
+  const queues = keys.map((key) => `queue ${queueOf(projectId)}-${key}: running`);
+  expect(await delay(['repair'])).toEqual([0, ...queues, expect.stringContaining('2 tasks recreated')]);
+  await emulator().time.advance(10 * minuteMs);
+  expect(got.sort()).toEqual(keys);
+});
+
+test('reschedule checks the generation and names a paused queue; the release counts its lateness', async () => {
+  const ptk = await withQueue.connectedAnew();
+  const queue = queueOf(ptk.projectId);
+  await createSubscription(ptk, 'calls');
+  for (const key of ['reminder', 'close-account']) await ptk.publish('calls', { key, id: 'a', text: key, delayMs: 60 * minuteMs });
+  await ptk.settled();
+  const refused = [1, 'refused: "a" has another generation now; "delay get" shows it'];
+  expect(await delay(['reschedule', 'a', '--at', 'now', '--generation', '1'])).toEqual(refused);
+  expect(await delay(['cancel', 'a', '--generation', '1'])).toEqual(refused);
+  await queueCall(queue, 'pause');
+  expect(await delay(['reschedule', 'a', '--at', 'now', '--generation', '2'])).toEqual([
+    ...[0, expect.stringContaining('generation 3')],
+    expect.stringContaining(`the queue ${queue} is paused`),
+  ]);
+  await queueCall(queue, 'resume');
+  await emulator().time.advance(minuteMs);
+  expect(waitingKeys('calls')).toEqual(['close-account']);
+  await ptk.close();
+  expect(await delay(['status'])).toEqual([0, `queue ${queue}: running`, expect.stringContaining('1 fired'), expect.stringContaining(': 1 published')]);
+});
+
+test('a release that fails is stored with its cause until it succeeds, and repair ends with 1', async () => {
+  const ptk = await connectedAnew();
+  await ptk.publish('calls', { key: 'call-17', id: 'call-17', text: 'a', delayMs: 1_000 });
+  await ptk.settled();
+  await ptk.pubsub.topic('calls').delete();
+  await emulator().time.advance(1_000);
+  await expect.poll(async () => (await ptk.delays.get('call-17'))?.failure?.causes).toEqual(['NOT_FOUND']);
+  const [code, ...lines] = await delay(['repair']);
+  expect([code, lines.at(-1)]).toEqual([1, expect.stringMatching(/^"call-17": the release to .*calls failed .*NOT_FOUND; check that the topic exists$/)]);
+  // A message that waits in the database has no queue to show.
+  expect(lines.join()).not.toContain('ptk-tick');
+  const { store } = await operator();
+  expect(await (await store()).inspect.begin().delayById('call-17')).toMatchObject({ state: 'releasing', failure: { causes: ['NOT_FOUND'] } });
+
+  await createSubscription(ptk, 'calls');
+  await emulator().time.advance(20 * minuteMs);
+  await expect.poll(() => waitingKeys('calls')).toEqual(['call-17']);
+  await expect.poll(async () => (await ptk.delays.get('call-17'))?.state).toBe('fired');
+  expect(await ptk.delays.get('call-17')).not.toHaveProperty('failure');
+});
+
+test('a console that is open finds the queue and release of a service that starts later', async () => {
+  const { projectId } = await connectedAnew();
+  const { delays, runtime } = await openConnection({ environment: environment(), log: silentLog, emulator: emulator() });
+  onTestFinished(() => runtime.close());
+  const ptk = await connected({ queues: [`${queueOf(projectId)}-late`], release: { service: 'late' } });
+  await createSubscription(ptk, 'calls');
+  await ptk.publish('calls', { key: 'a', id: 'a', text: 'a', delayMs: 60 * minuteMs });
+  await ptk.settled();
+  expect(await delays.reschedule('a', 'PT0S')).toMatchObject({ outcome: 'rescheduled' });
+  await emulator().time.advance(minuteMs);
+  expect(waitingKeys('calls')).toEqual(['a']);
+});
+
+// Firestore cannot be found without its project.
+if (onPostgres)
+  test('the database alone is enough for a command', async () => {
+    const ptk = await connectedAnew();
+    await ptk.publish('calls', { key: 'a', id: 'a', text: 'a', delayMs: 60 * minuteMs });
+    await ptk.settled();
+    const { GOOGLE_CLOUD_PROJECT: _, ...withoutProject } = environment();
+    expect(await delay(['list'], withoutProject)).toEqual([0, expect.stringContaining('"a": pending')]);
+  });
+// On Postgres, delayed messages need no queue.
+else
+  test('with nothing registered, the delay command asks for TASK_QUEUES', async () => {
+    await connectedAnew();
+    await expect(delay(['status'])).rejects.toThrow('TASK_QUEUES is not set, and no service is registered');
+  });
