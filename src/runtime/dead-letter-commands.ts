@@ -60,7 +60,8 @@ function createRetrier<Transaction>(context: Context<Transaction>, parts: DeadLe
   const registry = lazy(() => context.registry());
 
   const subscriptionsOf = memoized(async (consumer: string) => {
-    const { record } = (await settledGet({ ...parts, store: (await context.store()).consumers }, encodeName(consumer, 'the consumer'))) ?? {};
+    const { record } =
+      (await settledGet({ ...parts, store: (await context.store()).consumers }, encodeName(consumer, 'the consumer'))) ?? {};
     return record && isReadable(record) ? record.subscriptions : [];
   });
 

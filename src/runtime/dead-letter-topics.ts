@@ -2,10 +2,17 @@ import { isPermissionDenied } from '../shared/core/denials.ts';
 import { invalid, textOf } from '../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName, type Message } from '../shared/core/message.ts';
 import { recordIdOfCopy } from '../shared/dead-letters/copies.ts';
-import { deadLetterSubscription, listSubscriptions, peekAt, readSubscription } from '../shared/google/dead-letter-subscription.ts';
-import { defaultSubscriptionOf, ofDeadLetterTopics, refusalOfImport, refusalOfReading, shortNameOf, warningOfHiding } from '../shared/redrive/decide.ts';
-import type { SubscriptionSetup } from '../shared/redrive/subscription.ts';
 import { type ImportCounts, importDeadLetters } from '../shared/dead-letters/import.ts';
+import { deadLetterSubscription, listSubscriptions, peekAt, readSubscription } from '../shared/google/dead-letter-subscription.ts';
+import {
+  defaultSubscriptionOf,
+  ofDeadLetterTopics,
+  refusalOfImport,
+  refusalOfReading,
+  shortNameOf,
+  warningOfHiding,
+} from '../shared/redrive/decide.ts';
+import type { SubscriptionSetup } from '../shared/redrive/subscription.ts';
 import type { Registry } from '../shared/services/registry.ts';
 import { registrationOf } from './dead-letter-commands.ts';
 import { deadLetterPartsOf } from './dead-letters.ts';
@@ -41,7 +48,9 @@ async function findDeadLetterSubscriptions(runtime: OpenRuntime, known?: Registe
 export async function readableSubscription(runtime: OpenRuntime, name: string): Promise<SubscriptionSetup | undefined> {
   const setup = await readSubscription(await runtime.pubsub(), name).catch((error: unknown) => {
     if (isPermissionDenied(error)) return undefined;
-    throw new Error(`no dead letter can be pulled from ${fullSubscriptionName(name, runtime.config.projectId)}: ${textOf(error)}`, { cause: error });
+    throw new Error(`no dead letter can be pulled from ${fullSubscriptionName(name, runtime.config.projectId)}: ${textOf(error)}`, {
+      cause: error,
+    });
   });
   const refusal = setup && refusalOfReading(setup);
   if (refusal !== undefined) throw invalid(refusal);
@@ -64,7 +73,9 @@ export type ImportResult = ImportCounts & { readonly warning: string | undefined
 export async function prepareImport(runtime: OpenRuntime, name: string, waitMs?: number) {
   const { config } = runtime;
   if (!hasDeadLetterStore(runtime))
-    throw invalid('an import needs the database, and STORE is redis or FIRESTORE_EMULATOR_HOST is missing: use redrive, which works on the topic');
+    throw invalid(
+      'an import needs the database, and STORE is redis or FIRESTORE_EMULATOR_HOST is missing: use redrive, which works on the topic',
+    );
   const [setup, registry] = await Promise.all([readableSubscription(runtime, name), runtime.registry()]);
   if (!setup) throw invalid('this account may not read the subscription, so it cannot be checked: grant roles/pubsub.viewer');
   const refusal = refusalOfImport(setup, registrationOf(registry, setup.name)?.consumer);

@@ -16,7 +16,18 @@ import type { Progress } from '../progress.ts';
 import { withHeader } from '../redrive/command.ts';
 import { checkedLimit } from '../redrive/input.ts';
 import { type Choice, checkedId, choiceOf } from './input.ts';
-import { bodyJson, bodyLines, groupJson, groupLines, letterHeader, letterJson, letterLine, letterLines, lettersText, topicLines } from './lines.ts';
+import {
+  bodyJson,
+  bodyLines,
+  groupJson,
+  groupLines,
+  letterHeader,
+  letterJson,
+  letterLine,
+  letterLines,
+  lettersText,
+  topicLines,
+} from './lines.ts';
 
 type Call = Invocation<'dead-letters'>;
 type Output = Pick<Progress, 'print' | 'say'>;
@@ -35,9 +46,13 @@ const pageSize = 200;
 const groups: Runner =
   ({ flags }, { print }) =>
   async (runtime) => {
-    const [found, topics] = await Promise.all([readDeadLetterGroups({ store: await runtime.store() }, { mostGroups }), checkDeadLetterTopics(runtime)]);
+    const [found, topics] = await Promise.all([
+      readDeadLetterGroups({ store: await runtime.store() }, { mostGroups }),
+      checkDeadLetterTopics(runtime),
+    ]);
     const { total, retrying, isMore, lacksIndex } = found;
-    if (flags.json) print(JSON.stringify({ deadLetters: { total, retrying, groups: found.groups.map(groupJson), isMore, lacksIndex, topics } }));
+    if (flags.json)
+      print(JSON.stringify({ deadLetters: { total, retrying, groups: found.groups.map(groupJson), isMore, lacksIndex, topics } }));
     else for (const line of [...groupLines(found), ...topicLines(topics)]) print(line);
     return 0;
   };
@@ -61,7 +76,9 @@ const list: Runner = (call, { print }) => {
     let [listed, isMore] = [0, false];
     for (let after: string | undefined; target && listed < limit; ) {
       const size = Math.min(pageSize, limit - listed);
-      const page = await ('group' in target ? queries.deadLettersOfGroup(target, size, after) : queries.deadLetters(target.query, size, after));
+      const page = await ('group' in target
+        ? queries.deadLettersOfGroup(target, size, after)
+        : queries.deadLetters(target.query, size, after));
       if (queries.summary().lacksIndex) throw missingIndex();
       for (const row of page.rows) show(json ? JSON.stringify({ deadLetter: letterJson(row) }) : letterLine(row, queries.nowMs()));
       [listed, isMore, after] = [listed + page.rows.length, page.isMore, page.next];
@@ -78,7 +95,11 @@ const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
     const store = await runtime.store();
     const letter = await store.inspect.begin().deadLetter(id);
     if (!letter || letter.state === 'closed') {
-      print(flags.json ? JSON.stringify({ deadLetter: null }) : `There is no dead letter ${id}${letter ? ': it was retried or discarded' : ''}.`);
+      print(
+        flags.json
+          ? JSON.stringify({ deadLetter: null })
+          : `There is no dead letter ${id}${letter ? ': it was retried or discarded' : ''}.`,
+      );
       return 1;
     }
     const body = flags.body ? await readDeadLetterBody(store, id) : undefined;
@@ -114,7 +135,8 @@ const changing =
           onResult({ id: left, record: { key } }, result) {
             counts[result.kind] += 1;
             say(`${Object.values(counts).reduce((sum, count) => sum + count)} of ${selected}`);
-            if (result.kind === 'left') print(json ? JSON.stringify({ left: { id: left, key, why: result.why } }) : `${left} left: ${result.why}`);
+            if (result.kind === 'left')
+              print(json ? JSON.stringify({ left: { id: left, key, why: result.why } }) : `${left} left: ${result.why}`);
           },
         });
       print(json ? JSON.stringify({ deadLetters: { selected, ...counts } }) : summaryOf(selected, counts));
@@ -122,7 +144,10 @@ const changing =
     };
   };
 
-function summaryOf(selected: number, { requested, published, discarded, left }: Record<'requested' | 'published' | 'discarded' | 'left', number>) {
+function summaryOf(
+  selected: number,
+  { requested, published, discarded, left }: Record<'requested' | 'published' | 'discarded' | 'left', number>,
+) {
   if (selected === 0) return 'No dead letter matches.';
   return [
     requested > 0 && `Requested the retry of ${lettersText(requested)}; \`dead-letters groups\` shows how many are still being retried.`,

@@ -21,10 +21,12 @@ export function choiceOf({ verb, operands: [operand], flags }: Invocation<'dead-
   const given = { id: id === undefined ? id : checkedId(id), subscription, consumer, key, stream, reason };
   const filter = { ...given, errorName: flags.error, errorCode: flags.code, state: flags.retrying ? ('retrying' as const) : undefined };
   const isFiltered = Object.values(filter).some((value) => value !== undefined);
-  if (flags.all && (isFiltered || group !== undefined)) throw new UsageError('--all selects every dead letter, so it takes no id or filter');
+  if (flags.all && (isFiltered || group !== undefined))
+    throw new UsageError('--all selects every dead letter, so it takes no id or filter');
   if (group !== undefined) {
     if (isFiltered) throw new UsageError('--group selects one group, so it takes no id or other filter');
-    if (!/^[\da-f]{12}$/.test(group)) throw new UsageError(`--group is "${group}"; it has 12 hex digits, as \`dead-letters groups\` prints it`);
+    if (!/^[\da-f]{12}$/.test(group))
+      throw new UsageError(`--group is "${group}"; it has 12 hex digits, as \`dead-letters groups\` prints it`);
     return { groupId: group };
   }
   if (verb !== 'list' && !isFiltered && !flags.all) throw new UsageError(`${verb} needs an id, --group, a filter or --all`);

@@ -41,12 +41,22 @@ export function topicLines(checks: readonly TopicCheck[]): string[] {
   return checks.flatMap((check) => {
     const command = `\`pubsub-toolkit dead-letters import${check.subscription && ` --subscription ${quoted(check.subscription)}`}\``;
     if (check.kind === 'none') return [];
-    if (check.kind === 'waiting') return `At least ${lettersText(check.atLeast)} on ${check.subscription}, not imported: ${command} stores them.`;
+    if (check.kind === 'waiting')
+      return `At least ${lettersText(check.atLeast)} on ${check.subscription}, not imported: ${command} stores them.`;
     return `Not checked: ${check.subscription || 'dead-letter topics'}: ${check.why}. ${command} stores what is there.`;
   });
 }
 
-export const groupJson = ({ id: _, latestOrderMs: __, failure, count, oldestAtMs, latestAtMs, detail: ___, ...group }: DeadLetterGroup) => ({
+export const groupJson = ({
+  id: _,
+  latestOrderMs: __,
+  failure,
+  count,
+  oldestAtMs,
+  latestAtMs,
+  detail: ___,
+  ...group
+}: DeadLetterGroup) => ({
   ...{ id: shortIdOf(group), ...group, count: count.count, isMore: count.isMore, error: failure ?? null },
   ...{ oldestAt: instant(oldestAtMs), latestAt: instant(latestAtMs), explanation: reasonSentences[group.reason] },
 });
@@ -56,7 +66,11 @@ export const letterHeader = row(letterWidths, ['id', 'subscription', 'reason', '
 
 export const letterLine = (letter: DeadLetterRow, nowMs: number): string => {
   const { id, subscription, reason, deadAtMs, attempts, key } = letter;
-  return row(letterWidths, [id, subscription || '-', reason, ageText(nowMs - deadAtMs), String(attempts), key], errorText(letter)).trimEnd();
+  return row(
+    letterWidths,
+    [id, subscription || '-', reason, ageText(nowMs - deadAtMs), String(attempts), key],
+    errorText(letter),
+  ).trimEnd();
 };
 
 /** @param withDetails with the message and stack of the error, where the service stores them */
@@ -77,7 +91,8 @@ export function letterLines(letter: DeadLetterRow): string[] {
   const facts = {
     ...{ id, state, key, subscription, consumer, stream: stream && `${stream}, sequence number ${seq}` },
     ...{ reason: `${reason}: ${reasonSentences[reason]}`, detail: evidence ? '' : detail },
-    ...(evidence && reason === 'conflict' && { 'this content': evidence.fingerprint, handled: `${evidence.stored}, first seen ${evidence.firstSeenAt}` }),
+    ...(evidence &&
+      reason === 'conflict' && { 'this content': evidence.fingerprint, handled: `${evidence.stored}, first seen ${evidence.firstSeenAt}` }),
     ...{ attempts: String(attempts), 'dead since': instant(letter.deadAtMs), imported: letter.imported ? `from ${topic}` : '' },
     'last error': errorText(letter),
   };

@@ -58,7 +58,11 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
 }
 
 /** A list needs only Pub/Sub, so it goes on without the database. */
-async function withStore(runtime: OpenRuntime, deadLetters: DeadLetterSubscription, topic: string | undefined): Promise<DeadLetterSubscription> {
+async function withStore(
+  runtime: OpenRuntime,
+  deadLetters: DeadLetterSubscription,
+  topic: string | undefined,
+): Promise<DeadLetterSubscription> {
   if (!hasDeadLetterStore(runtime)) return deadLetters;
   try {
     return withStoredLetters(await deadLetterPartsOf(runtime), deadLetters, { topic, isLooking: true });

@@ -33,7 +33,8 @@ export type Choice = {
 /** Validates the flags; throws an error that names the invalid flag and the allowed values. */
 export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveCommand {
   const { subscription, topic, list, store, consumer } = flags;
-  if (subscription === '') throw new UsageError('--subscription is empty; name the subscription of the dead letters, or leave the flag out');
+  if (subscription === '')
+    throw new UsageError('--subscription is empty; name the subscription of the dead letters, or leave the flag out');
   if (list && flags.as !== undefined)
     throw new UsageError('--list decides nothing, so it goes without --as; --dry-run shows what --as would do');
   const as = list ? undefined : checkedAs(flags.as);

@@ -10,7 +10,17 @@ import { type Html, html, link } from '../view/html.ts';
 import { countCell, facts, linkTo, plural } from '../view/parts.ts';
 import type { Action, Outcome, View } from '../view/view.ts';
 import { createJobs, type Job, reloading } from './letters-jobs.ts';
-import { allGroups, consequenceOfRetry, factsOfGroup, heading, letters, path, sourceOf, wholeNumberIn, withCheckedRuntime } from './letters-parts.ts';
+import {
+  allGroups,
+  consequenceOfRetry,
+  factsOfGroup,
+  heading,
+  letters,
+  path,
+  sourceOf,
+  wholeNumberIn,
+  withCheckedRuntime,
+} from './letters-parts.ts';
 
 /** "Retry all" and "Discard all". */
 
@@ -21,13 +31,23 @@ type Batch = ShownGroup & { readonly id: string };
 const labels: Readonly<Record<Verb, string>> = { retry: 'Retry all', discard: 'Discard all' };
 
 /** The script takes the field `form` for a nonce. */
-const fieldsOf = ({ id, group, untilMs, untilOrderMs }: Batch) => ({ form: id, group: encodeGroup(group), until: untilMs, latest: untilOrderMs });
+const fieldsOf = ({ id, group, untilMs, untilOrderMs }: Batch) => ({
+  form: id,
+  group: encodeGroup(group),
+  until: untilMs,
+  latest: untilOrderMs,
+});
 
 /** @throws MALFORMED_MESSAGE */
 function batchIn(fields: URLSearchParams): Batch {
   const id = fields.get('form') ?? '';
   if (!/^[\w-]{1,64}$/.test(id)) throw malformed('the id of the form is missing');
-  return { id, group: decodeGroup(fields.get('group') ?? ''), untilMs: wholeNumberIn(fields, 'until'), untilOrderMs: wholeNumberIn(fields, 'latest') };
+  return {
+    id,
+    group: decodeGroup(fields.get('group') ?? ''),
+    untilMs: wholeNumberIn(fields, 'until'),
+    untilOrderMs: wholeNumberIn(fields, 'latest'),
+  };
 }
 
 const batchButton = (view: View, verb: Verb, batch: Batch, label = labels[verb]) =>
@@ -47,13 +67,18 @@ export const actOnGroup =
     const { id, group, untilMs, untilOrderMs } = batch;
     const about = { ...group, batch: id };
     const queries = view.sources.store.inspect.begin();
-    const [count, latest] = await Promise.all([queries.countDeadLetterGroup(batch, mostCountedLetters), queries.latestOfDeadLetterGroup(group)]);
+    const [count, latest] = await Promise.all([
+      queries.countDeadLetterGroup(batch, mostCountedLetters),
+      queries.latestOfDeadLetterGroup(group),
+    ]);
     if (queries.summary().lacksIndex) return { kind: 'refused', text: 'Nothing was changed: a database index is missing.', about };
     if (untilMs > queries.nowMs()) return { kind: 'refused', text: 'Nothing was changed: the form names a time in the future.', about };
     if (isAsking(form)) {
       if (count.count === 0) return { kind: 'nothing', text: 'These dead letters were already retried or discarded.', about };
       const consequence =
-        verb === 'retry' ? consequenceOfRetry(group.reason, Boolean(latest?.imported)) : 'The messages are deleted and never handled. This cannot be undone.';
+        verb === 'retry'
+          ? consequenceOfRetry(group.reason, Boolean(latest?.imported))
+          : 'The messages are deleted and never handled. This cannot be undone.';
       return question(form, {
         ...{ title: `${verb === 'retry' ? 'Retry' : 'Discard'} ${letters(count)}?`, about: factsOfGroup(group), label: labels[verb] },
         consequence: `${consequence} Messages that failed after the page was shown are not included.`,
@@ -73,7 +98,12 @@ export const actOnGroup =
       );
     const isStarted = (!known || known.error !== undefined) && (await jobs.start(view, id, new Map(), run));
     const location = link(path, { run: verb, ...fieldsOf(batch) });
-    return { kind: isStarted ? 'done' : 'nothing', text: `${labels[verb]} was started.`, about: { ...about, letters: count.count }, location };
+    return {
+      kind: isStarted ? 'done' : 'nothing',
+      text: `${labels[verb]} was started.`,
+      about: { ...about, letters: count.count },
+      location,
+    };
   };
 
 const none: Count = { count: 0, isMore: false };
@@ -119,14 +149,16 @@ ${facts(factsOfGroup(group))}
 }
 
 /** `isOver` is only part of the key under which viewers share the answer, so that the final counts are read anew. */
-const readBatchAt = (sources: View['sources'], range: Parameters<typeof readBatch>[1], id: string, _isOver: boolean) => readBatch(sources, range, id);
+const readBatchAt = (sources: View['sources'], range: Parameters<typeof readBatch>[1], id: string, _isOver: boolean) =>
+  readBatch(sources, range, id);
 
 function statusOf(verb: Verb, { pending, retrying, done, failed, lacksIndex }: BatchCounts, isRunning: boolean, error: string | undefined) {
   const safe = 'No letter is lost, and continuing does nothing twice.';
   if (error !== undefined) return { kind: 'refused', text: `This was interrupted: ${error}. ${safe}` };
   if (isRunning) return { kind: 'wait', text: 'In progress. You can leave this page.' };
   if (lacksIndex) return { kind: 'wait', text: 'The progress cannot be counted without its index.' };
-  if (pending.count > 0) return { kind: 'wait', text: `This console is not working on it: it was restarted, or another instance has the work. ${safe}` };
+  if (pending.count > 0)
+    return { kind: 'wait', text: `This console is not working on it: it was restarted, or another instance has the work. ${safe}` };
   if (retrying.count > 0) return { kind: 'wait', text: 'All retries are requested. They run as soon as their service is running.' };
   if (failed.count > 0) return { kind: 'refused', text: `Finished. ${letters(failed)} failed again, or could not be retried.` };
   if (done.count === 0) return { kind: 'nothing', text: 'Finished, with no dead letter to show: they had changed, or this was long ago.' };

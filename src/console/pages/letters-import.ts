@@ -23,7 +23,8 @@ export const topicNotices = (view: View, checks: readonly TopicCheck[]): readonl
       check.kind === 'waiting'
         ? html`At least ${plural(check.atLeast, 'dead letter')} on the subscription ${named(subscription)} ${check.atLeast === 1 ? 'is' : 'are'} not imported, and not counted below.`
         : html`Not checked: dead letters may be waiting on ${subscription === '' ? 'a topic' : html`the subscription ${named(subscription)}`}, but ${check.why}.`;
-    const fix = subscription !== '' && (importButton(view, subscription) ?? html`<code>pubsub-toolkit dead-letters import</code> imports them.`);
+    const fix =
+      subscription !== '' && (importButton(view, subscription) ?? html`<code>pubsub-toolkit dead-letters import</code> imports them.`);
     return html`<section class="notice offer"><span>${text}</span>${fix}</section>`;
   });
 
@@ -61,7 +62,12 @@ export const importLetters: Action = async (view, form) => {
       job.progress = { ...counts, warning: undefined };
     }).finally(() => forgetTopicChecks(view));
   });
-  return { kind: isStarted ? 'done' : 'nothing', text: 'The import was started.', about: { subscription }, location: link(path, { import: subscription }) };
+  return {
+    kind: isStarted ? 'done' : 'nothing',
+    text: 'The import was started.',
+    about: { subscription },
+    location: link(path, { import: subscription }),
+  };
 };
 
 /** Of the last import that this console started; `undefined` if there was none. */
@@ -71,7 +77,14 @@ export function importStatus(view: View, subscription: string): { readonly isRun
   const { isRunning, error } = job;
   const { imported, known, left, warning } = job.progress;
   const counts = `${grouped(imported)} imported${known > 0 ? `, ${grouped(known)} known already` : ''}${left > 0 ? `, ${grouped(left)} left on the subscription` : ''}.`;
-  const [kind, state] = isRunning ? ['wait', 'is running'] : error !== undefined ? ['refused', 'has stopped'] : [warning ? 'wait' : 'done', 'has finished'];
+  const [kind, state] = isRunning
+    ? ['wait', 'is running']
+    : error !== undefined
+      ? ['refused', 'has stopped']
+      : [warning ? 'wait' : 'done', 'has finished'];
   const note = error !== undefined ? `No letter is lost. The cause: ${error}.` : warning && `${warning}.`;
-  return { isRunning, status: html`<div class="outcome ${kind}" role="status">The import from ${named(subscription)} ${state}: ${counts} ${note}</div>` };
+  return {
+    isRunning,
+    status: html`<div class="outcome ${kind}" role="status">The import from ${named(subscription)} ${state}: ${counts} ${note}</div>`,
+  };
 }

@@ -61,7 +61,15 @@ function rowsOf(view: View, query: URLSearchParams, { rows, next, nowMs, lacksIn
     distance(letter.deadAtMs, nowMs),
     html`<div class="buttons">${lookButton(view, letterBodyName(letter.id))}${letterButtons(view, letter, nowMs, 'quiet')}</div>`,
   ];
-  const head = ['Key', ...(isMixed ? ['Subscription', 'Reason'] : []), ...(hasStreams ? ['Stream'] : []), 'Last error', numberColumn('Attempts'), 'Failed', ''];
+  const head = [
+    'Key',
+    ...(isMixed ? ['Subscription', 'Reason'] : []),
+    ...(hasStreams ? ['Stream'] : []),
+    'Last error',
+    numberColumn('Attempts'),
+    'Failed',
+    '',
+  ];
   return html`${table(
     head,
     rows.map((letter) => ({ id: `letter-${letter.id}`, cells: cellsOf(letter) })),

@@ -13,7 +13,19 @@ import { type Html, html } from '../view/html.ts';
 import { button, distance, empty, facts, form, instant, keyLink, linkTo, lookButton, named, streamLink, topicName } from '../view/parts.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Action, Outcome, View } from '../view/view.ts';
-import { allGroups, causeOf, consequenceOfRetry, factsOfGroup, heading, isRiskyToRetry, path, reasonBadge, sourceOf, wholeNumberIn, withCheckedRuntime } from './letters-parts.ts';
+import {
+  allGroups,
+  causeOf,
+  consequenceOfRetry,
+  factsOfGroup,
+  heading,
+  isRiskyToRetry,
+  path,
+  reasonBadge,
+  sourceOf,
+  wholeNumberIn,
+  withCheckedRuntime,
+} from './letters-parts.ts';
 
 /** One dead letter. */
 
@@ -37,7 +49,8 @@ export function letterButtons(view: View, letter: DeadLetterRow, nowMs: number, 
 
 export async function letterPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
   const { letter, handled, nowMs } = await view.read(readLetter, idIn(query));
-  if (!letter) return html`${heading('Dead letter', outcome, allGroups)}${empty('There is no such dead letter. It was retried, discarded or has expired.')}`;
+  if (!letter)
+    return html`${heading('Dead letter', outcome, allGroups)}${empty('There is no such dead letter. It was retried, discarded or has expired.')}`;
   const group = linkTo(path, { group: encodeGroup(groupOf(letter)) }, `${letter.subscription || 'No subscription'}, ${letter.reason}`);
   return html`
 ${heading(named(letter.key), outcome, allGroups, ...(letter.state === 'dead' ? [group] : []))}
@@ -48,7 +61,23 @@ const closed = ({ key, writtenAtMs }: DeadLetterRow): Html =>
   html`<section class="why plain"><p>This is no longer a dead letter: it was retried or discarded at ${instant(writtenAtMs)}.</p>${linkTo('message', { key }, 'Show the message')}</section>`;
 
 function open(view: View, letter: DeadLetterRow, handled: Handled | undefined, nowMs: number): Html {
-  const { id, key, state, reason, detail, failure, consumer, stream, seq, attempts, retries, firstDeadAtMs, deadAtMs, imported, topic = '' } = letter;
+  const {
+    id,
+    key,
+    state,
+    reason,
+    detail,
+    failure,
+    consumer,
+    stream,
+    seq,
+    attempts,
+    retries,
+    firstDeadAtMs,
+    deadAtMs,
+    imported,
+    topic = '',
+  } = letter;
   const evidence = evidenceOf(reason, detail);
   const cause = causeOf(letter);
   const hasDetails = view.showsPayloads && Boolean(failure?.message || failure?.stack);
@@ -104,7 +133,8 @@ ${facts([
 
 export const showError: Action = async (view, posted) => {
   const id = idIn(posted);
-  if (!view.showsPayloads) return { kind: 'refused', text: 'This console shows no payloads, and an error message may quote one.', about: { id } };
+  if (!view.showsPayloads)
+    return { kind: 'refused', text: 'This console shows no payloads, and an error message may quote one.', about: { id } };
   const { failure } = (await readLetter(view.sources, id)).letter ?? {};
   if (!failure?.message && !failure?.stack) return { kind: 'nothing', text: 'No error message is stored.', about: { id } };
   return { kind: 'done', text: failureDetails(failure), about: { id } };
@@ -123,14 +153,25 @@ export const actOnLetter =
     const { letter } = await readLetter(view.sources, id);
     const about = { id, consumer: letter?.consumer, key: letter?.key, before: letter?.state };
     if (!letter || letter.state === 'closed') return { kind: 'nothing', text: 'This dead letter was already retried or discarded.', about };
-    if (verb === 'retry' && letter.state === 'retrying') return { kind: 'nothing', text: 'This dead letter is already being retried.', about };
-    const changed = { kind: 'refused', text: 'Nothing was changed: this dead letter has changed since the page was shown. Look at it again.', about } as const;
+    if (verb === 'retry' && letter.state === 'retrying')
+      return { kind: 'nothing', text: 'This dead letter is already being retried.', about };
+    const changed = {
+      kind: 'refused',
+      text: 'Nothing was changed: this dead letter has changed since the page was shown. Look at it again.',
+      about,
+    } as const;
     if (letter.rev !== rev) return changed;
     if (isAsking(posted))
       return question(posted, {
-        ...{ title: `${labels[verb]} this dead letter?`, label: labels[verb], about: [['Key', named(letter.key)], ...factsOfGroup(groupOf(letter))] },
+        ...{
+          title: `${labels[verb]} this dead letter?`,
+          label: labels[verb],
+          about: [['Key', named(letter.key)], ...factsOfGroup(groupOf(letter))],
+        },
         consequence:
-          verb === 'retry' ? consequenceOfRetry(letter.reason, Boolean(letter.imported)) : 'The message is deleted and never handled. This cannot be undone.',
+          verb === 'retry'
+            ? consequenceOfRetry(letter.reason, Boolean(letter.imported))
+            : 'The message is deleted and never handled. This cannot be undone.',
       });
     const results: Result[] = [];
     const work = { of: { id, rev, query: { state: letter.state } }, onResult: (_: unknown, result: Result) => void results.push(result) };

@@ -15,7 +15,8 @@ import type { Outcome, View } from '../view/view.ts';
 
 export const path = 'dead-letters';
 
-export const letters = (counted: Count): string => (counted.isMore ? `${count(counted)} dead letters` : plural(counted.count, 'dead letter'));
+export const letters = (counted: Count): string =>
+  counted.isMore ? `${count(counted)} dead letters` : plural(counted.count, 'dead letter');
 
 /** A page's heading, with the way back, and below it the result of the last action. */
 export const heading = (title: Shown, outcome: Outcome | undefined, ...crumbs: readonly Shown[]): Html => html`
@@ -31,7 +32,11 @@ export const sourceOf = ({ subscription, reason }: Pick<GroupKey, 'subscription'
 export const reasonBadge = (reason: Reason): Html => html`<span class="state dead" title="${reasonSentences[reason]}">${reason}</span>`;
 
 /** The last error; or else the detail, unless that is only for programs. */
-export const causeOf = ({ reason, detail, failure }: Pick<DeadLetterRow, 'reason' | 'detail'> & { readonly failure: DeadLetterRow['failure'] | undefined }): Shown =>
+export const causeOf = ({
+  reason,
+  detail,
+  failure,
+}: Pick<DeadLetterRow, 'reason' | 'detail'> & { readonly failure: DeadLetterRow['failure'] | undefined }): Shown =>
   failure ? failureLine(failure) : detail !== '' && !evidenceOf(reason, detail) && html`<code class="failure">${detail}</code>`;
 
 export const factsOfGroup = (group: GroupKey): readonly (readonly [string, Shown])[] => [
@@ -66,7 +71,10 @@ export function wholeNumberIn(fields: URLSearchParams, name: string): number {
 }
 
 /** Redis must pass its checks before records are changed in it. The console's own runtime only reads there, and skips them. */
-export async function withCheckedRuntime<T>({ runtime, environment, settings, database, log }: View, work: (runtime: OpenRuntime) => Promise<T>): Promise<T> {
+export async function withCheckedRuntime<T>(
+  { runtime, environment, settings, database, log }: View,
+  work: (runtime: OpenRuntime) => Promise<T>,
+): Promise<T> {
   const { keyStore, postgres } = runtime.config;
   if (keyStore === 'database') return work(runtime);
   const checked = openRuntime(configOf('redrive', { ...environment, ...settings }, { database, postgres }), { log, database });

@@ -25,7 +25,14 @@ export async function readBody({ store, redis }: Sources, name: string): Promise
   const letterId = /^ptk-dead-letters\/([^/]+)$/s.exec(name)?.[1];
   if (letterId !== undefined) {
     const letter = await readDeadLetterBody(store, letterId);
-    return letter && { kind: 'message', data: letter.data, attributes: letter.attributes, ...(letter.orderingKey && { orderingKey: letter.orderingKey }) };
+    return (
+      letter && {
+        kind: 'message',
+        data: letter.data,
+        attributes: letter.attributes,
+        ...(letter.orderingKey && { orderingKey: letter.orderingKey }),
+      }
+    );
   }
   const found = await queries.message(name);
   return found && { kind: 'message', ...('message' in found ? found.message : await unpack(store.payloads, found)) };

@@ -14,9 +14,14 @@ export const readGroups = (sources: Sources, subscription: string | undefined, a
   readDeadLetterGroups(sources, { mostGroups, subscription, after });
 
 /** `latest`: only for a group that has letters. `startedAtMs`: the store's clock before anything else was read. */
-export type LetterList = Summary & Slice<DeadLetterRow> & { readonly total: Count; readonly startedAtMs: number; readonly latest?: DeadLetterRow | undefined };
+export type LetterList = Summary &
+  Slice<DeadLetterRow> & { readonly total: Count; readonly startedAtMs: number; readonly latest?: DeadLetterRow | undefined };
 
-export async function readLetters({ store }: Sources, of: { readonly group: GroupKey } | DeadLetterQuery, after: string | undefined): Promise<LetterList> {
+export async function readLetters(
+  { store }: Sources,
+  of: { readonly group: GroupKey } | DeadLetterQuery,
+  after: string | undefined,
+): Promise<LetterList> {
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
   if (!('group' in of)) {

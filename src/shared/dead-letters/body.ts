@@ -6,7 +6,10 @@ import { isDeadLetterId } from './decide.ts';
 import { loadMessage } from './messages.ts';
 
 /** The message of a dead letter; `undefined` if it is no longer stored. @throws STORE_UNAVAILABLE */
-export async function readDeadLetterBody(store: Pick<Store<unknown>, 'deadLetters' | 'payloads'>, id: string): Promise<Message | undefined> {
+export async function readDeadLetterBody(
+  store: Pick<Store<unknown>, 'deadLetters' | 'payloads'>,
+  id: string,
+): Promise<Message | undefined> {
   const { record } = (isDeadLetterId(id) ? await store.deadLetters.get(id) : undefined) ?? {};
   if (!record?.message || !isReadable(record)) return undefined;
   const { message, isWhole } = await loadMessage(store.payloads, record.message);

@@ -24,7 +24,8 @@ export type NewDeadLetter = Omit<
 >;
 
 /** A delayed message that could not be published. It has no service that could run a retry. */
-export const isOfRelease = ({ consumer, imported }: Pick<DeadLetterRecord, 'consumer' | 'imported'>): boolean => consumer === '' && !imported;
+export const isOfRelease = ({ consumer, imported }: Pick<DeadLetterRecord, 'consumer' | 'imported'>): boolean =>
+  consumer === '' && !imported;
 
 /** For how long a run still holds the record, by the store's clock. */
 export const heldMs = ({ record, writtenAtMs, nowMs }: Omit<Stored<Pick<DeadLetterRecord, 'runId' | 'leaseMs'>>, 'version'>): number =>
@@ -63,7 +64,10 @@ export function matches(record: DeadLetterRecord, query: DeadLetterQuery): boole
 
 /** Whether a command may still act on a record that it selected as `seen`: no run holds it, and no other command came first. */
 export const isAvailable = (current: Current, seen: DeadLetterRecord): boolean =>
-  current.record.state === seen.state && current.record.retries === seen.retries && current.record.reason === seen.reason && heldMs(current) === 0;
+  current.record.state === seen.state &&
+  current.record.retries === seen.retries &&
+  current.record.reason === seen.reason &&
+  heldMs(current) === 0;
 
 export const retryRequested = ({ record, nowMs }: Current): DeadLetterRecord => ({
   ...released(record),

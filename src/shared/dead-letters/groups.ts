@@ -61,7 +61,8 @@ export async function readDeadLetterGroups(
 ): Promise<DeadLetterGroups> {
   const queries = store.inspect.begin();
   const startedAtMs = await queries.fetchNowMs();
-  const countOf = (state: 'dead' | 'retrying') => queries.countDeadLetters({ state, ...(subscription !== undefined && { subscription }) }, mostCountedLetters);
+  const countOf = (state: 'dead' | 'retrying') =>
+    queries.countDeadLetters({ state, ...(subscription !== undefined && { subscription }) }, mostCountedLetters);
   const [total, retrying] = await Promise.all([countOf('dead'), countOf('retrying')]);
   const found = await latestOfGroups(queries, mostGroups + 1, after, subscription);
   const latest = found.slice(0, mostGroups);
@@ -82,7 +83,12 @@ export async function findGroup(queries: Queries, shortId: string): Promise<Grou
   }
 }
 
-async function latestOfGroups(queries: Queries, limit: number, first: GroupKey | undefined, subscription?: string): Promise<DeadLetterRow[]> {
+async function latestOfGroups(
+  queries: Queries,
+  limit: number,
+  first: GroupKey | undefined,
+  subscription?: string,
+): Promise<DeadLetterRow[]> {
   const rows: DeadLetterRow[] = [];
   for (let after = first; rows.length < limit; ) {
     const row = await queries.nextDeadLetterGroup(after, subscription);
@@ -100,7 +106,13 @@ async function described(queries: Queries, latest: DeadLetterRow): Promise<DeadL
     queries.deadLettersOfGroup(range, 1),
   ]);
   return {
-    ...{ ...range.group, id: encodeGroup(range.group), count, failure: latest.failure ? withoutDetails(latest.failure) : undefined, detail: latest.detail },
+    ...{
+      ...range.group,
+      id: encodeGroup(range.group),
+      count,
+      failure: latest.failure ? withoutDetails(latest.failure) : undefined,
+      detail: latest.detail,
+    },
     ...{ oldestAtMs: (oldest.rows[0] ?? latest).deadAtMs, latestAtMs: latest.deadAtMs, latestOrderMs: latest.orderMs },
     isImported: Boolean(latest.imported),
   };

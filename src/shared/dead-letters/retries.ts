@@ -1,4 +1,14 @@
-import { ack, anySignal, deadLetter, failureBehind, lazyContext, nack, type DeadLetter, type Verdict, type VerdictHandler } from '../core/delivery.ts';
+import {
+  ack,
+  anySignal,
+  type DeadLetter,
+  deadLetter,
+  failureBehind,
+  lazyContext,
+  nack,
+  type Verdict,
+  type VerdictHandler,
+} from '../core/delivery.ts';
 import { startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
@@ -175,16 +185,17 @@ async function verdictOfRetry(parts: RetryParts, record: DeadLetterRecord, signa
   const unnumbered = { ...message, attributes: withoutSequence(message).attributes };
   originals.set(unnumbered, message);
   const attempt = async (key = record.key) =>
-    (await freeKey(parts, { ...record, key })) ?? parts.handle(unnumbered, lazyContext(signal, record.round > 0 ? { round: record.round } : {}));
+    (await freeKey(parts, { ...record, key })) ??
+    parts.handle(unnumbered, lazyContext(signal, record.round > 0 ? { round: record.round } : {}));
   const verdict = await attempt();
   // A stream stores a dead letter before it commits the last attempt, so that commit may land after the reset.
   // An imported letter does not know the key that its consumer derives.
-  return isExhausted(verdict) ? attempt(verdict.key) : verdict;
+  return verdict.kind === 'deadLetter' && isExhausted(verdict) ? attempt(verdict.key) : verdict;
 }
 
 /** Whether dedup found the attempts used up, and so did not call the handler. Only then does such a dead letter carry evidence. */
-const isExhausted = (verdict: Verdict): verdict is DeadLetter =>
-  verdict.kind === 'deadLetter' && verdict.reason === 'attempts' && evidenceOf(verdict.reason, verdict.detail) !== undefined;
+const isExhausted = (verdict: DeadLetter): boolean =>
+  verdict.reason === 'attempts' && evidenceOf(verdict.reason, verdict.detail) !== undefined;
 
 /** Resets the attempts of the message's key; after a conflict, lets it run in place of what is done. @returns why it cannot run now, if so */
 async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Verdict | undefined> {

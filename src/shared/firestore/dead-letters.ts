@@ -18,7 +18,8 @@ export const matching = (letters: Query, query: DeadLetterQuery): Query =>
 export const groupPrefixOf = (subscription: string): string => hash(subscription).slice(0, 16);
 
 /** The field `groupOrder` (**wire**): subscription, group, and when the message became a dead letter. */
-export const groupOrderOf = (group: GroupKey, deadAtMs: number): string => orderOf(groupPrefixOf(group.subscription) + hash(encodeGroup(group)).slice(0, 32), deadAtMs);
+export const groupOrderOf = (group: GroupKey, deadAtMs: number): string =>
+  orderOf(groupPrefixOf(group.subscription) + hash(encodeGroup(group)).slice(0, 32), deadAtMs);
 
 function withoutOrder(stored: Stored<Document> | undefined): Stored<DeadLetterRecord> | undefined {
   if (!stored) return undefined;

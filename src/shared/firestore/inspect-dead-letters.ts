@@ -39,7 +39,9 @@ export function deadLetterQueries({ collection, documents, list, page, count }: 
       .orderBy('groupOrder');
   // A range of strings leaves out the records whose `groupOrder` is null.
   const lastBetween = async (from: string, before: string) => {
-    const [document] = await list(rows.where('groupOrder', '>=', from).where('groupOrder', '<', before).orderBy('groupOrder', 'desc').limit(1));
+    const [document] = await list(
+      rows.where('groupOrder', '>=', from).where('groupOrder', '<', before).orderBy('groupOrder', 'desc').limit(1),
+    );
     return document && rowOf(document);
   };
   return {

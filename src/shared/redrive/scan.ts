@@ -91,7 +91,11 @@ const maxBuffered = 1_000;
 /** Yields the items that have a place in a stream last, sorted by it: dead letters come in any order, and get their new sequence numbers in this one. */
 export async function* inStreamOrder<T>(all: AsyncIterable<T>, placeOf: (item: T) => SequenceRef | undefined): AsyncGenerator<T> {
   const buffered: { readonly item: T; readonly place: SequenceRef }[] = [];
-  const sorted = () => buffered.splice(0).sort((a, b) => bySequence(a.place, b.place)).map(({ item }) => item);
+  const sorted = () =>
+    buffered
+      .splice(0)
+      .sort((a, b) => bySequence(a.place, b.place))
+      .map(({ item }) => item);
   for await (const item of all) {
     const place = placeOf(item);
     if (place) buffered.push({ item, place });

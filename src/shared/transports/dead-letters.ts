@@ -43,7 +43,12 @@ export function deadLetterCopies(publisher: Publisher, topic: string, markOf: (m
         if (errorCodeOf(error) !== 'REFUSED') throw error;
         // Pub/Sub may refuse names and keys for reasons that are not known here, and the message would come again for ever.
         const attributes = Object.fromEntries(Object.entries(fits.attributes).filter(([name]) => isOurs(name)));
-        await publish({ ...fits, attributes, orderingKey: '' }, verdict, mark, 'cut, as it was refused: own attributes, the ordering key; ');
+        await publish(
+          { ...fits, attributes, orderingKey: '' },
+          verdict,
+          mark,
+          'cut, as it was refused: own attributes, the ordering key; ',
+        );
       }
     },
   };
@@ -84,7 +89,15 @@ function fitting(attributes: Readonly<Record<string, string>>): Record<string, s
 }
 
 /** Attributes that a dead letter adds to its message, the most needed first. */
-const added = [attribute.deadReason, attribute.key, attribute.deadSource, attribute.originId, attribute.originTime, attribute.deadDetail, deadRecord];
+const added = [
+  attribute.deadReason,
+  attribute.key,
+  attribute.deadSource,
+  attribute.originId,
+  attribute.originTime,
+  attribute.deadDetail,
+  deadRecord,
+];
 
 /** A message of the largest size can be stored as it came, since it was published so; of what the letter adds it takes as much as there is room for. */
 function withinSize(message: Message, attributes: Record<string, string>): Record<string, string> {
