@@ -1,10 +1,11 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../../emulator/server.ts';
+import type { DelayCommands } from '../../runtime/delays.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import type { Settings } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
-import type { Delays } from '../../shared/delay/client.ts';
+import type { CheckedDelays } from '../../shared/delay/client.ts';
 import type { Database } from '../../shared/store/database.ts';
 import type { Body } from '../reads/body.ts';
 import type { Answer, Sources } from '../reads/sources.ts';
@@ -27,8 +28,8 @@ export type Connection = {
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;
   readonly publisher: Publisher;
-  /** `undefined` where no queue is known. */
-  readonly delays: Delays | undefined;
+  /** `queueMismatch` tells beforehand whether a reschedule knows its queue and release. */
+  readonly delays: CheckedDelays & Pick<DelayCommands, 'stoppedQueueOf'>;
   readonly system: System;
   readonly log: Log;
   readonly settings: Settings;
@@ -63,7 +64,8 @@ export type Cost = {
   readonly lacksIndex: boolean;
 };
 
-export type Page = (view: View, query: URLSearchParams) => Promise<Html>;
+/** It gets the outcome of an action only if its section has `showsOutcome`. */
+export type Page = (view: View, query: URLSearchParams, outcome?: Outcome) => Promise<Html>;
 
 /** What an action did. It is shown above the page that the form was on, and logged with who did it. */
 export type Outcome = {
@@ -73,6 +75,10 @@ export type Outcome = {
    */
   readonly kind: 'done' | 'nothing' | 'refused' | 'question';
   readonly text: string | Html;
+  /** `text` has a heading, and is shown in place of the page. */
+  readonly isPage?: true;
+  /** The browser is sent to this page instead, so that a reload posts nothing. */
+  readonly location?: string;
   /** For the log: ids, numbers and states; no payload and no attribute of the user's. */
   readonly about?: Readonly<Record<string, unknown>>;
 };
@@ -86,6 +92,8 @@ export type Section = {
   readonly path: string;
   readonly title: string;
   readonly page: Page;
+  /** The page shows the outcome of an action itself, below its heading. */
+  readonly showsOutcome?: true;
   /** By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the address that it is on. */
   readonly actions?: Readonly<Record<string, Action>>;
   /** Those that change nothing and show what is hidden before a click. Who may read may do them. */

@@ -36,6 +36,10 @@ export async function* ofGroup(parts: DeadLetterParts, inspect: Inspection, rang
 }
 
 /** Without those that were written after `untilMs`, by the store's clock, or that this batch has changed before. */
-export async function* unchangedSince(letters: AsyncIterable<ListedDeadLetter>, untilMs: number, batch: string): AsyncGenerator<ListedDeadLetter> {
+export async function* unchangedSince(
+  letters: AsyncIterable<ListedDeadLetter>,
+  untilMs: number,
+  batch: string,
+): AsyncGenerator<ListedDeadLetter> {
   for await (const letter of letters) if (letter.writtenAtMs <= untilMs && letter.record.batch !== batch) yield letter;
 }
