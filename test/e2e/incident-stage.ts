@@ -44,7 +44,7 @@ export async function openStage(agoMs: number) {
   });
   /** All that the operator knows. */
   const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, ...databaseEnvironment(projectId) };
-  const consoleUrl = await serve(consoleHandler({ environment, log: silentLog }));
+  let consoleUrl: string | undefined;
   const effects: string[] = [];
   const provider = { isDown: false };
 
@@ -72,7 +72,14 @@ export async function openStage(agoMs: number) {
     },
     catchUp: () => time.advance(Math.max(Date.now() - time.nowMs(), 0)),
     json: async (...args: string[]) => JSON.parse((await cli(...args, '--json')).text),
-    page: (path: string) => fetchPage(consoleUrl + path),
+    async page(path: string) {
+      consoleUrl ??= await serve(consoleHandler({ environment, log: silentLog }));
+      return fetchPage(consoleUrl + path);
+    },
+    /** A console reuses an answer for five seconds. */
+    newConsole() {
+      consoleUrl = undefined;
+    },
     /** Runs a printed command as it stands. Bash splits the words; a command of the toolkit then runs in this process, which is quicker. */
     async run(command: string): Promise<void> {
       if (!command.startsWith('npx pubsub-toolkit ')) return void (await bash(command, environment));

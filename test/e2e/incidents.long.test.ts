@@ -1,0 +1,233 @@
+/** For each incident, `doctor` without flags, the other commands and the console name the same cause, and the fix that they offer has one effect. */
+
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { Finding } from '../../src/cli/doctor/facts.ts';
+import type { Cause, Diagnosis } from '../../src/shared/diagnosis/diagnosis.ts';
+import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
+import { createSubscription, queueOf } from '../support/connected.ts';
+import { onPostgres } from '../support/database-under-test.ts';
+import type { PlainPage } from '../support/plain-page.ts';
+import { leaveToRelay, range } from './console-fixtures.ts';
+import { minute, openStage, type Stage } from './incident-stage.ts';
+
+const stream = "order 17's";
+const ways = ['command', 'button'] as const;
+type Way = (typeof ways)[number];
+const error = 'ECONNREFUSED';
+
+const findingsOf = async ({ json }: Stage): Promise<readonly Finding[]> => (await json('doctor')).doctor.findings;
+const textOf = (page: PlainPage) => page.texts('main').join();
+
+/** Asks every tool about a message. @returns the one finding of `doctor`, and the page of the message or its stream */
+async function agreed(stage: Stage, cause: Cause, key: string, { isInStream = false, hasError = false } = {}) {
+  const { json, cli, page } = stage;
+  const findings = await findingsOf(stage);
+  expect(findings.map(({ diagnosis, why }) => diagnosis?.cause ?? why)).toEqual([cause]);
+  const [finding] = findings as [Finding];
+  const same = { cause, summary: finding.why, action: finding.diagnosis?.action };
+  const essence = ({ cause, summary, action }: Diagnosis) => ({ cause, summary, action });
+
+  expect((await json('status')).status.findings).toMatchObject([{ why: finding.why, command: finding.command }]);
+  const { lives } = (await json('message', key)).message;
+  expect(lives.map(({ diagnosis }: { diagnosis: Diagnosis }) => essence(diagnosis))).toEqual([same]);
+  if (isInStream) expect(essence((await json('fifo', 'status', stream)).fifo.streams[0].diagnosis)).toEqual(same);
+
+  const own = await page(isInStream ? `stream?${new URLSearchParams({ stream, consumer: 'billing' })}` : `message?key=${key}`);
+  const printed = await Promise.all([cli('doctor'), cli('message', key), ...(isInStream ? [cli('fifo', 'status', stream)] : [])]);
+  for (const text of [...printed.map(({ text }) => text), textOf(await page('')), textOf(own)]) {
+    expect(text).toContain(finding.why);
+    if (hasError) expect(text).toContain(error);
+  }
+  expect(printed[0].code).toBe(1);
+  return { finding, page: own };
+}
+
+/** Applies one fix, waits until it has worked, and then repeats it and the other one, both of which are out of date by then. */
+async function fixed(stage: Stage, way: Way, fixes: Record<Way, () => Promise<unknown>>, isDone: () => unknown) {
+  await fixes[way]();
+  await until(stage, isDone);
+  for (const again of ways) await fixes[again]();
+}
+
+const fixesOf = ({ run }: Stage, { finding, page }: Awaited<ReturnType<typeof agreed>>, label: string) => {
+  const form = page.formOf(label);
+  return { command: () => run(finding.command), button: () => page.submit(form) };
+};
+
+const until = ({ catchUp }: Stage, isDone: () => unknown) => expect.poll(() => catchUp().then(isDone)).toBeTruthy();
+
+/** Nothing is left, and no effect happens again, also after every back-off and due time. */
+async function endsWith(stage: Stage, effects: readonly string[]) {
+  await stage.catchUp();
+  expect([stage.effects, await findingsOf(stage), (await stage.cli('doctor')).code]).toEqual([effects, [], 0]);
+  await stage.time.advance(61 * minute);
+  expect(stage.effects).toEqual(effects);
+}
+
+const numbered = (...numbers: readonly number[]) => numbers.map((number) => ({ stream, key: `k${number}`, text: `${number}` }));
+const hourly = { minMs: 60 * minute, maxMs: 60 * minute };
+
+describe.each(ways)('fixed by the %s', (way) => {
+  test.each([
+    { attempts: 5, cause: 'handler-failed', label: 'Retry now' },
+    { attempts: 1, cause: 'attempts-exhausted', label: 'Try 1 again' },
+  ] as const)('a handler throws in a stream: $cause', async ({ attempts, cause, label }) => {
+    const stage = await openStage(6 * minute);
+    const ptk = await stage.service({ retry: { attempts, ...hourly } });
+    stage.provider.isDown = true;
+    await ptk.publish('orders', numbered(1, 2, 3));
+    await ptk.settled();
+    await stage.catchUp();
+    const told = await agreed(stage, cause, 'k1', { isInStream: true, hasError: true });
+    expect((await stage.cli('fifo', 'blocked')).text).toContain(told.finding.why);
+    expect(told.finding.otherCommands?.map(({ action }) => action)).toEqual(attempts === 1 ? ['skip'] : []);
+    stage.provider.isDown = false;
+    await fixed(stage, way, fixesOf(stage, told, label), () => stage.effects.length >= 3);
+    await endsWith(stage, ['1', '2', '3']);
+  });
+
+  test('a handler throws without a stream', async () => {
+    const stage = await openStage(minute);
+    const ptk = await stage.service({ retry: hourly });
+    stage.provider.isDown = true;
+    await ptk.publish('orders', { key: 'invoice', text: 'invoice' });
+    await stage.catchUp();
+    const told = await agreed(stage, 'handler-failed', 'invoice', { hasError: true });
+    stage.provider.isDown = false;
+    await fixed(stage, way, fixesOf(stage, told, 'Retry now'), () => stage.effects.length > 0);
+    await endsWith(stage, ['invoice']);
+  });
+
+  test('a publisher is killed after its commit', async () => {
+    const stage = await openStage(3 * minute);
+    await stage.service({}, { relay: false });
+    await diesAfterCommit(stage, { key: 'paid', text: 'paid' });
+    await stage.catchUp();
+    const told = await agreed(stage, 'unpublished', 'paid');
+    await fixed(stage, way, fixesOf(stage, told, 'Publish now'), () => stage.effects.length > 0);
+    await endsWith(stage, ['paid']);
+  });
+
+  test('a publisher is killed after its commit, before the task of a delayed message', async () => {
+    const stage = await openStage(3 * minute);
+    await createSubscription(await stage.start({ relay: false }), 'billing', 'orders');
+    await diesAfterCommit(stage, { key: 'call', text: 'call', delayMs: 30 * minute });
+    await stage.catchUp();
+    const told = await agreed(stage, 'queue-purged', 'call');
+    await fixed(stage, way, fixesOf(stage, told, 'Recreate task'), async () => (await findingsOf(stage)).length === 0);
+    await stage.service();
+    expect(stage.effects).toEqual([]);
+    await stage.time.advance(61 * minute);
+    expect(stage.effects).toEqual(['call']);
+  });
+
+  test('a queue is paused, and then purged', async () => {
+    const stage = await openStage(4 * minute);
+    const name = queueOf(stage.projectId);
+    const ptk = await stage.service({}, onPostgres ? { queues: [name] } : {});
+    const tasks = cloudTasksClient(stage.projectId, stage.emulator.tasks.address);
+    onTestFinished(() => tasks.close());
+    await ptk.publish('orders', { key: 'call', text: 'call', delayMs: minute });
+    await tasks.pauseQueue({ name });
+    await stage.catchUp();
+    const paused = await agreed(stage, 'queue-stopped', 'call');
+    expect(paused.page.forms.map(({ label }) => label)).not.toContain('Due now');
+    await tasks.purgeQueue({ name });
+    await stage.run(paused.finding.command);
+    stage.newConsole();
+    const purged = await agreed(stage, 'queue-purged', 'call');
+    await fixed(stage, way, fixesOf(stage, purged, 'Recreate task'), () => stage.effects.length > 0);
+    await endsWith(stage, ['call']);
+  });
+
+  test('a conflict', async () => {
+    const stage = await openStage(minute);
+    const ptk = await stage.service();
+    for (const text of ['pay 1000', 'pay 100']) {
+      await ptk.publish('orders', { key: 'pay', text });
+      await ptk.settled();
+    }
+    await stage.catchUp();
+    const finding = await agreedOnLetters(stage, 'conflict', 1, 'pay');
+    // The recommended command only lists: whether the second message should run too is the operator's decision.
+    await stage.run(finding.command);
+    await ptk.settled();
+    expect(stage.effects).toEqual(['pay 1000']);
+    const command = finding.otherCommands?.find(({ action }) => action === 'retry')?.command ?? '';
+    const fixes = { command: () => stage.run(command), button: await retryAllOf(stage) };
+    await fixed(stage, way, fixes, () => stage.effects.length > 1);
+    await endsWith(stage, ['pay 1000', 'pay 100']);
+  });
+
+  test('500 dead letters', async () => {
+    const stage = await openStage(minute);
+    const ptk = await stage.service({ retry: { attempts: 1 } });
+    const texts = range(100, 599).map(String);
+    stage.provider.isDown = true;
+    await ptk.publish('orders', texts.map((text) => ({ key: text, text })));
+    await ptk.settled();
+    await stage.catchUp();
+    const finding = await agreedOnLetters(stage, 'attempts', 500, '100');
+    expect(finding.details?.join()).toContain(error);
+    stage.provider.isDown = false;
+    const fixes = { command: () => stage.run(finding.command), button: await retryAllOf(stage) };
+    await fixed(stage, way, fixes, () => stage.effects.length >= 500);
+    await ptk.settled();
+    stage.effects.sort();
+    await endsWith(stage, texts);
+  });
+});
+
+test.each([true, false])('a handler hangs (in a stream: %s): no tool offers to run or skip it, and a restart runs it once', async (isInStream) => {
+  const stage = await openStage(22 * minute);
+  const [hung, begun] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  onTestFinished(() => hung.resolve());
+  const leases = { topic: 'orders', dedup: { leaseMs: 60 * minute }, fifo: { leaseMs: 60 * minute, holdMs: 0 } };
+  const ptk = await stage.start();
+  const hang = () => {
+    begun.resolve();
+    return hung.promise;
+  };
+  await ptk.subscribe('billing', hang, { ...leases, pull: { closeTimeoutMs: 0 } });
+  await ptk.publish('orders', isInStream ? numbered(1, 2) : [{ key: 'k1', text: '1' }]);
+  await begun.promise;
+  await stage.catchUp();
+  await expect.poll(() => findingsOf(stage)).toHaveLength(1);
+  const { finding, page } = await agreed(stage, 'handler-hung', 'k1', { isInStream });
+  expect([finding.diagnosis?.action, finding.otherCommands]).toEqual(['restart', []]);
+  expect(page.forms.map(({ fields }) => fields.action).filter((action) => /resume|skip|retry|takeOver/.test(action ?? ''))).toEqual([]);
+  await stage.run(finding.command);
+
+  await ptk.close();
+  await stage.service(leases);
+  await stage.time.advance(125 * minute);
+  expect(stage.effects).toEqual(isInStream ? ['1', '2'] : ['1']);
+});
+
+/** Without a relay of its own, closing leaves what a kill right after the commit would. */
+async function diesAfterCommit({ start }: Stage, message: Parameters<typeof leaveToRelay>[2]) {
+  const publisher = await start({ relay: false });
+  await leaveToRelay(publisher, 'orders', message);
+  await publisher.close();
+}
+
+async function agreedOnLetters(stage: Stage, reason: string, count: number, key: string): Promise<Finding> {
+  const { json, page } = stage;
+  const findings = await findingsOf(stage);
+  expect(findings).toMatchObject([{ what: 'dead letters of billing', deadLetters: { reason, count } }]);
+  expect((await json('status')).status).toMatchObject({ findings, subscriptions: [{ name: 'billing', deadLetters: { count } }] });
+  expect((await json('dead-letters', 'groups')).deadLetters.groups).toMatchObject([{ reason, count }]);
+  const [{ diagnosis }] = (await json('message', key)).message.lives;
+  expect(diagnosis).toMatchObject({ cause: 'dead-letter', deadLetter: { reason } });
+  expect(textOf(await page(`message?key=${key}`))).toContain(diagnosis.summary);
+  for (const path of ['', 'dead-letters']) expect(textOf(await page(path))).toContain(`${count} dead letter`);
+  return findings[0] as Finding;
+}
+
+/** Follows "Retry all" of the only group up to its confirmation. @returns confirms it */
+async function retryAllOf({ page }: Stage) {
+  const groups = await page('dead-letters');
+  const asked = await groups.submit(groups.formOf('Retry all'));
+  const confirmation = asked.formOf('Confirm: Retry all');
+  return () => asked.submit(confirmation);
+}
