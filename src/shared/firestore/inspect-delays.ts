@@ -31,6 +31,10 @@ export function delayQueries({ collection, documents, list, some, pageByTime, co
       }
       return { count: sum, isMore: false };
     },
+    delaysOfTopic(topics, limit) {
+      const ofTopic = delays.where('state', 'in', waitingStates).where('target', 'in', topics);
+      return some(ofTopic.select(...fields), limit, (document) => (isCurrent(document) ? delayRowOf(document) : undefined));
+    },
     delayById: async (id) => (await documents([delays.doc(hash(id))], fields)).map(delayRowOf)[0],
     async delaysOfKey(key, limit) {
       const ofKey = delays.where('keyHash', '==', keyHashOf(key)).limit(limit);

@@ -73,6 +73,10 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
     recordConsumers: (limit, after) => consumers('ptk-dedup', limit, after),
     failedRuns: (limit) => some(byError, limit, by(failedRowOf)),
     retryingRuns,
+    async retryingRunsOf(consumer, limit) {
+      const own = selected.where('retrying.consumer', '==', consumer);
+      return some(retryingIn(own, Object.values(retryingShards).flat(), await fetchNowMs()), limit, by(retryingRowOf));
+    },
     longRuns: (limit) => some(renewedAfter('running', 0), limit, by(runningRowOf)),
     duplicates(afterMs, limit) {
       const hours = collection('ptk-duplicates').where('hourAt', '>', new Date(afterMs)).orderBy('hourAt', 'desc');

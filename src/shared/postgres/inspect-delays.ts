@@ -3,15 +3,16 @@ import { isReadable } from '../core/records.ts';
 import { type DelayRecord, ledgerKeyOf, releaseFailureIn } from '../delay/ledger.ts';
 import { readHistogram } from '../delay/status.ts';
 import type { DelayQueries, DelayRow } from '../store/inspection.ts';
+import { storedName } from './decide.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
-import { instant, raw, sql } from './sql.ts';
+import { instant, list, raw, sql } from './sql.ts';
 import { type Found, hasId } from './table.ts';
 import type { Tables } from './tables.ts';
 
 /** The predicate of two partial indexes. */
 export const isWaiting = raw("t.state IN ('pending', 'releasing')");
 
-export function delayQueries({ first, page, count }: Reader, { delays, lateness }: Tables): DelayQueries {
+export function delayQueries({ first, some, page, count }: Reader, { delays, lateness }: Tables): DelayQueries {
   return {
     pendingDelays(limit, { after, dueByMs = Number.POSITIVE_INFINITY } = {}) {
       const where = sql`${isWaiting} AND t.due_at <= ${instant(dueByMs)}`;
@@ -21,6 +22,10 @@ export function delayQueries({ first, page, count }: Reader, { delays, lateness 
     },
     countDelays: (fromMs, untilMs, limit) =>
       count(delays, sql`${isWaiting} AND t.due_at >= ${instant(fromMs)} AND t.due_at < ${instant(untilMs)} ORDER BY t.due_at`, limit),
+    delaysOfTopic: (topics, limit) =>
+      some(delays, sql`${isWaiting} AND t.target = ANY (${list(topics.map(storedName))}) ORDER BY t.target`, limit, (found) =>
+        isReadable(found.record) ? delayRowOf(found) : undefined,
+      ),
     delayById: async (id) => (await first(delays, hasId([ledgerKeyOf(id)]), 1, delayRowOf))[0],
     delaysOfKey: async (key, limit) =>
       (await first(delays, sql`t.key_hash = ${keyHashOf(key)}`, limit, delayRowOf)).filter((delay) => delay.key === key),

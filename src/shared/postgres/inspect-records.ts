@@ -1,5 +1,6 @@
 import type { RecordQueries } from '../store/inspection.ts';
 import { failedRowOf, retryingRowOf, runningRowOf } from '../store/run-rows.ts';
+import { storedName } from './decide.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { instant, raw, sql } from './sql.ts';
 import { hasId, storedOf } from './table.ts';
@@ -20,6 +21,11 @@ export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Rea
     async retryingRuns(limit) {
       const rest = sql`t.retrying_kind IN ('failed', 'waiting') AND t.retrying_until > ${instant(await fetchNowMs())}
         ORDER BY t.retrying_kind, t.retrying_until`;
+      return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
+    },
+    async retryingRunsOf(consumer, limit) {
+      const rest = sql`t.retrying_consumer = ${storedName(consumer)} AND t.retrying_until > ${instant(await fetchNowMs())}
+        ORDER BY t.retrying_until`;
       return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
     },
     longRuns: (limit) =>

@@ -129,6 +129,8 @@ export interface DelayQueries {
   pendingDelays(limit: number, from?: { readonly after?: string | undefined; readonly dueByMs?: number }): Promise<Slice<DelayRow>>;
   /** The number of those that are due from `fromMs` on and before `untilMs`, which may be infinite. */
   countDelays(fromMs: number, untilMs: number, limit: number): Promise<Count>;
+  /** Those for a topic, in no particular order. @param topics every name by which a publisher may have called it */
+  delaysOfTopic(topics: readonly string[], limit: number): Promise<Some<DelayRow>>;
   delayById(id: string): Promise<DelayRow | undefined>;
   /** Each id has its own row, so a key may have several. */
   delaysOfKey(key: string, limit: number): Promise<readonly DelayRow[]>;
@@ -169,6 +171,8 @@ export interface RecordQueries {
    * been failing for more than 15 s, and others only if few records have failed.
    */
   retryingRuns(limit: number): Promise<Some<RetryingRow>>;
+  /** Those of one consumer, without the records of version 0.2.0. */
+  retryingRunsOf(consumer: string, limit: number): Promise<Some<RetryingRow>>;
   /** Runs whose lease has been renewed, and later attempts (see `notingLongRuns`), the least recently renewed first. */
   longRuns(limit: number): Promise<Some<RunningRow>>;
   /** The hours that begin after `afterMs`, latest first. */
