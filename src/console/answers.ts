@@ -1,5 +1,7 @@
+import { lazy } from '../shared/core/lazy.ts';
 import type { Clock } from '../shared/core/ports.ts';
-import type { Answer, Sources } from './reads/sources.ts';
+import type { Answer } from '../shared/diagnosis/sources.ts';
+import type { PageSources } from './reads/registered.ts';
 import type { View } from './view/view.ts';
 
 /** Viewers of a page refresh it at the same time, and share what was read for one of them. */
@@ -19,36 +21,36 @@ export type Answers = {
 };
 
 /** @param isFree an emulator bills no reads, so that each viewer has its own */
-export function createAnswers(sources: Sources, clock: Pick<Clock, 'monotonicMs'>, isFree: boolean): Answers {
+export function createAnswers(readSources: () => Promise<Answer & { readonly sources: PageSources }>, clock: Pick<Clock, 'monotonicMs'>, isFree: boolean): Answers {
   const known = new Map<unknown, Map<string, Shared>>();
   let movingUntilMs = Number.NEGATIVE_INFINITY;
+
+  /** The answer that another viewer has just got, at no cost, or else a new one. */
+  async function shared<A extends Answer>(of: unknown, asked: string, ask: () => Promise<A>): Promise<A> {
+    const nowMs = clock.monotonicMs();
+    const ofFunction = known.get(of) ?? new Map<string, Shared>();
+    for (const [key, { untilMs }] of ofFunction) if (untilMs <= nowMs) ofFunction.delete(key);
+    const there = ofFunction.get(asked);
+    if (there) return { ...((await there.answer) as A), reads: 0 };
+    const answer = ask();
+    if (!isFree) {
+      const forMs = nowMs < movingUntilMs ? sharedWhileMovingMs : sharedMs;
+      known.set(of, ofFunction.set(asked, { untilMs: nowMs + forMs, answer }));
+      // A store that was unavailable may answer the next viewer.
+      answer.catch(() => ofFunction.delete(asked));
+    }
+    return answer;
+  }
+
   return {
-    reader: (onAnswer) =>
-      async function read<Given extends readonly unknown[], A extends Answer>(
-        of: (sources: Sources, ...given: Given) => Promise<A>,
-        ...given: Given
-      ): Promise<A> {
-        const nowMs = clock.monotonicMs();
-        const ofFunction = known.get(of) ?? new Map<string, Shared>();
-        for (const [key, { untilMs }] of ofFunction) if (untilMs <= nowMs) ofFunction.delete(key);
-        const asked = JSON.stringify(given);
-        const shared = ofFunction.get(asked);
-        if (shared) {
-          const there = (await shared.answer) as A;
-          onAnswer({ ...there, reads: 0 });
-          return there;
-        }
-        const answer = of(sources, ...given);
-        if (!isFree) {
-          const forMs = nowMs < movingUntilMs ? sharedWhileMovingMs : sharedMs;
-          known.set(of, ofFunction.set(asked, { untilMs: nowMs + forMs, answer }));
-          // A store that was away may answer the next viewer.
-          answer.catch(() => ofFunction.delete(asked));
-        }
-        const answered = await answer;
-        onAnswer(answered);
-        return answered;
-      },
+    reader(onAnswer) {
+      const counted = <A extends Answer>(answer: A): A => {
+        onAnswer(answer);
+        return answer;
+      };
+      const opened = lazy(() => shared(readSources, '', readSources).then(counted));
+      return (of, ...given) => shared(of, JSON.stringify(given), async () => of((await opened()).sources, ...given)).then(counted);
+    },
     forget() {
       known.clear();
       movingUntilMs = clock.monotonicMs() + movingMs;

@@ -3,6 +3,7 @@ import { choosePostgres, withRegisteredProject } from '../runtime/choose-databas
 import { configOf } from '../runtime/config.ts';
 import type { DatabaseFlags } from '../runtime/decide-database.ts';
 import { findProject, type OpenRuntime, openRuntime } from '../runtime/open.ts';
+import { sourcesOf } from '../runtime/sources.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { checkCredentials } from '../shared/google/credentials.ts';
@@ -36,26 +37,18 @@ export async function openConnection({ environment: given, log, emulator, databa
 async function connectionOf(runtime: OpenRuntime, { environment, database, log, emulator }: ConnectionParts): Promise<Connection> {
   const { config } = runtime;
   const { settings, projectId: project, isLocal } = config;
-  const { FIRESTORE_DATABASE, COLLECTION_PREFIX, CONSUMER, STORE, TASK_QUEUES } = settings;
+  const { FIRESTORE_DATABASE, COLLECTION_PREFIX } = settings;
   const isPostgres = config.database === 'postgres';
   const pubsub = await runtime.pubsub();
   if (!isLocal) await checkCredentials(pubsub);
   const { system, publisher } = runtime;
-  const { scheduler, queues } = await runtime.delays.services();
   const store = await runtime.store();
   const where = isPostgres
     ? { database: `Postgres ${store.location.replace(/^postgres:|\/$/g, '')}`, prefix: '', unit: 'row' as const }
     : { database: FIRESTORE_DATABASE, prefix: COLLECTION_PREFIX, unit: 'document' as const };
   return {
     place: { kind: isLocal ? 'emulator' : 'project', project, ...where },
-    sources: {
-      store,
-      clock: system.clock,
-      ...(STORE === 'redis' && { redis: await runtime.redis() }),
-      ...(CONSUMER !== '' && { consumers: [CONSUMER] }),
-      // An emulator's default queue does not exist before the first delayed message.
-      ...(TASK_QUEUES !== '' && { queues: { names: queues, stateOf: scheduler.stateOf } }),
-    },
+    sources: await sourcesOf(runtime, {}),
     delays: await delaysOf(runtime),
     ...{ runtime, pubsub, publisher, system, log, settings, environment, database, emulator },
   };

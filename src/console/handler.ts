@@ -7,6 +7,7 @@ import { assets } from './assets.ts';
 import { type Caller, mayAct, refusalOf } from './guard.ts';
 import { pageReply, type Reply } from './page.ts';
 import { type Body, readBody } from './reads/body.ts';
+import { readSources } from './reads/registered.ts';
 import { decodedFields } from './view/fields.ts';
 import type { Connection, Cost, View } from './view/view.ts';
 
@@ -32,8 +33,8 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
   let opened: Promise<{ readonly connection: Connection; readonly answers: Answers }> | undefined;
   const connected = () => {
     opened ??= open().then((connection) => {
-      const { sources, system, place } = connection;
-      return { connection, answers: createAnswers(sources, system.clock, place.kind === 'emulator') };
+      const { runtime, system, place } = connection;
+      return { connection, answers: createAnswers(() => readSources(runtime), system.clock, place.kind === 'emulator') };
     });
     opened.catch(() => {
       // The next request tries again.
@@ -67,6 +68,11 @@ export function createHandler({ open, log, access, hosts = [], payloads = true, 
         if (!payloads) throw new Error('This console shows no payloads.');
         const body = await readBody(connection.sources, name);
         return body && redact(body);
+      },
+      redactError({ message, stack }) {
+        const shown = redact({ kind: 'result', value: { message, stack } });
+        const text = (name: string) => (shown?.kind === 'result' ? Object(shown.value)[name] : undefined);
+        return { message: text('message'), stack: text('stack') };
       },
       may: (action) => mayAct(caller.access, action),
     };

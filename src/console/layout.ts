@@ -1,5 +1,6 @@
+import type { Badges } from './reads/badges.ts';
 import { type Html, html, link } from './view/html.ts';
-import { instant, plural } from './view/parts.ts';
+import { instant, plural, shortCount } from './view/parts.ts';
 import type { Cost, Outcome, Place, Section, View } from './view/view.ts';
 
 export type Frame = {
@@ -8,16 +9,18 @@ export type Frame = {
   /** The path of the page that the menu marks. */
   readonly current: string;
   readonly menu: readonly Section[];
+  /** `undefined` if they could not be read. */
+  readonly badges: Badges | undefined;
   readonly outcome: Outcome | undefined;
   readonly cost: Cost;
 };
 
 /** A whole page: where it looks, the menu, what an action did, and the page itself. */
-export function framed({ view, title, current, menu, outcome, cost }: Frame, main: Html): Html {
+export function framed({ view, title, current, menu, badges, outcome, cost }: Frame, main: Html): Html {
   const { kind, project } = view.place;
-  const tabs = menu.map(({ path, title: name }) => {
+  const tabs = menu.map(({ path, title: name, badge }) => {
     const isCurrent = path === current && html` aria-current="page"`;
-    return html`<a href="${link(path)}"${isCurrent}>${name}</a>`;
+    return html`<a href="${link(path)}"${isCurrent}>${name}${badges && badge && badgeOf(badge(badges))}</a>`;
   });
   return html`<!doctype html>
 <html lang="en">
@@ -49,6 +52,9 @@ ${outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.t
 </html>
 `;
 }
+
+const badgeOf = ({ count, tone, what }: ReturnType<NonNullable<Section['badge']>>): Html | undefined =>
+  count?.count ? html` <span class="badge ${tone}" title="${shortCount(count)} ${what}">${shortCount(count)}</span>` : undefined;
 
 const lacksIndex = html`<p class="notice">This page is incomplete: a database index is missing or still being built. Run <code>terraform apply</code>.</p>`;
 

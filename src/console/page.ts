@@ -1,5 +1,6 @@
 import { errorCodeOf, failureOf, textOf } from '../shared/core/errors.ts';
 import { framed } from './layout.ts';
+import { readBadges } from './reads/badges.ts';
 import { sections } from './sections.ts';
 import { type Html, html, link } from './view/html.ts';
 import type { Cost, Outcome, Section, View } from './view/view.ts';
@@ -26,11 +27,13 @@ export type AskedPage = {
 export async function pageReply({ view, path, query, outcome, cost }: AskedPage): Promise<Reply> {
   const isThere = ({ needsEmulator }: Section) => !needsEmulator || view.emulator !== undefined;
   const section = sections.find((known) => known.path === path && isThere(known));
-  const reply = (status: number, main: Html): Reply => {
+  // A page that does not need the store works without it.
+  const badges = view.read(readBadges).catch(() => undefined);
+  const reply = async (status: number, main: Html): Promise<Reply> => {
     const about = query.get('stream') ?? query.get('key');
     const title = [about, section?.title ?? 'Not found'].filter(Boolean).join(' – ');
     const menu = sections.filter((known) => known.under === undefined && isThere(known));
-    const frame = { view, title, current: section?.under ?? path, menu, outcome, cost };
+    const frame = { view, title, current: section?.under ?? path, menu, badges: await badges, outcome, cost };
     return { status, type: 'text/html', body: framed(frame, main).toString() };
   };
   if (!section) return reply(404, notice('Page not found.'));

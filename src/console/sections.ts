@@ -5,16 +5,18 @@ import { emulatorDocuments } from './pages/emulator-documents.ts';
 import { emulatorMessages } from './pages/emulator-messages.ts';
 import { emulatorTasks } from './pages/emulator-tasks.ts';
 import { message } from './pages/message.ts';
-import { now } from './pages/now.ts';
-import { once } from './pages/once.ts';
+import { failures } from './pages/failures.ts';
+import { overview } from './pages/overview.ts';
 import { outbox } from './pages/outbox.ts';
 import { stream } from './pages/stream.ts';
 import { streams } from './pages/streams.ts';
 import { takeOver } from './pages/take-over.ts';
 import type { Section } from './view/view.ts';
 
+const deadLetterBadge: NonNullable<Section['badge']> = ({ deadLetters: count }) => ({ count, tone: 'bad', what: 'stored' });
+
 /** Every page, in the order of the menu. */
 export const sections: readonly Section[] = [
-  ...[now, message, streams, stream, takeOver, delayed, outbox, deadLetters, once],
+  ...[overview, failures, { ...deadLetters, badge: deadLetterBadge }, streams, stream, takeOver, delayed, outbox, message],
   ...[emulator, emulatorMessages, emulatorTasks, emulatorDocuments],
 ];

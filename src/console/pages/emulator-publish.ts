@@ -3,7 +3,7 @@ import { stamped } from '../../shared/core/publishing.ts';
 import { type Html, html } from '../view/html.ts';
 import { facts, instant, linkTo } from '../view/parts.ts';
 import type { Outcome, View } from '../view/view.ts';
-import { atOf } from './delayed.ts';
+import { atOf } from './delay-actions.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
 import { oncePerForm } from './form-once.ts';
@@ -62,7 +62,6 @@ async function published(view: View, form: URLSearchParams): Promise<Outcome> {
     const life = linkTo('emulator-messages', { message: messageId }, messageId);
     return { kind: 'done', text: html`Published as ${life}.`, about: { topic, messageId } };
   }
-  if (!view.delays) return { kind: 'refused', text: 'No queue is known for delayed messages. Set TASK_QUEUES.' };
   await Promise.all(view.runtime.config.delays.queues.map(view.runtime.resources.queue));
   const { dueAtMs } = await view.delays.schedule({ ...draft, target: topic }, { id, at: atOf(due) });
   const entry = linkTo('delayed', { id }, 'delayed');

@@ -1,19 +1,28 @@
 import type { ParkReason } from '../../shared/fifo/store.ts';
-import { type Progress, readConsumers, readStreams, readWaiting, type StreamRow } from '../reads/streams.ts';
+import { type Progress, readBlocked, readConsumers, readStreams, readWaiting, type StreamRow } from '../reads/streams.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { distance, empty, grouped, linkTo, numberColumn, pager, type Row, streamLink, table, tabs, topicName } from '../view/parts.ts';
+import { cutNote, distance, empty, grouped, linkTo, numberColumn, pager, type Row, streamLink, table, tabs, topicName } from '../view/parts.ts';
+import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
-import type { Page, Section } from '../view/view.ts';
+import type { Page, Section, View } from '../view/view.ts';
 
 const page: Page = async (view, query) => {
-  const { consumers } = await view.read(readConsumers);
-  const waiting = query.get('waiting');
+  const [waiting, isBlocked] = [query.get('waiting'), query.get('list') === 'blocked'];
+  // Finding the consumers and diagnosing the blocked streams do not both fit into the reads of a page.
+  const consumers = isBlocked ? [] : (await view.read(readConsumers)).consumers;
   const filters = tabs('Filter', [
-    { label: 'All', href: 'streams', isCurrent: waiting === null },
+    { label: 'All', href: 'streams', isCurrent: waiting === null && !isBlocked },
+    { label: 'Blocked', href: link('streams', { list: 'blocked' }), isCurrent: isBlocked },
     ...consumers.map((name) => ({ label: `Parked at ${name}`, href: link('streams', { waiting: name }), isCurrent: name === waiting })),
   ]);
-  return html`<h1>Streams</h1>${filters}${await (waiting === null ? all : parked)(view, query)}`;
+  return html`<h1>Streams</h1>${filters}${await (isBlocked ? blocked(view) : waiting === null ? all(view, query, consumers) : parked(view, query))}`;
 };
+
+async function blocked(view: View): Promise<Html> {
+  const answer = await view.read(readBlocked);
+  const list = answer.rows.length > 0 ? problemTable(answer.rows, answer.nowMs) : empty('No blocked streams.');
+  return html`<div id="blocked" data-live>${list}${cutNote(answer, 'These have been blocked longest.')}</div>`;
+}
 
 export const parkReasons: Readonly<Record<ParkReason, string>> = {
   early: 'arrived before its turn',
@@ -33,17 +42,21 @@ const parked: Page = async (view, query) => {
   return html`<div id="waiting" data-live>${list}${pager('streams', query, next)}</div>`;
 };
 
-const all: Page = async (view, query) => {
-  const prefix = query.get('prefix') ?? '';
-  const { rows, next } = await view.read(readStreams, prefix, query.get('after') ?? undefined);
+async function all(view: View, query: URLSearchParams, consumers: readonly string[]): Promise<Html> {
+  const [prefix, consumer] = [query.get('prefix') ?? '', query.get('consumer') ?? ''];
+  // Each consumer in the rows costs 50 reads, and finding each costs up to three.
+  const of = consumer || (consumers.length > 8 ? 1 : 3);
+  const { rows, next, hasMoreConsumers } = await view.read(readStreams, prefix, query.get('after') ?? undefined, of);
+  const options = consumers.map((name) => html`<option value="${name}"${name === consumer && html` selected`}>${name}</option>`);
   const list =
     rows.length > 0
-      ? table(['Stream', 'Topic', numberColumn('Last sequence', 'The last sequence number that was assigned'), 'Subscriptions'], rows.map(rowOf))
+      ? table(['Stream', 'Topic', numberColumn('Last sequence', 'The last sequence number that was assigned'), 'Consumers'], rows.map(rowOf))
       : empty(prefix === '' ? 'No streams yet.' : 'No stream name starts with this prefix.');
   return html`
-<form class="line" role="search"><label>Name starts with <input type="search" name="prefix" value="${prefix}"></label><button>Filter</button></form>
-<div id="streams" data-live>${list}${pager('streams', query, next)}</div>`;
-};
+<form class="line" role="search"><label>Name starts with <input type="search" name="prefix" value="${prefix}"></label>
+<label>Consumer <select name="consumer"><option value="">Any</option>${options}</select></label><button>Filter</button></form>
+<div id="streams" data-live>${list}${hasMoreConsumers && html`<p class="cut">Not every consumer is shown. Filter by consumer to see the others.</p>`}${pager('streams', query, next)}</div>`;
+}
 
 const isStopped = ({ state }: Progress): boolean => state === 'blocked' || state === 'diverted';
 
@@ -65,4 +78,4 @@ function backlogOf(progress: Progress): Html {
   return stateBadge('pending', { label: behind === undefined ? 'other epoch' : `backlog ${grouped(behind)}` });
 }
 
-export const streams: Section = { path: 'streams', title: 'Streams', page };
+export const streams: Section = { path: 'streams', title: 'Streams', page, badge: ({ blocked: count }) => ({ count, tone: 'bad', what: 'blocked' }) };

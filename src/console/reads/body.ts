@@ -1,7 +1,7 @@
 import type { OutgoingMessage } from '../../shared/core/message.ts';
 import { decodeResult } from '../../shared/dedup/outcomes.ts';
 import { unpack } from '../../shared/delay/payloads.ts';
-import type { Sources } from './sources.ts';
+import type { Sources } from '../../shared/diagnosis/sources.ts';
 
 /** A stored message, or what its handler returned. */
 export type Body = ({ readonly kind: 'message' } & OutgoingMessage) | { readonly kind: 'result'; readonly value: unknown };

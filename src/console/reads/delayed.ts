@@ -1,12 +1,45 @@
+import { shortName } from '../../runtime/resources.ts';
+import { countOf, hourOf, merged, quantileMs } from '../../shared/delay/status.ts';
+import { diagnose } from '../../shared/diagnosis/decide.ts';
+import type { Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
+import { beginReading } from '../../shared/diagnosis/reading.ts';
 import type { Count, DelayRow } from '../../shared/store/inspection.ts';
-import { type Answer, mostCounted, type Page, type Sources } from './sources.ts';
+import { type Answer, mostCounted, type Page, type Sources } from '../../shared/diagnosis/sources.ts';
+
+export type DiagnosedDelay = DelayRow & { readonly diagnosis: Diagnosis };
 
 const delaysInPage = 50;
 
-/** 50 delayed messages, by due time. @throws MALFORMED_MESSAGE for an `after` that no page returned; STORE_UNAVAILABLE */
-export async function readDelayed({ store }: Sources, after?: string): Promise<Page<DelayRow>> {
+/**
+ * 50 delayed messages, by due time. Those of one topic have no further pages, and if `isMore` they need not be its earliest.
+ * @throws MALFORMED_MESSAGE for an `after` that no page returned; STORE_UNAVAILABLE
+ */
+export async function readDelayed(sources: Sources, after?: string, topic?: string): Promise<Page<DiagnosedDelay>> {
+  const { queries, stateOf, summary } = beginReading(sources);
+  const page = topic
+    ? { ...(await queries.delaysOfTopic([topic, shortName(topic)], delaysInPage)), next: undefined }
+    : await queries.pendingDelays(delaysInPage, { after });
+  const diagnosed = async (row: DelayRow) => {
+    const delay = { ...row, queueState: await stateOf(row.queue) };
+    return { ...row, diagnosis: diagnose({ of: 'message', delay, nowMs: queries.nowMs() }) };
+  };
+  const rows = await Promise.all(page.rows.toSorted((a, b) => a.dueAtMs - b.dueAtMs).map(diagnosed));
+  return { ...page, rows, ...summary() };
+}
+
+/** One delayed message, with the state of its queue and its task. @throws MALFORMED_MESSAGE, STORE_UNAVAILABLE */
+export async function readDelay(sources: Sources, id: string): Promise<Answer & { readonly found: DiagnosedDelay | undefined }> {
+  const { queries, withQueue, summary } = beginReading(sources);
+  const row = await queries.delayById(id);
+  const found = row && { ...row, diagnosis: diagnose({ of: 'message', delay: await withQueue(row), nowMs: queries.nowMs() }) };
+  return { found, ...summary() };
+}
+
+/** How late delayed messages were published in this hour and the one before. `count` is 0 if there were none. @throws STORE_UNAVAILABLE */
+export async function readLateness({ store }: Sources): Promise<Answer & Readonly<Record<'count' | 'p50Ms' | 'p99Ms', number>>> {
   const queries = store.inspect.begin();
-  return { ...(await queries.pendingDelays(delaysInPage, { after })), ...queries.summary() };
+  const all = merged(await queries.lateness(hourOf((await queries.fetchNowMs()) - hourMs), 25));
+  return { count: countOf(all), p50Ms: quantileMs(all, 50) ?? 0, p99Ms: quantileMs(all, 99) ?? 0, ...queries.summary() };
 }
 
 /** How many messages are due from `fromMs` on and before `untilMs`. The first bar has the overdue messages, the last bar all later ones. */

@@ -1,10 +1,14 @@
 import type { Stored } from '../../shared/core/ports.ts';
-import { consumersIn, mostConsumers } from '../../shared/diagnosis/read-consumers.ts';
+import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
+import { diagnose } from '../../shared/diagnosis/decide.ts';
+import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
+import { readHead, unlessUnreadable } from '../../shared/diagnosis/read-head.ts';
+import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { heldMs } from '../../shared/fifo/decide.ts';
-import type { CounterRow, ParkedRow } from '../../shared/store/inspection.ts';
-import type { Answer, Page, Sources } from './sources.ts';
+import type { ConsumerStream, CounterRow, ParkedRow, Some } from '../../shared/store/inspection.ts';
+import type { Answer, Page, Sources } from '../../shared/diagnosis/sources.ts';
 
 /** Where a consumer stands in a stream of a list. */
 export type Progress = {
@@ -21,23 +25,26 @@ export type StreamRow = CounterRow & {
   readonly progress: readonly Progress[];
 };
 
-/** `consumers` lists all consumers; the rows show the requested consumer, or else the first four. */
-export type StreamsPage = Page<StreamRow> & { readonly consumers: readonly string[] };
+/** `hasMoreConsumers`: the rows leave some consumers out. */
+export type StreamsPage = Page<StreamRow> & { readonly hasMoreConsumers: boolean };
 
 const streamsInPage = 50;
-const consumersInRow = 4;
 
-/** 50 streams whose names begin with the prefix, by name. @throws MALFORMED_MESSAGE for a prefix with a lone surrogate; STORE_UNAVAILABLE */
-export async function readStreams({ store }: Sources, prefix = '', after?: string, consumer?: string): Promise<StreamsPage> {
+/**
+ * 50 streams whose names begin with the prefix, by name.
+ * @param of the consumer to show, or how many of the first ones
+ * @throws MALFORMED_MESSAGE for a prefix with a lone surrogate; STORE_UNAVAILABLE
+ */
+export async function readStreams({ store }: Sources, prefix = '', after?: string, of: string | number = 3): Promise<StreamsPage> {
   const queries = store.inspect.begin();
-  const [page, consumers] = await Promise.all([queries.counters(prefix, streamsInPage, after), queries.cursorConsumers(mostConsumers)]);
-  const shown = consumer === undefined ? consumers.slice(0, consumersInRow) : [consumer];
+  const [page, consumers] = await Promise.all([queries.counters(prefix, streamsInPage, after), typeof of === 'string' ? [of] : queries.cursorConsumers(of + 1)]);
+  const shown = typeof of === 'string' ? consumers : consumers.slice(0, of);
   const cursors = await queries.progress(page.rows.flatMap(({ stream }) => shown.map((consumer) => ({ consumer, stream }))));
   const rows = page.rows.map((row, index) => ({
     ...row,
     progress: shown.flatMap((consumer, at) => progressOf(cursors[index * shown.length + at], consumer, row) ?? []),
   }));
-  return { ...page, rows, consumers, ...queries.summary() };
+  return { ...page, rows, hasMoreConsumers: consumers.length > shown.length, ...queries.summary() };
 }
 
 function progressOf(cursor: Stored<Cursor> | undefined, consumer: string, { next, epoch }: CounterRow): Progress | undefined {
@@ -46,6 +53,22 @@ function progressOf(cursor: Stored<Cursor> | undefined, consumer: string, { next
   const moving = heldMs(cursor) > 0 ? 'held' : 'idle';
   const state = !blocked ? moving : blocked.lane === undefined ? 'blocked' : 'diverted';
   return { consumer, last, state, behind: cursor.record.epoch === epoch ? Math.max(next - 1 - last, 0) : undefined };
+}
+
+const blockedInPage = 20;
+
+/** The blocked and diverted streams of all consumers, the longest blocked first. @throws STORE_UNAVAILABLE */
+export async function readBlocked(sources: Sources): Promise<Answer & Some<Problem>> {
+  const reading = beginReading(sources);
+  const { rows, isMore } = await reading.queries.blocked(blockedInPage);
+  const problems = await Promise.all(rows.map((row) => streamProblemOf(reading, row)));
+  return { rows: problems.filter((problem) => problem !== undefined), isMore, ...reading.summary() };
+}
+
+/** @returns `undefined` if a later version wrote the cursor */
+export async function streamProblemOf(reading: Reading, { consumer, stream }: ConsumerStream): Promise<Problem | undefined> {
+  const head = await readHead(reading, { consumer, stream }).catch(unlessUnreadable);
+  return head && { consumer, stream, ...(head.key !== undefined && { key: head.key }), diagnosis: diagnose(head) };
 }
 
 const waitingInPage = 25;

@@ -1,4 +1,3 @@
-import type { Failure } from '../../shared/core/errors.ts';
 import type { Count, Some } from '../../shared/store/inspection.ts';
 import { type Fields, hiddenFields } from './fields.ts';
 import { type Html, html, link, type Shown } from './html.ts';
@@ -51,10 +50,6 @@ export const streamLink = (stream: string, consumer?: string): Html =>
   linkTo('stream', { stream, consumer }, html`<bdi class="id">${stream}</bdi>`);
 
 export const keyLink = (key: string): Html => linkTo('message', { key }, html`<bdi class="id">${key}</bdi>`);
-
-/** Why a run failed, and where: `TypeError, caused by ECONNREFUSED at src/billing.ts:17`. */
-export const failureText = ({ name, code, causes = [], place }: Failure): string =>
-  `${name || 'Unnamed error'}${code && ` (${code})`}${causes.length > 0 ? `, caused by ${causes.join(', ')}` : ''}${place ? ` at ${place}` : ''}`;
 
 export type Deed = {
   readonly action: string;
@@ -110,7 +105,7 @@ export type Row = readonly Shown[] | { readonly id: string; readonly isProblem?:
 
 export const numberColumn = (title: string, hint?: string): Column => ({ title, isNumber: true, ...(hint && { hint }) });
 
-export function table(head: readonly Column[], rows: readonly Row[]): Html {
+export function table(head: readonly Column[], rows: readonly Row[], kind?: 'problems'): Html {
   const columns = head.map((column) => (typeof column === 'string' ? { title: column } : column));
   const aligned = (index: number) => columns[index]?.isNumber && html` class="number"`;
   const cellsOf = (cells: readonly Shown[]) =>
@@ -122,7 +117,7 @@ export function table(head: readonly Column[], rows: readonly Row[]): Html {
   const headings = columns.map(
     ({ title, hint }, index) => html`<th scope="col"${aligned(index)}${hint && html` title="${hint}"`}>${title}</th>`,
   );
-  return html`<div class="table"><table><thead><tr>${headings}</tr></thead>
+  return html`<div class="table${kind && ` ${kind}`}"><table><thead><tr>${headings}</tr></thead>
 <tbody>${rows.map(rowOf)}</tbody></table></div>`;
 }
 

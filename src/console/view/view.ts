@@ -8,7 +8,11 @@ import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { CheckedDelays } from '../../shared/delay/client.ts';
 import type { Database } from '../../shared/store/database.ts';
 import type { Body } from '../reads/body.ts';
-import type { Answer, Sources } from '../reads/sources.ts';
+import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
+import type { Badges } from '../reads/badges.ts';
+import type { PageSources } from '../reads/registered.ts';
+import type { Count } from '../../shared/store/inspection.ts';
+import type { ErrorDetails } from './failure.ts';
 import type { Html } from './html.ts';
 
 /** What the bar above each page says, so that nobody takes production for a test. */
@@ -44,15 +48,17 @@ export type Connection = {
 export type View = Connection & {
   /** Where the console is mounted, with a slash at its end. */
   readonly mount: string;
-  /** What a function of `reads/` answers: `await view.read(readStream, consumer, stream)`. The foot of the page says how many documents that took. */
+  /** What a function of `reads/` answers: `await view.read(readStream, consumer, stream)`. Its reads are added to the page's. */
   read<Given extends readonly unknown[], A extends Answer>(
-    of: (sources: Sources, ...given: Given) => Promise<A>,
+    of: (sources: PageSources, ...given: Given) => Promise<A>,
     ...given: Given
   ): Promise<A>;
   /** Whether a page may offer to show payloads. */
   readonly showsPayloads: boolean;
   /** A stored message or result. Only a look asks for it. @throws Error where payloads are never shown */
   readBody(body: string): Promise<Body | undefined>;
+  /** The message and stack of an error after the option `redact`, which gets them as a result. */
+  redactError(failure: ErrorDetails): ErrorDetails;
   /** Whether the viewer may do it: a page leaves out the buttons that would be refused. */
   may(action: string): boolean;
 };
@@ -87,6 +93,8 @@ export type Section = {
   readonly path: string;
   readonly title: string;
   readonly page: Page;
+  /** Its count in the menu, which is left out while it is 0. `what` says what is counted. */
+  readonly badge?: (badges: Badges) => { readonly count: Count | undefined; readonly tone: 'bad' | 'wait' | 'plain'; readonly what: string };
   /** By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the address that it is on. */
   readonly actions?: Readonly<Record<string, Action>>;
   /** Those that change nothing and show what is hidden before a click. Who may read may do them. */

@@ -1,36 +1,27 @@
 import { consumerIn } from '../../shared/core/message.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { hourMs, hourOf } from '../../shared/delay/status.ts';
-import type { DuplicatesRow, FailedRow, Some } from '../../shared/store/inspection.ts';
-import type { HungRow } from './decide.ts';
-import { readHung } from './hung.ts';
-import type { Answer, Sources } from './sources.ts';
+import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
+import type { DuplicatesRow, Some } from '../../shared/store/inspection.ts';
 
 /** The duplicates of the hour that begins at `hourAtMs`, by the kinds of the metric `ptk.dedup.duplicates`. */
 export type DuplicatesHour = { readonly hourAtMs: number; readonly consumer: string; readonly counts: Readonly<Record<string, number>> };
 
-export type OnceAnswer = Answer & {
-  /** Keys whose last run failed, grouped by the name and code of the error. */
-  readonly failed: Some<FailedRow>;
-  readonly hung: Some<HungRow>;
-  /** The last 24 hours, latest first. `isMore`: too many processes have counted, so the earlier hours are left out. */
-  readonly duplicates: Some<DuplicatesHour>;
-};
-
-const [mostFailed, mostHung] = [50, 25];
 const mostCounters = 200;
 
-/** What is failing now, and which duplicates were dropped. @throws STORE_UNAVAILABLE */
-export async function readOnce({ store, redis }: Sources): Promise<OnceAnswer> {
+/**
+ * The duplicates that were dropped in the last 24 hours, latest first. `isMore`: too many processes have counted, so the earlier hours are left out.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readDuplicates({ store, redis }: Sources): Promise<Answer & Some<DuplicatesHour>> {
   const queries = store.inspect.begin();
-  const failed = await queries.failedRuns(mostFailed);
-  const { rows, isMore } = await queries.duplicates(queries.nowMs() - 24 * hourMs, mostCounters);
-  const hours = Array.from({ length: 24 }, (_, ago) => hourOf(queries.nowMs()) - ago * hourMs);
+  const nowMs = await queries.fetchNowMs();
+  const { rows, isMore } = await queries.duplicates(nowMs - 24 * hourMs, mostCounters);
+  const hours = Array.from({ length: 24 }, (_, ago) => hourOf(nowMs) - ago * hourMs);
   const inRedis = redis ? (await Promise.all(hours.map((hourAtMs) => redis.duplicatesIn(hourAtMs)))).flat() : [];
   // In a list that was cut, the last hour lacks some processes.
   const whole = isMore ? rows.filter(({ hourAtMs }) => hourAtMs !== rows.at(-1)?.hourAtMs) : rows;
-  const hung = await readHung(queries, mostHung);
-  return { failed, hung, duplicates: { rows: addedUp([...inRedis, ...whole]), isMore }, ...queries.summary() };
+  return { rows: addedUp([...inRedis, ...whole]), isMore, ...queries.summary() };
 }
 
 /** The counts of all processes, by hour and consumer. Values that are not counts, as in a row edited by hand, are left out. */

@@ -1,0 +1,82 @@
+import { failureLine as textOfFailure, withoutDetails } from '../../shared/core/errors.ts';
+import { readRetrying, readRunning, type Retrying } from '../reads/runs.ts';
+import { failureLine } from '../view/failure.ts';
+import { type Html, html, link } from '../view/html.ts';
+import { cutNote, distance, empty, keyLink, linkTo, named, numberColumn, plural, type Row, streamLink, table, tabs } from '../view/parts.ts';
+import { problemTable } from '../view/problems.ts';
+import { diagnosisBadge, legend } from '../view/states.ts';
+import type { Page, Section, View } from '../view/view.ts';
+import { duplicates } from './duplicates.ts';
+import { errorButton } from './message-actions.ts';
+import { remedies } from './remedies.ts';
+
+const retrying: Page = async (view, query) => {
+  const consumer = query.get('consumer') || undefined;
+  const answer = await view.read(readRetrying, consumer);
+  const groups = Map.groupBy(answer.rows, ({ failure }) => (failure ? textOfFailure(withoutDetails(failure)) : ''));
+  const panels = [...groups].map(([name, rows]) => groupOf(view, name, rows, answer.nowMs));
+  return html`
+${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('once', {}, 'Show all')}</p>`}
+${panels.length > 0 ? panels : empty('No message is being retried.')}
+${cutNote(answer)}
+<p class="hint">Messages that are no longer retried are among the ${linkTo('dead-letters', {}, 'dead letters')}, or ${linkTo('streams', { list: 'blocked' }, 'block their stream')}.</p>`;
+};
+
+function groupOf(view: View, name: string, rows: readonly Retrying[], nowMs: number): Html {
+  const failure = rows[0]?.failure;
+  const head = ['State', 'Key', 'Consumer', 'Stream', numberColumn('Attempts'), 'Last failed', 'Next attempt', ''];
+  return html`<section class="why wait" id="failed ${name}">
+<p><b>${plural(rows.length, 'message')}</b> ${failure ? failureLine(failure) : 'waiting for a retry that the handler asked for'}</p>
+${table(
+  head,
+  rows.map((row) => rowOf(view, row, nowMs)),
+)}</section>`;
+}
+
+function rowOf(view: View, { consumer, key, stream, attempts, failure, canRetryNow, diagnosis }: Retrying, nowMs: number): Row {
+  const cells = [
+    diagnosisBadge(diagnosis),
+    keyLink(key),
+    named(consumer),
+    stream !== undefined && streamLink(stream, consumer),
+    attempts,
+    failure && distance(failure.failedAtMs, nowMs),
+    diagnosis.dueAtMs === undefined ? diagnosis.state === 'retrying' && 'when redelivered' : distance(diagnosis.dueAtMs, nowMs),
+    html`<div class="buttons">${errorButton(view, diagnosis.failure, { consumer, key })}${canRetryNow && remedies(view, diagnosis, { consumer, key }, 'quiet')}</div>`,
+  ];
+  return { id: JSON.stringify([consumer, key]), cells };
+}
+
+const running: Page = async (view) => {
+  const answer = await view.read(readRunning);
+  return html`
+${answer.rows.length > 0 ? html`${problemTable(answer.rows, answer.nowMs)}${legend(['running', 'hung'])}` : empty('No long-running handlers.')}
+${cutNote(answer)}
+<p class="hint">A first attempt is listed once it has run for a third of its lease: 20 s by default.</p>`;
+};
+
+const lists = [
+  { name: undefined, label: 'Retrying', list: retrying },
+  { name: 'running', label: 'Running', list: running },
+  { name: 'duplicates', label: 'Duplicates', list: duplicates },
+] as const;
+
+const page: Page = async (view, query) => {
+  const current = lists.find(({ name }) => name === query.get('list')) ?? lists[0];
+  const isInRedis = view.sources.redis !== undefined && current.name !== 'duplicates';
+  return html`
+<h1>Failures</h1>
+${tabs(
+  'Filter',
+  lists.map(({ name, label }) => ({ label, href: link('once', { list: name }), isCurrent: name === current.name })),
+)}
+${isInRedis && html`<p class="notice">Not checked: messages whose dedup records are in Redis cannot be listed. ${linkTo('message', {}, 'Find one by its key.')}</p>`}
+<div id="once" data-live>${await current.list(view, query)}</div>`;
+};
+
+export const failures: Section = {
+  path: 'once',
+  title: 'Failures',
+  page,
+  badge: ({ retrying: count }) => ({ count, tone: 'wait', what: 'retrying' }),
+};

@@ -1,0 +1,110 @@
+import type { TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import type { Cause, ProblemGroup } from '../../shared/diagnosis/diagnosis.ts';
+import { type ProblemsAnswer, readProblems } from '../../shared/diagnosis/read-problems.ts';
+import { titles } from '../../shared/diagnosis/titles.ts';
+import type { Overview } from '../../shared/overview/overview.ts';
+import type { Registry } from '../../shared/services/registry.ts';
+import { readTopicChecks } from '../reads/dead-letter-topics.ts';
+import { readSubscriptions } from '../reads/overview.ts';
+import { readRegistered } from '../reads/registered.ts';
+import { type Html, html } from '../view/html.ts';
+import { count, cutNote, distance, linkTo, named, plural, shortCount } from '../view/parts.ts';
+import { problemTable } from '../view/problems.ts';
+import { stateBadge } from '../view/states.ts';
+import type { Page, Section } from '../view/view.ts';
+import { subscriptionTable } from './subscriptions.ts';
+
+/** One thing that needs attention: its line in the summary, and its panel. */
+type Finding = { readonly id: string; readonly title: string; readonly amount: string; readonly panel: Html };
+type NotChecked = ProblemsAnswer['notChecked'];
+
+const page: Page = async (view, query) => {
+  const { registry } = await view.read(readRegistered);
+  const [overview, problems, topics] = await Promise.all([
+    view.read(readSubscriptions, query.get('after') ?? undefined),
+    view.read(readProblems),
+    readTopicChecks(view, registry),
+  ]);
+  const findings = [
+    stoppedServices(registry, overview.nowMs),
+    ...problems.groups.map((group) => groupOf(group, problems.nowMs)),
+    deadLetters(overview, topics),
+  ].filter((finding) => finding !== undefined);
+  const notChecked = [...problems.notChecked, ...gapsOf(registry, overview, topics)];
+  const panels = findings.map(
+    ({ id, title, amount, panel }) => html`<section class="why bad" id="${id}"><p><b>${title}</b> <span class="badge bad">${amount}</span></p>${panel}</section>`,
+  );
+  return html`
+<h1>Overview</h1>
+<div id="now" data-live>
+${summary(findings, notChecked)}
+${subscriptionTable(overview, problems.groups, query)}
+${findings.length > 0 && html`<h2>Needs attention</h2>${panels}`}
+<section id="not-checked"><h2>Not checked</h2>
+<ul class="hint">${notChecked.map(({ what, why }) => html`<li><b>${what}</b>: ${why}</li>`)}
+<li><b>the backlog in Pub/Sub</b>: a message appears here only once it is stored or delivered; see Cloud Monitoring for undelivered messages</li></ul></section>
+</div>`;
+};
+
+function summary(findings: readonly Finding[], notChecked: NotChecked): Html {
+  const gaps = notChecked.length > 0 && html`<a href="#not-checked">${plural(notChecked.length, 'check')} could not be made.</a>`;
+  if (findings.length === 0)
+    return html`<section class="why ${gaps ? 'wait' : 'good'}" id="summary"><p>No problems found in what was checked. ${gaps}</p></section>`;
+  const links = findings.map(({ id, title, amount }) => html`<a href="#${id}">${stateBadge('blocked', { label: `${title}: ${amount}` })}</a>`);
+  return html`<p class="line" id="summary">${links}${gaps}</p>`;
+}
+
+/** Where the whole list of a cause is. */
+const lists: Partial<Record<Cause, Parameters<typeof linkTo>[1] & { readonly path: string }>> = {
+  'attempts-exhausted': { path: 'streams', list: 'blocked' },
+  'new-epoch': { path: 'streams', list: 'blocked' },
+  diverted: { path: 'streams', list: 'blocked' },
+  'handler-hung': { path: 'once', list: 'running' },
+  'process-died': { path: 'once', list: 'running' },
+  'handler-failed': { path: 'once' },
+  'retry-requested': { path: 'once' },
+  unpublished: { path: 'outbox' },
+  'refused-by-topic': { path: 'outbox', list: 'dead' },
+  'release-failed': { path: 'delayed' },
+  'queue-purged': { path: 'delayed' },
+  overdue: { path: 'delayed' },
+};
+
+function groupOf({ cause, problems, isMore }: ProblemGroup, nowMs: number): Finding {
+  const { path, ...query } = lists[cause] ?? { path: 'streams' };
+  const advice = [...new Set(problems.map(({ diagnosis }) => diagnosis.advice))];
+  const panel = html`${advice.length === 1 && html`<span class="hint">${advice}</span>`}
+${problemTable(problems, nowMs)}${cutNote({ rows: problems, isMore }, linkTo(path, query, 'Open the list'))}`;
+  return { id: cause, title: titles[cause], amount: shortCount({ count: problems.length, isMore }), panel };
+}
+
+function stoppedServices({ subscriptions }: Registry, nowMs: number): Finding | undefined {
+  const down = subscriptions.filter(({ status }) => status === 'down');
+  if (down.length === 0) return undefined;
+  const panel = html`<span class="hint">Their services have stopped or cannot reach the database, so their messages wait in Pub/Sub.</span>
+<ul>${down.map(({ name, consumer, lastSeenAtMs }) => html`<li>${named(name || consumer)}, last seen ${distance(lastSeenAtMs, nowMs)}</li>`)}</ul>`;
+  return { id: 'services', title: 'Subscriptions without a service', amount: String(down.length), panel };
+}
+
+function deadLetters({ totals: { deadLetters: stored = { count: 0, isMore: false } } }: Overview, topics: readonly TopicCheck[]): Finding | undefined {
+  const waiting = topics.filter((topic) => topic.kind === 'waiting');
+  if (stored.count === 0 && waiting.length === 0) return undefined;
+  const onTopics = waiting.map(({ subscription, atLeast }) => html` Subscription ${named(subscription)} holds at least ${plural(atLeast, 'dead letter')} to import.`);
+  const panel = html`<span class="hint">${stored.count > 0 && `Stored: ${count(stored)}.`}${onTopics} They are not retried automatically.
+${linkTo('dead-letters', {}, 'Retry or discard them')}</span>`;
+  const all = { count: waiting.reduce((sum, { atLeast }) => sum + atLeast, stored.count), isMore: stored.isMore || waiting.length > 0 };
+  return { id: 'dead', title: 'Dead letters to work off', amount: shortCount(all), panel };
+}
+
+function gapsOf(registry: Registry, { totals, rows }: Overview, topics: readonly TopicCheck[]): NotChecked {
+  const isUnregistered = registry.subscriptions.length === 0 || rows.some(({ registered }) => !registered);
+  const which = registry.subscriptions.length === 0 ? 'no subscription is registered' : 'some consumers are not registered';
+  return [
+    isUnregistered && { what: 'whether services are running', why: `${which}; services of version 0.2.0 and earlier do not register` },
+    (registry.isMore || registry.unreadable > 0) && { what: 'some services', why: 'their registrations were not read; pubsub-toolkit status reads more' },
+    totals.deadLetters === undefined && { what: 'stored dead letters', why: 'their index is missing or still being built' },
+    ...topics.map((topic) => topic.kind === 'not-checked' && { what: `dead letters on ${topic.subscription || 'topics'}`, why: topic.why }),
+  ].filter((gap) => gap !== false);
+}
+
+export const overview: Section = { path: '', title: 'Overview', page };

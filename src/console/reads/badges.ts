@@ -1,0 +1,23 @@
+import { graceMs } from '../../shared/diagnosis/decide.ts';
+import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
+import { countedInOneRead, countOf } from '../../shared/overview/decide.ts';
+import type { Totals } from '../../shared/overview/overview.ts';
+import { readTotals } from '../../shared/overview/read.ts';
+import type { Count } from '../../shared/store/inspection.ts';
+
+/** The counts in the menu. */
+export type Badges = Answer & Totals & { readonly [name in 'blocked' | 'overdue' | 'unpublished']: Count };
+
+/** These two have no count query, so their rows are read. */
+const mostListed = 5;
+
+/** About 12 reads, and 22 at most. @throws STORE_UNAVAILABLE */
+export async function readBadges(sources: Sources): Promise<Badges> {
+  const queries = sources.store.inspect.begin();
+  const [totals, blocked] = await Promise.all([readTotals(sources), queries.blocked(mostListed)]);
+  const lateMs = queries.nowMs() - graceMs;
+  const [overdue, late] = await Promise.all([queries.countDelays(0, lateMs, countedInOneRead), queries.dueEntries(lateMs, mostListed)]);
+  const { reads, nowMs, lacksIndex } = queries.summary();
+  const summary = { reads: reads + totals.reads, nowMs, lacksIndex: lacksIndex || totals.lacksIndex };
+  return { ...totals, blocked: countOf(blocked), overdue, unpublished: countOf(late), ...summary };
+}

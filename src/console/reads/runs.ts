@@ -1,0 +1,55 @@
+import { hash } from '../../shared/core/message.ts';
+import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
+import { diagnose } from '../../shared/diagnosis/decide.ts';
+import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
+import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
+import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
+import type { RetryingRow, Some } from '../../shared/store/inspection.ts';
+import { streamProblemOf } from './streams.ts';
+
+type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;
+export type Retrying = Problem & Pick<RetryingRow, 'consumer' | 'key' | 'attempts' | 'failure' | 'canRetryNow'>;
+
+const [mostRetrying, mostRunning] = [50, 20];
+
+const idOf = ({ consumer, key }: Run): string => recordIdOf(consumerScope(consumer), hash(key), 0);
+
+/** The messages that failed, or asked for a wait, and will run again; never a dead letter. @throws STORE_UNAVAILABLE */
+export async function readRetrying(sources: Sources, consumer?: string): Promise<Answer & Some<Retrying>> {
+  const reading = beginReading(sources);
+  const { queries } = reading;
+  // Only the list of all consumers has the records of version 0.2.0.
+  const all = await queries.retryingRuns(mostRetrying);
+  const listed = consumer !== undefined && all.isMore ? await queries.retryingRunsOf(consumer, mostRetrying) : all;
+  const own = [...listed.rows, ...all.rows].filter((row) => consumer === undefined || row.consumer === consumer);
+  const distinct = [...new Map(own.map((row) => [idOf(row), row])).values()];
+  const shown = distinct.slice(0, mostRetrying);
+  const problems = await diagnosed(reading, shown);
+  const rows = shown.flatMap(({ consumer, key, attempts, failure, canRetryNow }, index) => {
+    const problem = problems[index];
+    return problem ? [{ ...problem, consumer, key, attempts, failure, canRetryNow }] : [];
+  });
+  return { rows, isMore: listed.isMore || distinct.length > mostRetrying, ...reading.summary() };
+}
+
+/** The long runs and the retries that are under way, and those whose process died. @throws STORE_UNAVAILABLE */
+export async function readRunning(sources: Sources): Promise<Answer & Some<Problem>> {
+  const reading = beginReading(sources);
+  const { rows, isMore } = await reading.queries.longRuns(mostRunning);
+  const runs = rows.map(({ record }) => record);
+  // A stream has its own limit for a hung handler.
+  const problems = await Promise.all(
+    runs.map(async ({ consumer, key, stream }) =>
+      stream === undefined ? (await diagnosed(reading, [{ consumer, key, stream }]))[0] : streamProblemOf(reading, { consumer, stream }),
+    ),
+  );
+  return { rows: problems.filter((problem) => problem !== undefined), isMore, ...reading.summary() };
+}
+
+async function diagnosed(reading: Reading, runs: readonly Run[]): Promise<readonly (Problem | undefined)[]> {
+  const records = await reading.records(runs.map(idOf));
+  return runs.map(({ consumer, key, stream }, index) => {
+    const run = records[index];
+    return run && { consumer, key, ...(stream !== undefined && { stream }), diagnosis: diagnose({ of: 'message', run, nowMs: run.nowMs }) };
+  });
+}

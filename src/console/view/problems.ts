@@ -1,0 +1,26 @@
+import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
+import { failureLine } from './failure.ts';
+import { type Html, html } from './html.ts';
+import { distance, keyLink, named, type Row, streamLink, table, topicName } from './parts.ts';
+import { diagnosisBadge } from './states.ts';
+
+/** Streams, messages or queues with their diagnoses. Each links to the page that has its buttons. */
+export function problemTable(problems: readonly Problem[], nowMs: number): Html {
+  const where = problems.some(({ consumer }) => consumer !== undefined) ? 'Consumer' : problems[0]?.topic === undefined ? '' : 'Topic';
+  const kinds = [...new Set(problems.map(({ stream, key }) => (stream !== undefined ? 'stream' : key !== undefined ? 'message' : 'queue')))];
+  const subject = kinds.length > 1 ? 'Stream or message' : (kinds[0] ?? '').replace(/^./, (first) => first.toUpperCase());
+  const rows = problems.map((problem) => rowOf(problem, nowMs));
+  return table(['State', subject, where, 'Diagnosis', 'Since'], rows, 'problems');
+}
+
+function rowOf({ consumer, stream, key, topic, queue, diagnosis }: Problem, nowMs: number): Row {
+  const { summary, failure, sinceMs } = diagnosis;
+  const cells = [
+    diagnosisBadge(diagnosis),
+    stream !== undefined ? streamLink(stream, consumer) : key !== undefined ? keyLink(key) : topicName(queue ?? ''),
+    consumer !== undefined ? named(consumer) : topic !== undefined && topicName(topic),
+    html`${summary}${failure && html`<br>${failureLine(failure)}`}`,
+    sinceMs !== undefined && distance(sinceMs, nowMs),
+  ];
+  return { id: JSON.stringify([consumer, stream, key, queue, diagnosis.delay?.id]), cells };
+}
