@@ -158,8 +158,11 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
     nextStoredAtMs: async () => (storesTasks ? (await storedTasks()).nextDueAtMs() : undefined),
     /** For operators, by the registry as it is now. Unlike `client` it checks no queue, and starts nothing. */
     async commands() {
-      const [parts, resolved, { location }] = await Promise.all([services(), context.resolvedSettings(), context.store()]);
-      return createDelayCommands(parts, resolved, (release) => (release === config.delays.release ? parts.scheduler : schedulerOf(release, location)));
+      const parts = await services();
+      const [resolved, { location }] = await Promise.all([context.resolvedSettings(), context.store()]);
+      return createDelayCommands(parts, resolved, (release) =>
+        release === config.delays.release ? parts.scheduler : schedulerOf(release, location),
+      );
     },
     client: async () => (await open()).client,
     /** Call it before a message is delayed. @throws INVALID_SETTINGS if the release would not find the message */

@@ -1,7 +1,7 @@
 import { textOf } from '../shared/core/errors.ts';
-import type { Log } from '../shared/core/ports.ts';
 import { fullTopicName } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
+import type { Log } from '../shared/core/ports.ts';
 import { within } from '../shared/core/time.ts';
 import { toolkitVersion } from '../shared/core/version.ts';
 import type { ReleaseTarget } from '../shared/delay/tasks.ts';

@@ -90,7 +90,8 @@ describe('the schema', () => {
     await rows(migrationScript(schema, 1));
     const tables = await rows(`select table_name::text as name, string_agg(column_name, ', ') as columns from information_schema.columns
       where table_schema = '${schema}' and table_name <> 'schema_versions' group by table_name`);
-    for (const { name, columns } of tables) await rows(`insert into ${schema}.${name} (${columns}) select ${columns} from ${source}.${name}`);
+    for (const { name, columns } of tables)
+      await rows(`insert into ${schema}.${name} (${columns}) select ${columns} from ${source}.${name}`);
     const dump = () => Promise.all(tables.map(({ name, columns }) => rows(`select ${columns} from ${schema}.${name} order by id`)));
     const stored = await dump();
     expect(stored.flat().length).toBeGreaterThan(5);

@@ -17,7 +17,10 @@ const minuteMs = 60_000;
 const { connectedAnew, connected, withQueue, emulator, environment, tasks, waitingKeys } = connections({ time: manualTime(Date.now()) });
 
 async function operator(variables: Record<string, string> = {}) {
-  const runtime = openRuntime(await commandConfig('fifoCommand', {} as never, { ...environment(), ...variables }), { log: silentLog });
+  const runtime = openRuntime(await commandConfig('fifoCommand', {} as never, { ...environment(), ...variables }), {
+    log: silentLog,
+    emulator: emulator(),
+  });
   onTestFinished(() => runtime.close());
   return runtime;
 }
@@ -29,7 +32,11 @@ async function delay(args: readonly string[], variables: Record<string, string> 
 }
 
 const queueCall = (queue: string, verb: string) =>
-  fetch(`http://${emulator().tasks.address}/v2/${queue}:${verb}`, { method: 'POST', body: '{}', headers: { 'content-type': 'application/json' } });
+  fetch(`http://${emulator().tasks.address}/v2/${queue}:${verb}`, {
+    method: 'POST',
+    body: '{}',
+    headers: { 'content-type': 'application/json' },
+  });
 
 test('a service records what it handles, a connection that only looks records nothing, and an idle receiver is not down', async () => {
   const { projectId, deadLetters } = await connectedAnew();
@@ -57,12 +64,8 @@ test('a service records what it handles, a connection that only looks records no
   await emulator().time.advance(60 * minuteMs);
   expect((await registry()).subscriptions).toMatchObject([{ status: 'up' }, { status: 'up' }]);
   await ptk.close();
-  const other = await connected();
   await emulator().time.advance(60 * minuteMs);
-  await other.settled();
-  const now = await openConnection({ environment: environment(), log: silentLog, emulator: emulator() });
-  onTestFinished(() => now.runtime.close());
-  expect((await now.runtime.registry()).subscriptions).toMatchObject([{ status: 'down' }, { status: 'idle' }]);
+  expect((await registry()).subscriptions).toMatchObject([{ status: 'down' }, { status: 'idle' }]);
 });
 
 test('skip finds the consumer of a stream, and the dead-letter topic of that consumer', async () => {
@@ -97,8 +100,9 @@ test('repair gives each service a task in its own queue, for its own release', a
   }
   await emulator().time.advance(2 * minuteMs);
   expect(tasks()).toEqual([]);
-  const queues = keys.map((key) => `queue ${queueOf(projectId)}-${key}: running`);
-  expect(await delay(['repair'])).toEqual([0, ...queues, expect.stringContaining('2 tasks recreated')]);
+  const queues = keys.map((key) => ({ queue: `${queueOf(projectId)}-${key}`, state: 'running' }));
+  // A command on Postgres has the server's clock, by which these entries are not a minute old.
+  expect(await (await (await operator()).delays.commands()).repair()).toMatchObject({ queues, rearmed: 2, failed: 0 });
   await emulator().time.advance(10 * minuteMs);
   expect(got.sort()).toEqual(keys);
 });
@@ -121,22 +125,38 @@ test('reschedule checks the generation and names a paused queue; the release cou
   await emulator().time.advance(minuteMs);
   expect(waitingKeys('calls')).toEqual(['close-account']);
   await ptk.close();
-  expect(await delay(['status'])).toEqual([0, `queue ${queue}: running`, expect.stringContaining('1 fired'), expect.stringContaining(': 1 published')]);
+  expect(await delay(['status'])).toEqual([
+    0,
+    `queue ${queue}: running`,
+    expect.stringContaining('1 fired'),
+    expect.stringContaining(': 1 published'),
+  ]);
 });
 
 test('a release that fails is stored with its cause until it succeeds, and repair ends with 1', async () => {
-  const ptk = await connectedAnew();
+  // A connection that may create topics would create the deleted one again.
+  const setUp = await connectedAnew();
+  await setUp.pubsub.createTopic('calls');
+  await setUp.delays.get('any');
+  await setUp.close();
+  const ptk = await connected({ create: false });
   await ptk.publish('calls', { key: 'call-17', id: 'call-17', text: 'a', delayMs: 1_000 });
   await ptk.settled();
   await ptk.pubsub.topic('calls').delete();
   await emulator().time.advance(1_000);
   await expect.poll(async () => (await ptk.delays.get('call-17'))?.failure?.causes).toEqual(['NOT_FOUND']);
   const [code, ...lines] = await delay(['repair']);
-  expect([code, lines.at(-1)]).toEqual([1, expect.stringMatching(/^"call-17": the release to .*calls failed .*NOT_FOUND; check that the topic exists$/)]);
+  expect([code, lines.at(-1)]).toEqual([
+    1,
+    expect.stringMatching(/^"call-17": the release to .*calls failed .*NOT_FOUND; check that the topic exists$/),
+  ]);
   // A message that waits in the database has no queue to show.
   expect(lines.join()).not.toContain('ptk-tick');
   const { store } = await operator();
-  expect(await (await store()).inspect.begin().delayById('call-17')).toMatchObject({ state: 'releasing', failure: { causes: ['NOT_FOUND'] } });
+  expect(await (await store()).inspect.begin().delayById('call-17')).toMatchObject({
+    state: 'releasing',
+    failure: { causes: ['NOT_FOUND'] },
+  });
 
   await createSubscription(ptk, 'calls');
   await emulator().time.advance(20 * minuteMs);

@@ -145,7 +145,8 @@ describe('pubsub-toolkit delay', () => {
     expect(await printed(['repair'])).toEqual([
       1,
       expect.stringMatching(/^queue .*\/q: missing$/),
-      expect.stringMatching(/^looked at 1, gave 0 a task again, 0 overdue though they have one, 1 failed, the last one: Cloud Tasks: /),
+      'checked 1: 0 tasks recreated, 0 overdue with a task, 1 not repaired',
+      expect.stringMatching(/^"gone": not repaired: Cloud Tasks: /),
     ]);
     expect(await told(['repair'], { TASK_QUEUES: r })).toMatchObject([1, { rearmed: 0, tooNew: 1, failed: 0 }]);
     await time.advance(minute);
@@ -174,7 +175,7 @@ describe('pubsub-toolkit delay', () => {
     expect(await come(4)).toEqual(all);
     expect(await printed(['cancel', 'order-17'])).toEqual([
       1,
-      'refused: "order-17" was published, or will be, and comes no more after that',
+      'refused: "order-17" is already published, or is being published; it will not recur',
     ]);
     expect(await told(['reschedule', 'order/18', '--at', at])).toEqual([1, { outcome: 'cancelled' }]);
     expect(await told(['get', 'order-19'])).toEqual([1, { outcome: 'unknown' }]);
@@ -192,7 +193,7 @@ describe('pubsub-toolkit delay', () => {
       return findings.flatMap(({ what, command }) => (what === 'delayed messages' ? [command] : []));
     };
     expect(await overdue()).toEqual(['npx pubsub-toolkit delay repair']);
-    expect(await printed(['repair'])).toEqual([0, expect.stringMatching(/\/r: running$/), expect.stringContaining('gave 1 a task again')]);
+    expect(await printed(['repair'])).toEqual([0, expect.stringMatching(/\/r: running$/), expect.stringContaining('1 tasks recreated')]);
     await time.advance(0);
     expect((await come(5)).at(-1)).toBe('lost');
     expect(await overdue()).toEqual([]);

@@ -159,7 +159,7 @@ describe('delayed messages without a queue', () => {
 
     await query(`delete from ${schema}.retries; update ${schema}.delays set written_at = now() - interval '5 minutes'`);
     expect((await doctor()).findings.at(-1)).toMatchObject({ what: 'delayed messages', command: 'npx pubsub-toolkit delay repair' });
-    expect((await run(['delay', 'repair'])).at(-1)).toContain('gave 1 a task again');
+    expect((await run(['delay', 'repair'])).at(-1)).toContain('1 tasks recreated');
 
     expect((await run(['delay', 'reschedule', 'a', '--at', new Date(Date.now() - hourMs).toISOString()]))[0]).toBe(0);
     expect(backlog()).toBe(0);
@@ -173,8 +173,14 @@ describe('delayed messages without a queue', () => {
     const queue = `projects/${projectId}/locations/local/queues/q`;
     const ptk = await connected({ relay: false, queues: [queue] });
     await ptk.publish('calls', { key: 'a', id: 'a', text: 'a', delayMs: hourMs });
+    // As if an earlier version had published it.
+    await ptk.close();
+    await testPool().query(`delete from ${schemaOf(projectId)}.services`);
     const reschedule = ['delay', 'reschedule', 'a', '--at', new Date(Date.now() + 2 * hourMs).toISOString()];
-    for (const args of [reschedule, ['delay', 'repair']]) await expect(run(args)).rejects.toThrow(`${queue}, and TASK_QUEUES is not set`);
+    for (const args of [reschedule, ['delay', 'repair']])
+      await expect(run(args)).rejects.toThrow(`${queue}, which no service has registered, and TASK_QUEUES is not set`);
+    for (const args of [reschedule, ['delay', 'repair']])
+      await expect(run(args, { ...env, TASK_QUEUES: queue })).rejects.toThrow('set RELEASE_SERVICE');
     expect((await run(reschedule, { ...env, TASK_QUEUES: queue, RELEASE_SERVICE: 'default' }))[0]).toBe(0);
   });
 

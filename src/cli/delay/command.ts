@@ -41,8 +41,9 @@ export async function runDelay(invocation: Invocation<'delay'>, environment: Env
   }
   const config = await commandConfig('delayCommand', invocation.flags, environment);
   return withRuntime(config, async (runtime) => {
+    const delays = await runtime.delays.commands();
     await checkSettings(command.verb, runtime);
-    return execute(command, await runtime.delays.commands(), report);
+    return execute(command, delays, report);
   });
 }
 
@@ -54,7 +55,9 @@ async function checkSettings(verb: ConnectedCommand['verb'], runtime: OpenRuntim
   if (database === 'firestore' && queues.length === 0 && registry.queues.length > 0)
     throw invalid('the registered services use Cloud Tasks, and the database is an emulator: set CLOUD_TASKS_EMULATOR_HOST');
   if (database === 'firestore' && queues.length === 0 && registry.services.length === 0)
-    throw invalid(`TASK_QUEUES is not set, and no service is registered in the project ${projectId}: set it to the full names of the queues`);
+    throw invalid(
+      `TASK_QUEUES is not set, and no service is registered in the project ${projectId}: set it to the full names of the queues`,
+    );
   if (verb !== 'repair' || registry.delays.length > 0) return;
   // With a registry, a repair goes on and lists the messages whose service it does not know.
   for (const queue of delays.namedQueues) releaseOf(queue);

@@ -20,7 +20,7 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
   test.each<[string[], string]>([
     [[], 'it needs one of status, repair, list, get, cancel, reschedule, plan'],
     [['toString'], "unknown command 'toString'"],
-    [['status', 'order-17'], '"order-17" is one word too many; status takes none'],
+    [['status', 'order-17'], 'unexpected argument "order-17"; status takes none'],
     [['status', '--hours', '0'], '--hours is "0"; it must be a whole number from 1 to 168'],
     [['status', '--hours', '169'], '--hours is "169"; it must be a whole number from 1 to 168'],
     [['status', '--hours', '1.5'], '--hours is "1.5"; it must be'],
@@ -28,6 +28,7 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
     [['status', '--at', 'noon'], "unknown option '--at'"],
     [['repair', '--state', 'fired'], "unknown option '--state'"],
     [['repair', '--force'], "unknown option '--force'"],
+    [['cancel', 'a', '--generation', '0'], '--generation is "0"; it must be a whole number from 1'],
     [['plan'], 'plan needs --rate, in messages a second'],
     [['plan', '--rate', 'many'], '--rate is "many"; it must be a whole number from 1 to 1000000'],
     [['plan', '--rate', '0'], '--rate is "0"; it must be'],
@@ -37,9 +38,9 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
     [['get'], "missing required argument 'id'"],
     [['get', ''], 'the delay id is empty'],
     [['get', 'x'.repeat(1_025)], 'the delay id takes 1025 bytes; at most 1024 are allowed'],
-    [['cancel', 'a', 'b'], '"b" is one word too many; cancel takes one delay id'],
+    [['cancel', 'a', 'b'], 'unexpected argument "b"; cancel takes one delay id'],
     [['list', '--state', 'done'], '--state is "done"; it must be one of pending, releasing, fired, cancelled'],
-    [['list', 'a'], '"a" is one word too many; list takes none'],
+    [['list', 'a'], 'unexpected argument "a"; list takes none'],
     [['reschedule', 'a'], 'reschedule needs --at'],
     [['reschedule', 'a', '--at', 'tomorrow'], 'at is "tomorrow"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z'],
     [['reschedule', 'a', '--at', '1767225600000'], 'at is "1767225600000"; it must be an RFC 3339 instant'],
@@ -49,22 +50,12 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
   });
 
   test.each<[Record<string, string>, string]>([
-    [{}, 'GOOGLE_CLOUD_PROJECT is not set; delayCommand needs it'],
-    [project, 'TASK_QUEUES is not set; delayCommand needs it'],
+    [{}, 'GOOGLE_CLOUD_PROJECT is not set; the delay command needs it'],
     [{ ...project, TASK_QUEUES: 'q' }, 'TASK_QUEUES is "q", which is not of its form'],
     [{ ...project, TASK_QUEUES: queue, DELAY_STORE_TIMEOUT_MS: '1' }, 'DELAY_STORE_TIMEOUT_MS is "1"; it must be a whole number from 100'],
   ])('status with %j is refused: %s', async (environment, sentence) => {
     await expect(runCli(['delay', 'status'], environment, () => {})).rejects.toThrow(sentence);
   });
-
-  test.each([[['repair']], [['reschedule', 'a', '--at', '2027-01-01T00:00:00Z']]])(
-    '%j makes tasks, and is refused where nobody says whom they call',
-    async (args) => {
-      await expect(runCli(['delay', ...args], { ...project, TASK_QUEUES: queue }, () => {})).rejects.toThrow(
-        `${args[0]} makes tasks, and neither RELEASE_SERVICE nor RELEASE_URL says whom they call; set what the delay function has, or RELEASE_SERVICE=default`,
-      );
-    },
-  );
 
   test('the highest numbers, and a time that is over, are taken', () => {
     expect(delayCommandOf(invocationOf('delay', ['status', '--hours', '168']))).toEqual({ verb: 'status', hours: 168, json: false });
@@ -84,13 +75,13 @@ describe('pubsub-toolkit delay, before it asks any service', () => {
     expect(await run('plan', '--rate', '2000')).toEqual([
       0,
       '2000 messages a second need 5 queues',
-      'of 5 each dispatches 400 a second, 500 at most: enough',
-      'one more takes 16.67 % of what is scheduled from then on, and moves nothing that is; App Engine must know it before the function does',
-      'App Engine: 172800000 requests a day, none with DELAY_MODE=handler-less; one more for each 18 days of a wait beyond 18',
+      'with 5, each dispatches 400 a second (limit 500): enough',
+      'one more queue takes 16.67 % of new messages and moves no pending one; add it to the release before the delay function',
+      'App Engine: 172800000 requests a day, none with DELAY_MODE=handler-less; a delay of more than 18 days adds one for each 18 days',
     ]);
     expect(await run('plan', '--rate', '1')).toContain('1 messages a second need 1 queue');
     expect(await run('--rate', '2000', 'plan', '--queues', '4')).toEqual(
-      expect.arrayContaining([1, 'of 4 each dispatches 500 a second, 500 at most: too few']),
+      expect.arrayContaining([1, 'with 4, each dispatches 500 a second (limit 500): too few']),
     );
     const [code, line = ''] = await run('plan', '--rate', '2000', '--queues', '6', '--json');
     expect([code, JSON.parse(line)]).toMatchObject([0, { delay: { needed: 5, queues: 6, isEnough: true } }]);
@@ -103,29 +94,37 @@ describe('what pubsub-toolkit delay prints', () => {
     ledger: { pending: 3, releasing: 1, fired: 5, cancelled: 2, overdue: 1 },
     lateness: { fromMs: Date.UTC(2026, 0, 1), count: 0, p50Ms: null, p99Ms: null, highestMs: null },
   };
-  const ofStatus = [`queue ${queue}: running`, 'ledger: 3 pending, 1 releasing, 5 fired, 2 cancelled; 1 overdue'];
+  const ofStatus = [
+    `queue ${queue}: running`,
+    'ledger: 3 pending, 1 releasing, 5 fired, 2 cancelled; 1 overdue',
+    expect.stringContaining('delay list --state releasing'),
+  ];
 
   test('of a status', () => {
     expect(linesOfStatus(status)).toEqual([...ofStatus, 'since 2026-01-01T00:00:00.000Z: 0 published']);
     const lateness = { ...status.lateness, count: 7, p50Ms: 5, p99Ms: 86_400_000, highestMs: Number.POSITIVE_INFINITY };
     expect(linesOfStatus({ ...status, lateness })).toEqual([
       ...ofStatus,
-      'since 2026-01-01T00:00:00.000Z: 7 published, late at most 5 ms (p50), 86400000 ms (p99), more than a day (all)',
+      'since 2026-01-01T00:00:00.000Z: 7 published, late by at most 5 ms (p50), 86400000 ms (p99), more than a day (max)',
     ]);
     expect(linesOfStatus({ ...status, tasks: { lookedFor: 3, missing: 0 } })).toEqual(linesOfStatus(status));
     expect(linesOfStatus({ ...status, tasks: { lookedFor: 3, missing: 2 } })).toContain(
-      'tasks: 2 of 3 pending that were looked at have none; delay repair gives them one',
+      'tasks: missing for 2 of 3 sampled messages; run "delay repair"',
     );
   });
 
   test('of a repair', () => {
-    const repaired = { queues: [{ queue, state: 'missing' as const }], checked: 9, rearmed: 4, overdue: 2, tooNew: 0, failed: 1 };
-    const lines = [`queue ${queue}: missing`, 'looked at 9, gave 4 a task again, 2 overdue though they have one, 1 failed'];
+    const repaired = { queues: [{ queue, state: 'missing' as const }], checked: 9, rearmed: 4, overdue: 2, tooNew: 0, failed: 0 };
+    const lines = [`queue ${queue}: missing`, 'checked 9: 4 tasks recreated, 2 overdue with a task, 0 not repaired'];
     expect(linesOfRepair(repaired)).toEqual(lines);
-    expect(linesOfRepair({ ...repaired, failure: 'no queue' })).toEqual([lines[0], `${lines[1]}, the last one: no queue`]);
+    const failures = [{ id: 'a\u009b', reason: 'no\nqueue' }];
+    expect(linesOfRepair({ ...repaired, failed: 3, failures }).slice(2)).toEqual([
+      '"a\\u009b": not repaired: no\\u000aqueue',
+      'and 2 more',
+    ]);
     expect(linesOfRepair({ ...repaired, tooNew: 3 })).toEqual([
       ...lines,
-      '3 have no task and were written in the last minute, so it may be under way: ask again in a minute',
+      '3 without a task were written in the last minute and may still get one: run this again in a minute',
     ]);
   });
 
@@ -159,13 +158,14 @@ describe('what pubsub-toolkit delay prints', () => {
   test('of a cancel, and of what is refused', () => {
     expect(lineOfCancelled('a', true)).toBe('"a": cancelled');
     expect(lineOfCancelled('a', false)).toMatch(
-      /^"a": cancelled; nobody knew this id, and what was published under it before now is dropped/,
+      /^"a": cancelled; the id was unknown, and a message that was already published under it is discarded/,
     );
     expect(Object.values(refusals).map((refusal) => refusal('a'))).toEqual([
-      'refused: the ledger has no entry of the delay id "a"',
+      'refused: no delayed message has the id "a"',
       'refused: "a" is cancelled',
-      'refused: "a" was published, or will be',
+      'refused: "a" is already published, or is being published',
+      'refused: "a" has another generation now; "delay get" shows it',
     ]);
-    expect(lineOfTooLate('a')).toBe('refused: "a" was published, or will be, and comes no more after that');
+    expect(lineOfTooLate('a')).toBe('refused: "a" is already published, or is being published; it will not recur');
   });
 });

@@ -14,7 +14,11 @@ const atUrl = { url: 'https://shop.example.com', account: 'tasks@p.iam.gservicea
 
 function subscribing(more: Partial<SubscriptionFacts> = {}, deadLetterTopic = ''): Registration {
   const facts = { consumer: 'billing', name: 'billing', topic: '', delivery: 'pull', policyTopic: '', gapTimeoutMs: 1 } as const;
-  return { service: { ...service, deadLetterTopic }, subscription: { ...facts, keys: 'database', storesDeadLetters: true, ...more }, delays: null };
+  return {
+    service: { ...service, deadLetterTopic },
+    subscription: { ...facts, keys: 'database', storesDeadLetters: true, ...more },
+    delays: null,
+  };
 }
 const delaying = (queue: string, release: DelayFacts['release'], drainingQueues: string[] = []): Registration => ({
   ...{ service, subscription: null },
@@ -22,7 +26,10 @@ const delaying = (queue: string, release: DelayFacts['release'], drainingQueues:
 });
 
 const read = (records: readonly unknown[], ageMs = 0, limit?: number) =>
-  readRegistry({ services: { list: async (most) => records.slice(0, most).map((record) => ({ record, version: '', writtenAtMs: 0, nowMs: ageMs })) } }, limit);
+  readRegistry(
+    { services: { list: async (most) => records.slice(0, most).map((record) => ({ record, version: '', writtenAtMs: 0, nowMs: ageMs })) } },
+    limit,
+  );
 
 describe('reading the registry', () => {
   test.each<[SubscriptionFacts['delivery'], number, string | undefined]>([
@@ -74,7 +81,14 @@ describe('settings from the registry', () => {
   test.each<[string, Registration[], Record<string, string>, string, string, object]>([
     ['each queue has its own release', two, {}, a, a, atUrl],
     ['a draining queue hands over to its service', two, {}, c, b, { service: 'release' }],
-    ['both names of the default service agree', [delaying(a, { service: 'default' }), delaying(a, { service: '' })], {}, a, a, { service: '' }],
+    [
+      'both names of the default service agree',
+      [delaying(a, { service: 'default' }), delaying(a, { service: '' })],
+      {},
+      a,
+      a,
+      { service: '' },
+    ],
     ['a variable overrides the only release', [delaying(a, atUrl)], { RELEASE_SERVICE: 'x' }, a, a, { service: 'x' }],
     ['a variable settles a shared queue', shared, { RELEASE_SERVICE: 'default' }, a, a, { service: 'default' }],
     ['both variables override', two, { TASK_QUEUES: a, RELEASE_SERVICE: 'x' }, a, a, { service: 'x' }],
