@@ -42,7 +42,10 @@ const writesAtOnce = 20;
  * @returns `hasLiveMessages`: it stopped at a batch with a message that is no dead letter, and took nothing of that batch
  * @throws STORE_UNAVAILABLE, and the errors of the subscription; what is not stored is nacked
  */
-export async function importDeadLetters(parts: DeadLetterParts, request: ImportRequest): Promise<ImportCounts & { hasLiveMessages: boolean }> {
+export async function importDeadLetters(
+  parts: DeadLetterParts,
+  request: ImportRequest,
+): Promise<ImportCounts & { hasLiveMessages: boolean }> {
   const { deadLetters, isDeadLetterTopic, onProgress } = request;
   const counts = { imported: 0, known: 0, left: 0 };
   const unacked = new Map<string, AckHandle>();
