@@ -1,9 +1,9 @@
 import { describe, expect, test, vi } from 'vitest';
 import { readBody } from '../../src/console/reads/body.ts';
-import { readMessage } from '../../src/console/reads/message.ts';
-import { readNow } from '../../src/console/reads/now.ts';
 import { readOutbox } from '../../src/console/reads/outbox.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
+import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
@@ -122,8 +122,8 @@ test('the console shows a message that lies in a counter as not published, with 
   const sources = { store: firestoreStore(db, manual.clock), clock: manual.clock };
   const { rows } = await readOutbox(sources);
   expect(rows).toMatchObject([{ stream: 's', seq: 1, key: 'k1', topic: 't' }]);
-  expect((await readNow(sources)).unpublished.rows).toEqual(rows);
-  expect((await readMessage(sources, 'k1')).lives).toMatchObject([{ now: { kind: 'unpublished' } }]);
+  expect((await readProblems(sources)).groups).toMatchObject([{ cause: 'unpublished', problems: rows.map(({ key }) => ({ key })) }]);
+  expect((await readMessage(sources, 'k1')).lives).toMatchObject([{ diagnosis: { cause: 'unpublished' } }]);
   expect(await readBody(sources, rows[0]?.body ?? '')).toMatchObject({ data: Buffer.from('k1') });
 });
 

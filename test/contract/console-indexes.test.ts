@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { readMessage } from '../../src/console/reads/message.ts';
-import { readNow } from '../../src/console/reads/now.ts';
 import { readOnce } from '../../src/console/reads/once.ts';
-import type { Answer, Sources } from '../../src/console/reads/sources.ts';
+import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
+import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { consoleWorlds, shippedIndexes } from '../support/emulator-console.ts';
 
 const { indexes = [], fieldOverrides = [] } = shippedIndexes;
 const reads: Record<string, (sources: Sources) => Promise<Answer>> = {
-  now: readNow,
+  now: readProblems,
   message: (sources) => readMessage(sources, 'k'),
   once: readOnce,
 };

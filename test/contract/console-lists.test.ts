@@ -1,11 +1,13 @@
 import { describe, expect, test } from 'vitest';
 import { readDelayed, readDueTimes } from '../../src/console/reads/delayed.ts';
-import { readNow } from '../../src/console/reads/now.ts';
-import { readOnce } from '../../src/console/reads/once.ts';
 import { readOutbox } from '../../src/console/reads/outbox.ts';
-import type { Page } from '../../src/console/reads/sources.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
+import { hash } from '../../src/shared/core/message.ts';
+import type { QueueState } from '../../src/shared/core/ports.ts';
 import { notingLongRuns } from '../../src/shared/dedup/long-runs.ts';
+import { createTaskChecks } from '../../src/shared/delay/task-checks.ts';
+import { type ProblemsAnswer, readProblems, thorough } from '../../src/shared/diagnosis/read-problems.ts';
+import type { Page } from '../../src/shared/diagnosis/sources.ts';
 import { dedupRecord } from '../support/dedup-records.ts';
 import { consoleWorlds, minute } from '../support/emulator-console.ts';
 import { draft, upTo } from '../support/emulator-sequencing.ts';
@@ -115,8 +117,14 @@ describe('the outbox', () => {
   });
 });
 
-describe('now', () => {
-  test('nothing needs anybody, and few documents tell it', async () => {
+describe('problems', () => {
+  const causesIn = ({ groups }: ProblemsAnswer) =>
+    groups.map(
+      ({ cause, problems, isMore }) =>
+        `${cause}: ${problems.map(({ stream, queue, key }) => stream ?? queue ?? key).join(' ')}${isMore ? ' and more' : ''}`,
+    );
+
+  test('there are none, and few reads tell that', async () => {
     const { sequencer, consumer, delays, read } = open();
     const { publish, flush } = sequencer();
     const keys = upTo(20).map(String);
@@ -124,11 +132,9 @@ describe('now', () => {
     await flush();
     await consumer('billing').deliver(...keys);
     await delays().schedule({ key: 'k', data: '' }, { id: 'k', inMs: hour });
-    const nothing = { rows: [], isMore: false };
-    const answer = await read(readNow);
-    expect(answer).toMatchObject({ stopped: nothing, waiting: nothing, unpublished: nothing, dead: nothing, overdue: nothing });
-    expect(answer).toMatchObject({ unswept: [], queues: [], lateness: undefined });
-    expect(answer.reads).toBeLessThanOrEqual(10);
+    const answer = await read(readProblems);
+    expect(answer).toMatchObject({ groups: [], notChecked: [{ what: 'queues of delayed messages' }] });
+    expect(answer.reads).toBeLessThanOrEqual(15);
   });
 
   test('of 10 streams the one is named that failed 3 times at number 4, with the reason', async () => {
@@ -143,62 +149,69 @@ describe('now', () => {
     });
     await deliver(...keys, 's7-4', 's7-4');
     const failure = { name: 'TypeError', code: '', place: expect.stringContaining('console-lists.test.ts:') };
-    const named = { consumer: 'billing', stream: 's7', seq: 4, reason: 'attempts', sinceMs: time.nowMs(), failure };
-    expect((await read(readNow)).stopped).toEqual({ rows: [named], isMore: false });
-    await time.advance(hour);
-    expect(await read(readNow)).toMatchObject({ stopped: { rows: [named] }, waiting: { rows: [] }, unswept: ['billing'] });
+    const diagnosis = { cause: 'attempts-exhausted', sequence: 4, attempts: 3, sinceMs: time.nowMs(), failure };
+    const groups = [{ problems: [{ consumer: 'billing', stream: 's7', key: 's7-4', diagnosis }], isMore: false }];
+    expect(await read(readProblems)).toMatchObject({ groups, notChecked: [] });
     await commands('billing').resume('s7');
-    expect((await read(readNow)).stopped.rows).toEqual([]);
+    expect((await read(readProblems)).groups).toEqual([]);
+    await time.advance(hour);
+    expect(causesIn(await read(readProblems))).toEqual(['not-swept: s7']);
   });
 
-  test('who has waited longest comes first, and beyond 25 there are more', async () => {
+  test('the longest blocked streams come first, and a list that is cut says so', async () => {
     const { plant, read } = open();
-    const cursor = (n: number) => ({ v: 1, blocked: { seq: 100 - n, reason: 'attempts', since: new Date(time.nowMs() - n * minute) } });
-    await plant(upTo(30).map((n) => [`ptk-cursors/billing~s${n}`, cursor(n)]));
-    const { stopped } = await read(readNow);
-    expect(stopped.rows.map(({ stream }) => stream)).toEqual(upTo(25).map((n) => `s${31 - n}`));
-    expect(stopped.isMore).toBe(true);
-  });
-
-  test('runs do not end whose process has died, or works on for more than 10 minutes', async () => {
-    const { sources, read } = open();
-    const store = notingLongRuns(sources.store.records, time, 'host pid 7');
-    const run = async (key: string, forMs: number) => {
-      const sinceMs = time.nowMs() - forMs;
-      await store.put(`billing~${key}`, dedupRecord({ key, leaseMs: minute, firstSeenAtMs: sinceMs }), 'absent', 'forever');
-      return { consumer: 'billing', key, stream: undefined, attempts: 2, sinceMs };
-    };
-    const dead = { ...(await run('dead', minute / 2)), leftAtMs: time.nowMs() + minute };
-    await time.advance(5 * minute);
-    const hung = { ...(await run('hung', 11 * minute)), leftAtMs: undefined };
-    for (const [key, forMs] of [
-      ['long', 9 * minute],
-      ['short', 0],
-    ] as const)
-      await run(key, forMs);
-    expect((await read(readNow)).hung).toEqual({ rows: [dead, hung], isMore: false });
-    expect((await read(readOnce)).hung).toEqual({ rows: [dead, hung], isMore: false });
-  });
-
-  test('a stream that waits for a number, a message that is overdue, queues, and how late messages were', async () => {
-    const { sequencer, consumer, delays, sources } = open();
-    const { publish, flush } = sequencer();
-    for (const key of ['a', 'b']) await publish(draft(key));
-    await flush();
-    await consumer('billing').deliver('b');
-    await delays().schedule({ key: 'k', data: '' }, { id: 'call-17', inMs: minute });
-    await sources.store.lateness.put({ counter: 'c', hourAtMs: Math.floor(time.nowMs() / hour) * hour, counts: { 20: 99, 500: 1 } });
-    await time.advance(10 * minute);
-    const queues = { names: ['q1', 'q2'], stateOf: async (queue: string) => (queue === 'q1' ? 'running' : 'paused') } as const;
-    expect(await readNow({ ...sources, queues })).toMatchObject({
-      waiting: { rows: [{ consumer: 'billing', stream: 's', seq: 2, reason: 'early' }] },
-      overdue: { rows: [{ id: 'call-17' }] },
-      unswept: ['billing'],
-      queues: [
-        { queue: 'q1', state: 'running' },
-        { queue: 'q2', state: 'paused' },
-      ],
-      lateness: { count: 100, p50Ms: 20, p99Ms: 20, highestMs: 500 },
+    const cursor = (n: number) => ({
+      v: 1,
+      epoch: 1,
+      last: 0,
+      blocked: { seq: 1, reason: 'attempts', since: new Date(time.nowMs() - n * minute) },
     });
+    await plant(upTo(12).map((n) => [`ptk-cursors/billing~s${n}`, cursor(n)]));
+    expect(causesIn(await read(readProblems))).toEqual(['attempts-exhausted: s12 s11 s10 s9 s8 s7 s6 s5 s4 s3 and more']);
+    expect((await read(readProblems, thorough)).groups).toMatchObject([{ problems: { length: 12 }, isMore: false }]);
+  });
+
+  test('more waiting streams than a page may read are reported as not checked', async () => {
+    const { sequencer, consumer, read } = open();
+    const { publish, flush } = sequencer();
+    await Promise.all(upTo(30).flatMap((n) => ['a', 'b'].map((key) => publish(draft(`${key}${n}`, { stream: `s${n}` })))));
+    await flush();
+    await consumer('billing', undefined, { options: { holdMs: 0 } }).deliver(...upTo(30).map((n) => `b${n}`));
+    const page = await read(readProblems);
+    expect(page).toMatchObject({ groups: [], notChecked: [{ what: 'more streams with parked or failing messages' }] });
+    expect(page.reads).toBeLessThanOrEqual(150);
+    expect(await read(readProblems, thorough)).toMatchObject({ groups: [], notChecked: [] });
+  });
+
+  test('a run is hung once its process has died, or after 10 minutes', async () => {
+    const { sources, read } = open();
+    const store = notingLongRuns(sources.store.records, time, 'web-1');
+    const run = (key: string, forMs: number) =>
+      store.put(
+        `billing~${hash(key)}`,
+        dedupRecord({ key, attempts: 1, leaseMs: minute, firstSeenAtMs: time.nowMs() - forMs }),
+        'absent',
+        'forever',
+      );
+    await run('dead', minute / 2);
+    await time.advance(5 * minute);
+    await Promise.all([run('hung', 11 * minute), run('long', 9 * minute), run('short', 0)]);
+    const answer = await read(readProblems);
+    expect(causesIn(answer)).toEqual(['handler-hung: hung', 'process-died: dead']);
+    expect(answer.groups[0]?.problems[0]?.diagnosis).toMatchObject({ action: 'restart', process: 'web-1' });
+  });
+
+  test('an overdue message is blamed on its queue, its task or the release, and a queue that cannot be read is reported', async () => {
+    const { delays, sources } = open();
+    await delays().schedule({ key: 'due', data: '' }, { id: 'due', inMs: minute });
+    await delays().schedule({ key: 'later', data: '' }, { id: 'later', inMs: 40 * day });
+    await time.advance(10 * minute);
+    const problems = (stateOf: () => Promise<QueueState>, hasTasks = true) =>
+      readProblems({ ...sources, queues: { names: [], stateOf, tasks: createTaskChecks(sources.store.delays, async () => hasTasks) } });
+    expect(causesIn(await problems(async () => 'running'))).toEqual(['overdue: due']);
+    expect(causesIn(await problems(async () => 'paused'))).toEqual(['queue-stopped: q']);
+    expect(causesIn(await problems(async () => 'running', false))).toEqual(['queue-purged: due later']);
+    const denied = await problems(() => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'denied')));
+    expect([causesIn(denied), denied.notChecked]).toEqual([['overdue: due'], [{ what: 'queue q', why: 'denied' }]]);
   });
 });

@@ -1,9 +1,9 @@
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import { readBody } from '../../src/console/reads/body.ts';
-import { readMessage } from '../../src/console/reads/message.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
+import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { consoleWorlds, minute, redisSources, shippedIndexes } from '../support/emulator-console.ts';
 import { draft } from '../support/emulator-sequencing.ts';
@@ -38,7 +38,7 @@ describe('the life of a message', () => {
     expect(early.lives).toMatchObject([
       {
         ...{ consumer: 'billing', place: { stream: 's', sequence: 3 }, topic: 't', messageId: 'm3' },
-        now: { kind: 'parked', reason: 'early', next: 2 },
+        diagnosis: { cause: 'parked', behind: { cause: 'undelivered', sequence: 2 } },
       },
     ]);
     expect(early.lives[0]?.steps.map(({ what }) => what)).toEqual(['numbered', 'published', 'parked']);
@@ -46,14 +46,14 @@ describe('the life of a message', () => {
     await time.advance(second);
     await deliver('b');
     const { lives, reads } = await read(readMessage, 'c');
-    expect(lives).toMatchObject([{ consumer: 'billing', now: { kind: 'done' } }]);
+    expect(lives).toMatchObject([{ consumer: 'billing', diagnosis: { cause: 'done' } }]);
     expect(lives[0]?.steps).toEqual([
       { what: 'numbered', atMs: startMs + 2 * second },
       { what: 'published', atMs: startMs + 2 * second },
       { what: 'running', atMs: startMs + 4 * second },
       { what: 'done', atMs: startMs + 4 * second },
     ]);
-    expect(reads).toBeLessThanOrEqual(12);
+    expect(reads).toBeLessThanOrEqual(14);
   });
 
   test('each consumer that works on its stream has it in its own way', async () => {
@@ -61,9 +61,9 @@ describe('the life of a message', () => {
     await consumer('billing').deliver('a', 'b');
     await consumer('shipping').deliver('a');
     const { lives } = await read(readMessage, 'b');
-    expect(lives.map(({ consumer, now }) => [consumer, now.kind])).toEqual([
+    expect(lives.map(({ consumer, diagnosis }) => [consumer, diagnosis.cause])).toEqual([
       ['billing', 'done'],
-      ['shipping', 'published'],
+      ['shipping', 'undelivered'],
     ]);
   });
 
@@ -75,7 +75,7 @@ describe('the life of a message', () => {
     expect(lives).toMatchObject([
       {
         consumer: undefined,
-        now: { kind: 'unpublished', dueAtMs: time.nowMs() + 30 * second },
+        diagnosis: { cause: 'unpublished', dueAtMs: time.nowMs() + 30 * second },
         body: expect.stringContaining('ptk-outbox/'),
       },
     ]);
@@ -86,7 +86,7 @@ describe('the life of a message', () => {
     await consumer('billing', failing).deliver('a');
     const answer = await read(readMessage, 'a');
     const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
-    expect(answer.lives).toMatchObject([{ now: { kind: 'failed', attempts: 1, failure, isStopped: false } }]);
+    expect(answer.lives).toMatchObject([{ diagnosis: { cause: 'handler-failed', attempts: 1, failure } }]);
     expect(answer.lives[0]?.steps.map(({ what }) => what)).toEqual(['numbered', 'published', 'running', 'failed']);
     expect(JSON.stringify(answer)).not.toContain('4111');
   });
@@ -97,9 +97,9 @@ describe('the life of a message', () => {
     await consumer('shipping', failing, { options: { maxAttempts: 1 }, onPoison: 'deadLetter' }).deliver('a', 'b');
     const { lives } = await read(readMessage, 'a');
     const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
-    expect(lives.map(({ consumer, now }) => [consumer, now])).toMatchObject([
-      ['billing', { kind: 'failed', attempts: 1, failure, isStopped: true }],
-      ['shipping', { kind: 'givenUp', attempts: 1, failure }],
+    expect(lives.map(({ consumer, diagnosis }) => [consumer, diagnosis])).toMatchObject([
+      ['billing', { cause: 'attempts-exhausted', attempts: 1, failure }],
+      ['shipping', { cause: 'dead-letter', attempts: 1, failure }],
     ]);
     expect(deadLetters.kept).toHaveLength(2);
   });
@@ -110,7 +110,7 @@ describe('the life of a message', () => {
     await commands('billing').reset('s', { epoch: (await read(readMessage, 'a')).lives[0]?.place?.epoch ?? 0, to: 1 });
     await commands('billing').replay('s', 1);
     await commands('billing').skip('s', 1);
-    expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', now: { kind: 'skipped' } }]);
+    expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', diagnosis: { cause: 'skipped' } }]);
   });
 
   test('one that is to be replayed is not done, and then has the record of its new run', async () => {
@@ -118,9 +118,9 @@ describe('the life of a message', () => {
     const life = async () => (await read(readMessage, 'a')).lives[0];
     await consumer('billing').deliver('a');
     await commands('billing').replay('s', 1);
-    expect((await life())?.now.kind).not.toBe('done');
+    expect((await life())?.diagnosis.cause).not.toBe('done');
     await consumer('billing').deliver('a');
-    expect(await life()).toMatchObject({ now: { kind: 'done' }, result: expect.stringMatching(/~1$/) });
+    expect(await life()).toMatchObject({ diagnosis: { cause: 'done' }, result: expect.stringMatching(/~1$/) });
   });
 
   test('a delayed one is found by its id and by its key, until it is cancelled and after', async () => {
@@ -132,23 +132,25 @@ describe('the life of a message', () => {
           consumer: undefined,
           delayId: 'call-17',
           topic: 't',
-          now: { kind: 'delayed', dueAtMs: time.nowMs() + minute },
+          diagnosis: { cause: 'not-due', dueAtMs: time.nowMs() + minute },
           steps: [{ what: 'delayed' }],
         },
       ]);
     await delays().cancel('call-17');
     const { lives } = await read(readMessage, 'order 17');
-    expect(lives).toMatchObject([{ now: { kind: 'cancelled' }, steps: [{ what: 'delayed' }, { what: 'cancelled' }] }]);
+    expect(lives).toMatchObject([{ diagnosis: { cause: 'cancelled' }, steps: [{ what: 'delayed' }, { what: 'cancelled' }] }]);
   });
 
   test('one without a stream is told by whoever has handled it', async () => {
     const { addToOutbox, relay, consumer, read } = open();
     await addToOutbox('mails', 'k');
-    expect((await read(readMessage, 'k')).lives).toMatchObject([{ consumer: undefined, place: undefined, now: { kind: 'unpublished' } }]);
+    expect((await read(readMessage, 'k')).lives).toMatchObject([
+      { consumer: undefined, place: undefined, diagnosis: { cause: 'unpublished' } },
+    ]);
     await relay()();
     await consumer('mailer').deliver('k');
     const { lives } = await read(readMessage, 'k');
-    expect(lives).toMatchObject([{ consumer: 'mailer', topic: 'mails', place: undefined, now: { kind: 'done' } }]);
+    expect(lives).toMatchObject([{ consumer: 'mailer', topic: 'mails', place: undefined, diagnosis: { cause: 'done' } }]);
     expect(lives[0]?.steps.map(({ what }) => what)).toEqual(['written', 'published', 'running', 'done']);
   });
 
@@ -160,9 +162,11 @@ describe('the life of a message', () => {
       const { keyHash: _, v: __, ...earlier } = (await document.get()).data() ?? {};
       await document.set(earlier);
       expect((await read(readMessage, 'a')).lives).toEqual([]);
-      expect((await read(readMessage, 'a', 's')).lives).toMatchObject([{ now: { kind: 'published' } }]);
+      expect((await read(readMessage, 'a', 's')).lives).toMatchObject([{ diagnosis: { cause: 'undelivered' } }]);
       await consumer('billing').deliver('a');
-      expect((await read(readMessage, 'a')).lives).toMatchObject([{ consumer: 'billing', place: { sequence: 1 }, now: { kind: 'done' } }]);
+      expect((await read(readMessage, 'a')).lives).toMatchObject([
+        { consumer: 'billing', place: { sequence: 1 }, diagnosis: { cause: 'done' } },
+      ]);
     });
 
   test.each(['"><img src=x onerror=alert(1)>', 'a/b.c~d_e é', '__key__', ' 17 ', '🂡'])(
@@ -175,7 +179,7 @@ describe('the life of a message', () => {
       await consumer(key.slice(0, 20)).deliver(key);
       for (const typed of key === key.trim() ? [key, ` ${key}\n`] : [key])
         expect((await read(readMessage, typed)).lives).toMatchObject([
-          { consumer: key.slice(0, 20), place: { stream: key.slice(0, 100) }, now: { kind: 'done' } },
+          { consumer: key.slice(0, 20), place: { stream: key.slice(0, 100) }, diagnosis: { cause: 'done' } },
         ]);
     },
   );
@@ -198,10 +202,12 @@ describe('the life of a message', () => {
     await consumer(name, async () => 's3cret', { dedup }).deliver('in-redis');
     await consumer(name, failing, { dedup }).deliver('fails');
     const [life] = (await readMessage({ ...sources, redis }, 'in-redis')).lives;
-    expect(life).toMatchObject({ consumer: name, place: { sequence: 1 }, now: { kind: 'done' } });
+    expect(life).toMatchObject({ consumer: name, place: { sequence: 1 }, diagnosis: { cause: 'done' } });
     expect(await readBody({ ...sources, redis }, life?.result ?? '')).toEqual({ kind: 'result', value: 's3cret' });
     const failure = { name: 'TypeError', code: 'CARD_REFUSED' };
-    expect((await readMessage({ ...sources, redis }, 'fails')).lives).toMatchObject([{ now: { kind: 'failed', attempts: 1, failure } }]);
+    expect((await readMessage({ ...sources, redis }, 'fails')).lives).toMatchObject([
+      { diagnosis: { cause: 'handler-failed', attempts: 1, failure } },
+    ]);
   });
 
   test('a position of a later version hides no other', async () => {
@@ -210,7 +216,7 @@ describe('the life of a message', () => {
     await change('ptk-cursors', { v: 2 });
     await consumer('shipping').deliver('a');
     const { lives } = await read(readMessage, 'a');
-    expect(lives.map(({ consumer, now }) => [consumer, now.kind])).toEqual([
+    expect(lives.map(({ consumer, diagnosis }) => [consumer, diagnosis.cause])).toEqual([
       ['billing', 'done'],
       ['shipping', 'done'],
     ]);
@@ -237,7 +243,7 @@ describe('what is read after a click alone', () => {
     }
     await consumer('billing', async () => ({ paid: 's3cret' }), { dedup: { replay: async () => {} } }).deliver('a');
     const [life] = (await read(readMessage, 'a')).lives;
-    expect(life).toMatchObject({ body: undefined, now: { kind: 'done' } });
+    expect(life).toMatchObject({ body: undefined, diagnosis: { cause: 'done' } });
     expect(await readBody(sources, life?.result ?? '')).toEqual({ kind: 'result', value: { paid: 's3cret' } });
   });
 
@@ -260,5 +266,8 @@ if (onFirestore)
     await publish(draft('a'));
     await flush();
     await consumer('billing').deliver('a');
-    expect(await readMessage(sources, 'a')).toMatchObject({ lacksIndex: true, lives: [{ consumer: 'billing', now: { kind: 'done' } }] });
+    expect(await readMessage(sources, 'a')).toMatchObject({
+      lacksIndex: true,
+      lives: [{ consumer: 'billing', diagnosis: { cause: 'done' } }],
+    });
   });

@@ -1,6 +1,5 @@
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
-import { readNow } from '../../src/console/reads/now.ts';
 import { readOnce } from '../../src/console/reads/once.ts';
 import { readConsumers } from '../../src/console/reads/streams.ts';
 import { malformed } from '../../src/shared/core/errors.ts';
@@ -8,6 +7,7 @@ import { hash, type Message } from '../../src/shared/core/message.ts';
 import type { Log, Meter, System } from '../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { type KeepDuplicates, storedDuplicates } from '../../src/shared/dedup/duplicates.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
 import type { Store } from '../../src/shared/store/store.ts';
 import { memoryRecordStore, silentLog } from '../../src/testing/doubles.ts';
 import { countingTimers } from '../support/clocks.ts';
@@ -48,7 +48,7 @@ describe('what fails now', () => {
     expect((await read(readOnce)).failed.rows.map(({ key }) => key)).toEqual(['k1']);
   });
 
-  test('needs somebody while its message comes again, and has no stream whose page tells it', async () => {
+  test('is a problem while its message is retried, and not once that is a dead letter', async () => {
     const { addToOutbox, relay, sequencer, consumer, read } = open();
     const numbered = sequencer();
     await numbered.publish(draft('in a stream'));
@@ -60,9 +60,9 @@ describe('what fails now', () => {
       throw attributes['ptk-key'] === 'malformed' ? malformed('no order') : new TypeError('no');
     };
     await consumer('billing', failing).deliver('in a stream', ...keys);
-    expect((await read(readNow)).failing.rows.map(({ key }) => key)).toEqual(['comes again']);
-    await time.advance(15 * minute);
-    expect((await read(readNow)).failing.rows).toEqual([]);
+    const { groups } = await read(readProblems);
+    expect(groups.map(({ cause }) => cause)).toEqual(['handler-failed']);
+    expect(groups[0]?.problems.map(({ key, stream }) => `${key} ${stream}`).sort()).toEqual(['comes again undefined', 'in a stream s']);
   });
 });
 

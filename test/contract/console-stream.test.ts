@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { readStream } from '../../src/console/reads/stream.ts';
 import { readStreams, readWaiting } from '../../src/console/reads/streams.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { attribute } from '../../src/shared/core/message.ts';
+import { readStream } from '../../src/shared/diagnosis/read-stream.ts';
 import { consoleWorlds, minute } from '../support/emulator-console.ts';
 import { draft, upTo } from '../support/emulator-sequencing.ts';
 
@@ -37,8 +37,7 @@ describe('why a stream stands still', () => {
     expect(early).toMatchObject({
       numbering: { next: 13, topic: 't' },
       position: { last: 6, start: 1, round: 0 },
-      standstill: { kind: 'unpublished', seq: 7 },
-      remedies: { main: undefined },
+      diagnosis: { cause: 'unpublished', sequence: 7, level: 'waiting' },
       parked: { count: 5, isMore: false },
     });
     expect(early.squares.map(({ seq, state }) => `${seq} ${state}`)).toEqual([
@@ -49,12 +48,12 @@ describe('why a stream stands still', () => {
     expect(early.squares[7]).toMatchObject({ reason: 'early', key: '8', messageId: 'm7', body: expect.stringMatching(/^ptk-parked\//) });
 
     await time.advance(minute);
-    expect((await read(readStream, 'billing', 's')).remedies.main).toBe('relay');
+    expect((await read(readStream, 'billing', 's')).diagnosis.action).toBe('relay');
     publisher.refusal = () => undefined;
     await relay()();
     await deliver('7');
     expect(await read(readStream, 'billing', 's')).toMatchObject({
-      standstill: { kind: 'idle' },
+      diagnosis: { cause: 'done' },
       position: { last: 12 },
       parked: { count: 0 },
     });
@@ -65,19 +64,40 @@ describe('why a stream stands still', () => {
     await consumer('billing', failing, { options: { maxAttempts: 1 } }).deliver('1', '2');
     const stopped = await read(readStream, 'billing', 's');
     expect(stopped).toMatchObject({
-      standstill: {
-        kind: 'failed',
-        seq: 1,
+      diagnosis: {
+        cause: 'attempts-exhausted',
+        action: 'retry',
+        otherActions: ['skip'],
+        sequence: 1,
         attempts: 1,
         sinceMs: time.nowMs(),
         failure: { name: 'TypeError', code: '', place: expect.stringMatching(/^contract\/console-stream\.test\.ts:\d+$/) },
       },
-      remedies: { main: 'resume', beside: ['skip'] },
     });
     await commands('billing').resume('s');
-    expect((await read(readStream, 'billing', 's')).standstill).toMatchObject({ kind: 'parked', seq: 1, isSwept: true });
+    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'parked', sequence: 1 });
     await commands('billing').skip('s', 1);
     expect((await states(read(readStream, 'billing', 's'))).slice(0, 3)).toEqual(['skipped', 'parked', 'missing']);
+  });
+
+  test('a message that is retried shows its error, also without a dedup record, and its later attempt is not taken for hung', async () => {
+    const { consumer, read, change } = await numbered();
+    const isRunning = Promise.withResolvers<void>();
+    const mayEnd = Promise.withResolvers<void>();
+    await consumer('billing', failing).deliver('1');
+    await change('ptk-dedup', { v: 2 });
+    const failure = { name: 'TypeError' };
+    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'handler-failed', attempts: 1, failure });
+    await change('ptk-dedup', { v: 1 });
+    await time.advance(10 * minute);
+    const delivered = consumer('billing', () => {
+      isRunning.resolve();
+      return mayEnd.promise;
+    }).deliver('1');
+    await isRunning.promise;
+    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'running', attempts: 2, sinceMs: time.nowMs() });
+    mayEnd.resolve();
+    await delivered;
   });
 
   test('a number that waits in the ledger is due now by its id', async () => {
@@ -90,8 +110,7 @@ describe('why a stream stands still', () => {
     await delays().schedule({ key: 'a', data: 'a', attributes: first?.message.attributes ?? {} }, { id: 'call-17', inMs: minute });
     await consumer('billing').deliver('b');
     expect(await read(readStream, 'billing', 's')).toMatchObject({
-      standstill: { kind: 'delayed', seq: 1, dueAtMs: time.nowMs() + minute, delayId: 'call-17' },
-      remedies: { main: 'reschedule' },
+      diagnosis: { cause: 'not-due', sequence: 1, dueAtMs: time.nowMs() + minute, delay: { id: 'call-17' }, otherActions: ['release'] },
     });
   });
 
@@ -103,7 +122,7 @@ describe('why a stream stands still', () => {
     await flush();
     await consumer('billing').deliver(...keys.slice(1));
     const answer = await read(readStream, 'billing', 's');
-    expect(answer).toMatchObject({ parked: { count: 119 }, standstill: { kind: 'published', seq: 1 } });
+    expect(answer).toMatchObject({ parked: { count: 119 }, diagnosis: { cause: 'undelivered', sequence: 1 } });
     expect(answer.squares).toHaveLength(50);
     expect(answer.reads).toBeLessThanOrEqual(65);
   });
@@ -112,12 +131,12 @@ describe('why a stream stands still', () => {
     const { consumer, read, sources } = await numbered();
     await consumer('billing').deliver('1');
     expect(await read(readStream, 'billing', 'never')).toMatchObject({
-      ...{ numbering: undefined, position: undefined, standstill: { kind: 'unknown' }, remedies: { main: undefined }, squares: [] },
+      ...{ numbering: undefined, position: undefined, diagnosis: { cause: 'unknown' }, squares: [] },
     });
     expect(await read(readStream, 'never', 's')).toMatchObject({
       numbering: { next: 13 },
       position: undefined,
-      standstill: { kind: 'unknown' },
+      diagnosis: { cause: 'unknown' },
     });
     for (const name of ['', '\ud800'])
       await expect(readStream(sources, 'billing', name)).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });

@@ -2,7 +2,6 @@
 
 import { readFileSync } from 'node:fs';
 import { afterAll, expect, onTestFinished, TestRunner } from 'vitest';
-import type { Answer, Sources } from '../../src/console/reads/sources.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { checkIndexes, type IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
@@ -11,6 +10,7 @@ import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../src/shared/core/message.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
+import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import type { FifoParts } from '../../src/shared/fifo/options.ts';
@@ -36,7 +36,7 @@ export const minute = 60_000;
 export const noon = Date.parse('2026-01-01T12:00:00Z');
 
 /** What the console reads of a Redis without a key prefix. */
-export const redisSources = (client: RedisClient): NonNullable<Sources['redis']> => ({
+export const redisSources = (client: RedisClient) => ({
   records: redisRecordStore(client, 'ptk:dedup:'),
   duplicatesIn: duplicatesInRedis(client, '').read,
 });

@@ -2,14 +2,14 @@
 
 import type { Firestore } from '@google-cloud/firestore';
 import { readDelayed, readDueTimes } from '../../src/console/reads/delayed.ts';
-import { readMessage } from '../../src/console/reads/message.ts';
-import { readNow } from '../../src/console/reads/now.ts';
 import { readOnce } from '../../src/console/reads/once.ts';
 import { readOutbox } from '../../src/console/reads/outbox.ts';
-import type { Answer, Sources } from '../../src/console/reads/sources.ts';
-import { readStream } from '../../src/console/reads/stream.ts';
 import { readStreams, readWaiting } from '../../src/console/reads/streams.ts';
 import { hash, keyHashOf, shardOf } from '../../src/shared/core/message.ts';
+import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
+import { readStream } from '../../src/shared/diagnosis/read-stream.ts';
+import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../src/shared/fifo/store.ts';
 
@@ -100,7 +100,7 @@ export async function writeDocuments(db: Firestore, planted: Iterable<Planted>, 
 
 /** What each page reads, and what its next one does. */
 export const pages: Readonly<Record<string, (sources: Sources) => Promise<Answer>>> = {
-  Now: readNow,
+  Now: readProblems,
   Message: (sources) => readMessage(sources, 'k2'),
   'Message, delayed': (sources) => readMessage(sources, 'delayed-7'),
   'Message, never sent': (sources) => readMessage(sources, 'never'),

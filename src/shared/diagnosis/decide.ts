@@ -170,7 +170,7 @@ function ofMessage(facts: MessageFacts): Finding {
     if (finding.sequence === next.seq && finding.epoch === next.epoch) return finding;
   }
   if (run && isRunning && (!passed || letter || run.writtenAtMs + run.record.leaseMs > run.nowMs)) return ofRun(run);
-  if (letter) return { cause: 'discarded', level: 'ok' };
+  if (letter && (isDead || passed || !run)) return { cause: 'discarded', level: 'ok' };
   if (run && (passed === 'done' ? isDead || run.record.state === 'failed' : isDead && !parked))
     return { cause: 'dead-letter', level: 'problem', attempts: run.record.attempts, failure: lastFailureOf(run.record) };
   if (passed) return { cause: passed, level: 'ok' };

@@ -44,7 +44,9 @@ export function beginReading(sources: Sources) {
     stateOf,
     ofTasks,
     notChecked,
-    countReads: (count: number) => void (otherReads += count),
+    countReads(count: number): void {
+      otherReads += count;
+    },
     summary: (): Summary => ({ ...queries.summary(), reads: queries.summary().reads + otherReads }),
 
     /** Dedup records by their ids, from the store or else from Redis. */
