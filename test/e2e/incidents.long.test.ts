@@ -164,7 +164,10 @@ describe.each(ways)('fixed by the %s', (way) => {
     const ptk = await stage.service({ retry: { attempts: 1 } });
     const texts = range(100, 599).map(String);
     stage.provider.isDown = true;
-    await ptk.publish('orders', texts.map((text) => ({ key: text, text })));
+    await ptk.publish(
+      'orders',
+      texts.map((text) => ({ key: text, text })),
+    );
     await ptk.settled();
     await stage.catchUp();
     const finding = await agreedOnLetters(stage, 'attempts', 500, '100');
@@ -178,31 +181,34 @@ describe.each(ways)('fixed by the %s', (way) => {
   });
 });
 
-test.each([true, false])('a handler hangs (in a stream: %s): no tool offers to run or skip it, and a restart runs it once', async (isInStream) => {
-  const stage = await openStage(22 * minute);
-  const [hung, begun] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
-  onTestFinished(() => hung.resolve());
-  const leases = { topic: 'orders', dedup: { leaseMs: 60 * minute }, fifo: { leaseMs: 60 * minute, holdMs: 0 } };
-  const ptk = await stage.start();
-  const hang = () => {
-    begun.resolve();
-    return hung.promise;
-  };
-  await ptk.subscribe('billing', hang, { ...leases, pull: { closeTimeoutMs: 0 } });
-  await ptk.publish('orders', isInStream ? numbered(1, 2) : [{ key: 'k1', text: '1' }]);
-  await begun.promise;
-  await stage.catchUp();
-  await expect.poll(() => findingsOf(stage)).toHaveLength(1);
-  const { finding, page } = await agreed(stage, 'handler-hung', 'k1', { isInStream });
-  expect([finding.diagnosis?.action, finding.otherCommands]).toEqual(['restart', []]);
-  expect(page.forms.map(({ fields }) => fields.action).filter((action) => /resume|skip|retry|takeOver/.test(action ?? ''))).toEqual([]);
-  await stage.run(finding.command);
+test.each([true, false])(
+  'a handler hangs (in a stream: %s): no tool offers to run or skip it, and a restart runs it once',
+  async (isInStream) => {
+    const stage = await openStage(22 * minute);
+    const [hung, begun] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    onTestFinished(() => hung.resolve());
+    const leases = { topic: 'orders', dedup: { leaseMs: 60 * minute }, fifo: { leaseMs: 60 * minute, holdMs: 0 } };
+    const ptk = await stage.start();
+    const hang = () => {
+      begun.resolve();
+      return hung.promise;
+    };
+    await ptk.subscribe('billing', hang, { ...leases, pull: { closeTimeoutMs: 0 } });
+    await ptk.publish('orders', isInStream ? numbered(1, 2) : [{ key: 'k1', text: '1' }]);
+    await begun.promise;
+    await stage.catchUp();
+    await expect.poll(() => findingsOf(stage)).toHaveLength(1);
+    const { finding, page } = await agreed(stage, 'handler-hung', 'k1', { isInStream });
+    expect([finding.diagnosis?.action, finding.otherCommands]).toEqual(['restart', []]);
+    expect(page.forms.map(({ fields }) => fields.action).filter((action) => /resume|skip|retry|takeOver/.test(action ?? ''))).toEqual([]);
+    await stage.run(finding.command);
 
-  await ptk.close();
-  await stage.service(leases);
-  await stage.time.advance(125 * minute);
-  expect(stage.effects).toEqual(isInStream ? ['1', '2'] : ['1']);
-});
+    await ptk.close();
+    await stage.service(leases);
+    await stage.time.advance(125 * minute);
+    expect(stage.effects).toEqual(isInStream ? ['1', '2'] : ['1']);
+  },
+);
 
 /** Without a relay of its own, closing leaves what a kill right after the commit would. */
 async function diesAfterCommit({ start }: Stage, message: Parameters<typeof leaveToRelay>[2]) {

@@ -46,7 +46,9 @@ export async function readAttention(runtime: OpenRuntime, narrowing: Narrowing =
     Promise.all(stopped.map(({ name }) => runtime.resources.isDeleted(name).catch(() => false))),
   ]);
   const known = [...stored, ...registry.subscriptions.map(({ consumer }) => consumer)];
-  const ofNamed = subscriptions.map((name) => registry.subscriptions.find((one) => one.name === shortName(name))?.consumer ?? shortName(name));
+  const ofNamed = subscriptions.map(
+    (name) => registry.subscriptions.find((one) => one.name === shortName(name))?.consumer ?? shortName(name),
+  );
   // The consumer of an unregistered subscription may have any name.
   const only = CONSUMER !== '' ? [CONSUMER] : ofNamed.length > 0 && ofNamed.every((one) => known.includes(one)) ? ofNamed : undefined;
   const lists = [known, registry.services, counters.rows, delays.rows, outbox.rows, problems.groups, letters?.groups ?? []];

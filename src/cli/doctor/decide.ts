@@ -4,19 +4,19 @@ import { type Shell, toolkitCommand } from '../diagnosis/commands.ts';
 import { decideAttention } from '../diagnosis/decide.ts';
 import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';
-import { merged } from './facts.ts';
-import type {
-  Client,
-  Outcome,
-  Facts,
-  Finding,
-  FoundSubscription,
-  Index,
-  Place,
-  Reach,
-  ServiceName,
-  Told,
-  Unchecked,
+import {
+  type Client,
+  type Facts,
+  type Finding,
+  type FoundSubscription,
+  type Index,
+  merged,
+  type Outcome,
+  type Place,
+  type Reach,
+  type ServiceName,
+  type Told,
+  type Unchecked,
 } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
@@ -106,7 +106,10 @@ export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'
       case 'stranger':
         return { why: 'no valid credentials were found', command: fixes.login() };
       case 'elsewhere':
-        return { why: 'its emulator variable is not set, so this shell mixes emulators with Google Cloud', command: fixes.useEmulator(name) };
+        return {
+          why: 'its emulator variable is not set, so this shell mixes emulators with Google Cloud',
+          command: fixes.useEmulator(name),
+        };
       case 'missing':
         return {
           why: `project ${place.projectId} has no database ${place.database}; its location cannot be changed later`,
@@ -258,7 +261,9 @@ export const isLocal = ({ emulators }: Place): boolean => Object.keys(emulators)
 export const shellOf = ({ projectId, emulators }: Place): Shell => ({ projectId, tasksEmulator: emulators.tasks });
 
 function attentionOf({ attention, without, topics, place }: Facts): Part {
-  const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(([what, why]) => (why ? [{ what, why }] : []));
+  const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(([what, why]) =>
+    why ? [{ what, why }] : [],
+  );
   const unread = (whats: readonly string[], why: string) =>
     whats.filter((what) => !absent.some((one) => one.what === what)).map((what) => ({ what, why }));
   if ('unchecked' in attention) {
@@ -311,5 +316,9 @@ export function lossyDefaultsOf({
 /** Whether it keeps what is claimed can only be seen by writing. */
 export const redisOf = ({ usesRedis }: Pick<Facts, 'usesRedis'>): Part =>
   usesRedis
-    ? { notChecked: [{ what: 'Redis', why: 'testing it needs a write, which consumers do when they start', command: 'redis-cli -u "$REDIS_URL" ping' }] }
+    ? {
+        notChecked: [
+          { what: 'Redis', why: 'testing it needs a write, which consumers do when they start', command: 'redis-cli -u "$REDIS_URL" ping' },
+        ],
+      }
     : {};

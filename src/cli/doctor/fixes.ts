@@ -149,7 +149,6 @@ export function queueFixesFor(projectId: string, emulator: string | undefined) {
     removeAttemptLimit: (name: string) => gcloud('tasks queues update', quoted(name), safeQueue.flags),
 
     resumeQueue: (name: string) => tasks(`resumeQueue({ name: ${js(name)} })`, 'queues resume', quoted(name)),
-
   };
 }
 

@@ -139,7 +139,13 @@ const isMadeForDeadLetters = ({ name, found }: Subscription): boolean =>
   'value' in found && found.value?.topic === name && found.value.facts.retentionSeconds === longestRetentionSeconds;
 
 /** Each topic that something publishes to, once. */
-function neededTopics(settings: Settings, subscriptions: readonly Subscription[], registered: readonly RegisteredSubscription[], outbox: readonly string[], place: Place): Need[] {
+function neededTopics(
+  settings: Settings,
+  subscriptions: readonly Subscription[],
+  registered: readonly RegisteredSubscription[],
+  outbox: readonly string[],
+  place: Place,
+): Need[] {
   const { DEAD_LETTER_TOPIC, FINAL_TOPIC, TARGET_TOPICS, FIFO_LANE_TOPIC, SINK } = settings;
   const needs: readonly (readonly [name: string, need: string, isForLetters?: true])[] = [
     [DEAD_LETTER_TOPIC, 'DEAD_LETTER_TOPIC sends dead letters there', true],
@@ -154,7 +160,10 @@ function neededTopics(settings: Settings, subscriptions: readonly Subscription[]
     ...TARGET_TOPICS.split(',').map((name) => [name, 'TARGET_TOPICS lets messages name it'] as const),
     [FIFO_LANE_TOPIC, 'FIFO_LANE_TOPIC is where diverted streams go'],
     [/^topic:(.+)/.exec(SINK)?.[1] ?? '', 'SINK publishes to it'],
-    ...registered.map(({ consumer, deadLetterTopic, storesDeadLetters }) => [storesDeadLetters ? '' : deadLetterTopic, `consumer ${quoted(consumer)} sends dead letters there`, true] as const),
+    ...registered.map(
+      ({ consumer, deadLetterTopic, storesDeadLetters }) =>
+        [storesDeadLetters ? '' : deadLetterTopic, `consumer ${quoted(consumer)} sends dead letters there`, true] as const,
+    ),
     ...outbox.map((topic) => [topic, 'messages for it wait in the outbox'] as const),
   ];
   const topics = new Map<string, Need>();

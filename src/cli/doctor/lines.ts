@@ -22,7 +22,12 @@ export function whereOf({ projectId, settings, postgres, emulators }: Config) {
 export type Where = ReturnType<typeof whereOf>;
 
 export function placeLine({ project, database: { kind, name, schema, prefix }, isEmulator }: Where): string {
-  const parts = [`project ${project}${isEmulator ? ' (emulator)' : ''}`, `${kind} database ${name}`, schema && `schema ${schema}`, prefix && `prefix ${prefix}`];
+  const parts = [
+    `project ${project}${isEmulator ? ' (emulator)' : ''}`,
+    `${kind} database ${name}`,
+    schema && `schema ${schema}`,
+    prefix && `prefix ${prefix}`,
+  ];
   return printable(parts.filter(Boolean).join(', '));
 }
 

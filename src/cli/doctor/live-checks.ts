@@ -10,10 +10,9 @@ import { checkedIndexes, soundQueue } from './decide-checked.ts';
 import { decideFields } from './decide-fields.ts';
 import { decideForwarding, decideGrants, decidePush, needsNoGrants, type Permission } from './decide-live.ts';
 import { decidePostgres } from './decide-postgres.ts';
-import type { Fields, Finding, Index, Outcome, PostgresPlace, Subscription } from './facts.ts';
+import { type Fields, type Finding, type Index, merged, type Outcome, type PostgresPlace, type Subscription } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import type { Live } from './live-context.ts';
-import { merged } from './live-steps.ts';
 import { readPostgres } from './read-postgres.ts';
 import { type Need, readTopic } from './read-pubsub.ts';
 

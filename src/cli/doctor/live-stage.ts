@@ -9,7 +9,7 @@ import type { ProbeRun } from '../../shared/store/probes.ts';
 import { nameIn, statusOf } from './ask.ts';
 import { topicsOf } from './decide.ts';
 import { decideProbeTopic } from './decide-live.ts';
-import type { Outcome } from './facts.ts';
+import { merged, type Outcome } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import { checkPubsubGrants } from './live-checks.ts';
 import { cleanUp, purge } from './live-cleanup.ts';
@@ -17,7 +17,7 @@ import type { Live } from './live-context.ts';
 import { createLock } from './live-lock.ts';
 import { namesOf } from './live-names.ts';
 import { createProbes } from './live-probes.ts';
-import { merged, type Until } from './live-steps.ts';
+import type { Until } from './live-steps.ts';
 import { readSubscription, readTopic } from './read-pubsub.ts';
 
 /** The shortest expiry that Pub/Sub allows is a day. */

@@ -48,7 +48,16 @@ const silent = { debug() {}, info() {}, warn() {}, error() {} };
  * Checks a deployment, sends probes through it, and cleans up.
  * @returns the exit code: 1 if a step failed, 2 if it was interrupted
  */
-export async function runLive({ flags, environment: given, scope, subscriptions, postgres, location, print, say }: LiveCall): Promise<number> {
+export async function runLive({
+  flags,
+  environment: given,
+  scope,
+  subscriptions,
+  postgres,
+  location,
+  print,
+  say,
+}: LiveCall): Promise<number> {
   const timeoutMs = timeoutOf(flags.timeout);
   const probeTopic = flags['probe-topic'] ?? given.PROBE_TOPIC;
   const { settings, environment, wrong } = soundSettings({
