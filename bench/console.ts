@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
-import type { Sources } from '../src/console/reads/sources.ts';
+import type { Sources } from '../src/shared/diagnosis/sources.ts';
 import { system } from '../src/shared/core/time.ts';
 import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { firestoreStore } from '../src/shared/firestore/store.ts';

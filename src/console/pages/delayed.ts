@@ -86,10 +86,13 @@ async function lateness(view: View): Promise<Html | false> {
   );
 }
 
+/** Beside the list, the reads of a page allow no higher counts. */
+const mostInBar = 2_000;
+
 /** Counting costs up to 240 reads, which only an emulator does not bill. */
 const dueTimes = async (view: View): Promise<Html> =>
   view.place.kind === 'emulator'
-    ? timeLine(await view.read(readDueTimes))
+    ? timeLine(await view.read(readDueTimes, mostInBar))
     : html`<div class="buttons">${form({ action: 'delayed.times', label: 'Chart by due time', fields: {} }, 'quiet')}</div>`;
 
 const barWidth = 50;
@@ -113,7 +116,11 @@ function timeLine({ bars, nowMs }: { readonly bars: readonly Bar[]; readonly now
 <svg class="bars" viewBox="0 0 ${bars.length * barWidth} ${tallest + 2 * labelHeight + 4}" role="img" aria-label="${count(sum)} by due time">${drawn}</svg></div>`;
 }
 
-const showTimes: Action = async (view) => ({ kind: 'done', text: timeLine(await view.read(readDueTimes)) });
+const showTimes: Action = async (view) => ({
+  kind: 'done',
+  isPage: true,
+  text: html`<h1>Delayed</h1>${timeLine(await view.read(readDueTimes))}`,
+});
 
 /** One message that is or was delayed. */
 async function one(view: View, id: string): Promise<Html> {

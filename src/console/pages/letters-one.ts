@@ -137,7 +137,7 @@ export const showError: Action = async (view, posted) => {
     return { kind: 'refused', text: 'This console shows no payloads, and an error message may quote one.', about: { id } };
   const { failure } = (await readLetter(view.sources, id)).letter ?? {};
   if (!failure?.message && !failure?.stack) return { kind: 'nothing', text: 'No error message is stored.', about: { id } };
-  return { kind: 'done', text: failureDetails(failure), about: { id } };
+  return { kind: 'done', text: failureDetails(view.redactError(failure)), about: { id } };
 };
 
 const resultTexts: Readonly<Record<Exclude<Result['kind'], 'left'>, string>> = {

@@ -1,4 +1,5 @@
 import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import type { Registry } from '../../shared/services/registry.ts';
 import type { Connection } from '../view/view.ts';
 
 type Checking = Pick<Connection, 'runtime' | 'emulator' | 'system' | 'place'>;
@@ -8,11 +9,11 @@ const sharedMs = 30_000;
 const checks = new WeakMap<object, { readonly untilMs: number; readonly answer: Promise<readonly TopicCheck[]> }>();
 
 /** Whether dead letters wait on a topic and are not imported. All viewers share the answer. It never rejects. */
-export function readTopicChecks({ runtime, emulator, system, place }: Checking): Promise<readonly TopicCheck[]> {
-  if (emulator) return checkDeadLetterTopics(runtime, (name) => emulator.pubsub.messages(name).map(({ message }) => message.attributes));
+export function readTopicChecks({ runtime, emulator, system, place }: Checking, registry?: Registry): Promise<readonly TopicCheck[]> {
+  if (emulator) return checkDeadLetterTopics(runtime, (name) => emulator.pubsub.messages(name).map(({ message }) => message.attributes), registry);
   const [known, nowMs] = [checks.get(runtime), system.clock.monotonicMs()];
   if (known && known.untilMs > nowMs) return known.answer;
-  const answer = checkDeadLetterTopics(runtime);
+  const answer = checkDeadLetterTopics(runtime, undefined, registry);
   if (place.kind === 'project') checks.set(runtime, { untilMs: nowMs + sharedMs, answer });
   return answer;
 }

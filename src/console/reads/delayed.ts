@@ -55,13 +55,13 @@ const barEndsMs: readonly number[] = [
 ];
 
 /** 20 bars that widen with their distance from now, each one bounded count. @throws STORE_UNAVAILABLE */
-export async function readDueTimes({ store }: Sources): Promise<Answer & { readonly bars: readonly Bar[] }> {
+export async function readDueTimes({ store }: Sources, limit = mostCounted): Promise<Answer & { readonly bars: readonly Bar[] }> {
   const queries = store.inspect.begin();
   const nowMs = await queries.fetchNowMs();
   const ends = [0, ...barEndsMs.map((endMs) => nowMs + endMs), Number.POSITIVE_INFINITY];
   const bars = ends.slice(1).map(async (untilMs, index): Promise<Bar> => {
     const fromMs = ends[index] ?? 0;
-    return { fromMs, untilMs, ...(await queries.countDelays(fromMs, untilMs, mostCounted)) };
+    return { fromMs, untilMs, ...(await queries.countDelays(fromMs, untilMs, limit)) };
   });
   return { bars: await Promise.all(bars), ...queries.summary() };
 }
