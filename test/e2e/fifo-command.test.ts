@@ -1,6 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
@@ -37,14 +37,16 @@ afterAll(async () => {
 const environment = { GOOGLE_CLOUD_PROJECT: projectId, CONSUMER: 'c', ...databaseEnvironment(projectId) };
 
 /** The command in this process, which is quicker: its exit code, and what it prints. */
-async function told(...args: string[]): Promise<readonly [number, string]> {
+async function toldWith(variables: object, args: readonly string[]): Promise<readonly [number, string]> {
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);
-  return runCli(['fifo', ...args], { ...emulator.env, ...environment }, print).then(
+  return runCli(['fifo', ...args], { ...emulator.env, ...environment, ...variables }, print).then(
     (code) => [code, lines.join('\n')],
     (error: unknown) => [1, textOf(error)],
   );
 }
+
+const told = (...args: string[]) => toldWith({}, args);
 
 test('an operator finds a blocked stream, skips its poison, and what is behind it runs with the next sweep', async () => {
   await pubsub.createTopic('dead');
@@ -70,9 +72,15 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
     fifo: { streams: [{ stream: 'orders/17', state: 'blocked', last: 0, parked: 3, blocked: { seq: 1, reason: 'attempts' } }] },
   });
   const [, status] = await told('status', 'orders/17');
-  expect(status).toMatch(
-    /^orders\/17: blocked, last 0 of epoch 100, stopped at 1 \(attempts\) since 20.*, 3 parked, the lowest 1 of epoch 100$/,
-  );
+  expect(status.split('\n')).toEqual([
+    'orders/17: blocked, consumer c. Sequence number 1 failed once and blocks the stream.',
+    '  Position: sequence number 0 of epoch 100, 3 parked from 1',
+    expect.stringMatching(/^ {2}since 20/),
+    expect.stringMatching(/^ {2}Last error: Error at e2e.fifo-command/),
+    expect.stringContaining('Fix the cause'),
+    '    npx pubsub-toolkit fifo resume --consumer c orders/17',
+    '  To skip instead: npx pubsub-toolkit fifo skip --number 1 --consumer c orders/17',
+  ]);
 
   expect(await told('skip', 'orders/17', '--number', '2', '--dead-letter-topic', 'dead')).toEqual([
     1,
@@ -86,7 +94,7 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
 
   expect(await fifo.sweep()).toMatchObject({ run: 2 });
   expect(runs).toEqual(['1', '2', '3']);
-  expect(await told('blocked')).toEqual([0, 'no stream stands still']);
+  expect(await told('blocked')).toEqual([0, 'no stream is blocked']);
 });
 
 test('blocked lists a stream whose next number has been missing for FIFO_GAP_TIMEOUT_MS', async () => {
@@ -99,8 +107,48 @@ test('blocked lists a stream whose next number has been missing for FIFO_GAP_TIM
     );
     return lines;
   };
-  expect(await listed('3600000')).toEqual(['no stream stands still']);
-  expect(await listed('60000')).toEqual([expect.stringMatching(/^s: unknown/)]);
+  expect(await listed('3600000')).toEqual(['no stream is blocked']);
+  expect(await listed('60000')).toEqual([expect.stringMatching(/^s: (missing|pending), consumer gaps/)]);
+});
+
+describe('without a consumer', () => {
+  const text = 'order\n\u001b[31m\u009b';
+  const numbered = (stream: string, seq: number) =>
+    testMessage({ messageId: `m${seq}`, attributes: { 'ptk-stream': stream, 'ptk-seq': `${seq}`, 'ptk-epoch': '100', 'ptk-key': `k${seq}` } });
+  const failing = (consumer: string, maxAttempts: number) =>
+    createFifo({ consumer, store: opened.store.cursors, system, log: silentLog, deadLetters: keptDeadLetters(), options: { maxAttempts } })(() =>
+      Promise.reject(new Error('down')),
+    );
+  const unnamed = (...args: string[]) => toldWith({ CONSUMER: '' }, args);
+
+  test('blocked lists all consumers, one safe line for each stream, and another verb names the candidates', async () => {
+    for (const consumer of ['one', 'two']) await failing(consumer, 1)(numbered(text, 1), context());
+    const [, listed] = await unnamed('blocked');
+    expect(listed.split('\n').filter((line) => line.startsWith('$'))).toEqual(
+      ['one', 'two'].map((consumer) => expect.stringContaining(`$'order\\x0a\\x1b[31m\\xc2\\x9b': blocked, consumer ${consumer}.`)),
+    );
+    expect(await unnamed('resume', text)).toEqual([1, expect.stringMatching(/"one", "two".*--consumer/)]);
+    for (const json of [[], ['--json']]) {
+      const [, refused] = await unnamed('skip', text, '--number', '5', '--consumer', 'one', ...json);
+      expect(refused).toMatch(/^\P{C}*refused\P{C}*$/u);
+    }
+  });
+
+  test('skip refuses a message that is retrying; with a consumer, as in older scripts, it warns', async () => {
+    await failing('three', 10)(numbered('retrying', 1), context()).catch(() => {});
+    const skip = ['skip', 'retrying', '--number', '1'];
+    expect(await unnamed(...skip)).toEqual([1, expect.stringMatching(/^refused: .*is being retried.*later messages run without it.*--force/)]);
+    expect(await unnamed(...skip, '--consumer', 'three')).toEqual([0, expect.stringMatching(/^warning: .*later messages run without it.*1 skipped/s)]);
+  });
+
+  test('skip passes a first sequence number that was never published, once', async () => {
+    const place = { consumer: 'four', stream: 'late', epoch: 100, seq: 2 };
+    const parked = parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 600_000, 60_000);
+    await opened.store.cursors.park({ ...parked, dueAtMs: system.clock.nowMs() + 600_000 });
+    const skip = ['skip', 'late', '--number', '1', '--consumer', 'four'];
+    expect(await unnamed(...skip)).toEqual([0, expect.stringMatching(/^late: .*Position: sequence number 1 /s)]);
+    expect(await unnamed(...skip)).toEqual([1, expect.stringContaining('is not the next one')]);
+  });
 });
 
 test.each([
@@ -111,7 +159,7 @@ test.each([
   [['skip', 's', '--number', '007'], '--number is "007"; it must be a whole number from 1'],
   [['replay', 's', '--from', '1e3'], '--from is "1e3"; it must be a whole number from 1'],
   [['reset', 's', '--to', '-1'], "'--to' argument is ambiguous"],
-  [['resume', 's', 't'], '"t" is one word too many; a command takes one stream'],
+  [['resume', 's', 't'], 'unexpected argument "t"; a command takes one stream'],
   [['resume', 's'], 'refused: stream s has no cursor of consumer c'],
 ])('%j is refused with one sentence', async (args, sentence) => {
   expect(await told(...args)).toEqual([1, expect.stringContaining(sentence)]);

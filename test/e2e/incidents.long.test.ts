@@ -2,12 +2,14 @@
 
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/facts.ts';
+import type { Outgoing } from '../../src/runtime/message.ts';
+import { reasonSentences } from '../../src/shared/dead-letters/explanations.ts';
 import type { Cause, Diagnosis } from '../../src/shared/diagnosis/diagnosis.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
-import { createSubscription, queueOf } from '../support/connected.ts';
+import { queueOf } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import type { PlainPage } from '../support/plain-page.ts';
-import { leaveToRelay, range } from './console-fixtures.ts';
+import { userData } from '../support/user-data.ts';
 import { minute, openStage, type Stage } from './incident-stage.ts';
 
 const stream = "order 17's";
@@ -79,7 +81,7 @@ describe.each(ways)('fixed by the %s', (way) => {
     await ptk.settled();
     await stage.catchUp();
     const told = await agreed(stage, cause, 'k1', { isInStream: true, hasError: true });
-    expect((await stage.cli('fifo', 'blocked')).text).toContain(told.finding.why);
+    expect((await stage.cli('fifo', 'blocked')).text).toContain(attempts === 1 ? told.finding.why : 'no stream is blocked');
     expect(told.finding.otherCommands?.map(({ action }) => action)).toEqual(attempts === 1 ? ['skip'] : []);
     stage.provider.isDown = false;
     await fixed(stage, way, fixesOf(stage, told, label), () => stage.effects.length >= 3);
@@ -110,7 +112,7 @@ describe.each(ways)('fixed by the %s', (way) => {
 
   test('a publisher is killed after its commit, before the task of a delayed message', async () => {
     const stage = await openStage(3 * minute);
-    await createSubscription(await stage.start({ relay: false }), 'billing', 'orders');
+    await stage.service({}, { relay: false });
     await diesAfterCommit(stage, { key: 'call', text: 'call', delayMs: 30 * minute });
     await stage.catchUp();
     const told = await agreed(stage, 'queue-purged', 'call');
@@ -162,7 +164,7 @@ describe.each(ways)('fixed by the %s', (way) => {
   test('500 dead letters', async () => {
     const stage = await openStage(minute);
     const ptk = await stage.service({ retry: { attempts: 1 } });
-    const texts = range(100, 599).map(String);
+    const texts = Array.from({ length: 500 }, (_, index) => String(100 + index));
     stage.provider.isDown = true;
     await ptk.publish(
       'orders',
@@ -211,13 +213,13 @@ test.each([true, false])(
 );
 
 /** Without a relay of its own, closing leaves what a kill right after the commit would. */
-async function diesAfterCommit({ start }: Stage, message: Parameters<typeof leaveToRelay>[2]) {
+async function diesAfterCommit({ start }: Stage, message: Outgoing & { readonly key: string }) {
   const publisher = await start({ relay: false });
-  await leaveToRelay(publisher, 'orders', message);
+  await userData(publisher).transaction((transaction) => publisher.publish('orders', message, { transaction }));
   await publisher.close();
 }
 
-async function agreedOnLetters(stage: Stage, reason: string, count: number, key: string): Promise<Finding> {
+async function agreedOnLetters(stage: Stage, reason: 'conflict' | 'attempts', count: number, key: string): Promise<Finding> {
   const { json, page } = stage;
   const findings = await findingsOf(stage);
   expect(findings).toMatchObject([{ what: 'dead letters of billing', deadLetters: { reason, count } }]);
@@ -226,7 +228,8 @@ async function agreedOnLetters(stage: Stage, reason: string, count: number, key:
   const [{ diagnosis }] = (await json('message', key)).message.lives;
   expect(diagnosis).toMatchObject({ cause: 'dead-letter', deadLetter: { reason } });
   expect(textOf(await page(`message?key=${key}`))).toContain(diagnosis.summary);
-  for (const path of ['', 'dead-letters']) expect(textOf(await page(path))).toContain(`${count} dead letter`);
+  expect(textOf(await page(''))).toContain(`Dead letters to work off: ${count}`);
+  for (const text of [textOf(await page('dead-letters')), findings[0]?.why]) expect(text).toContain(reasonSentences[reason]);
   return findings[0] as Finding;
 }
 

@@ -3,13 +3,18 @@ import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.
 import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
 import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
 import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
-import type { StreamStatus } from '../../../src/shared/fifo/commands.ts';
+import type { Attention } from '../../../src/cli/diagnosis/read-attention.ts';
+import { checkedIn } from '../../../src/cli/doctor/decide-checked.ts';
+import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
+import { problemLines } from '../../../src/cli/doctor/lines.ts';
+import { described, type Finding } from '../../../src/shared/diagnosis/describe.ts';
+import type { Subject } from '../../../src/shared/diagnosis/diagnosis.ts';
+import type { RegisteredSubscription } from '../../../src/shared/services/registry.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../../../src/shared/transports/subscription.ts';
 
 const nowMs = Date.UTC(2026, 0, 1, 12);
 const queueFlags = '--max-attempts=-1 --max-retry-duration=0s --min-backoff=1s --max-backoff=300s --max-doublings=8';
-const minute = 60_000;
-const cloud: Place = { projectId: 'shop', database: '(default)', prefix: '', consumer: 'billing', emulators: {}, folder: '/package' };
+const cloud: Place = { projectId: 'shop', database: '(default)', prefix: '', emulators: {}, folder: '/package' };
 
 const fitting: SubscriptionFacts = {
   ackDeadlineSeconds: 60,
@@ -28,59 +33,50 @@ const found = (facts: Partial<SubscriptionFacts>): FoundSubscription => ({
   facts: { ...fitting, ...facts },
 });
 
-const quiet = { queues: [], ledger: { pending: 0, releasing: 0, fired: 0, cancelled: 0, overdue: 0 } };
-const lateness = { fromMs: 0, count: 0, p50Ms: null, p99Ms: null, highestMs: null };
+const nothing: Attention = {
+  problems: { groups: [], notChecked: [], nowMs },
+  letters: { groups: [], total: { count: 0, isMore: false }, isMore: false },
+  topics: [],
+  registry: { subscriptions: [registered('billing')], unreadable: 0, isMore: false },
+  ...{ retired: [], only: undefined, unknown: [], isEmpty: false },
+};
+
+function registered(name: string, more: Partial<RegisteredSubscription> = {}): RegisteredSubscription {
+  const own = { version: '0.3.0', lastSeenAtMs: nowMs, deadLetterTopic: '' };
+  return {
+    ...{ ...own, consumer: name, name, topic: '', delivery: 'pull', policyTopic: '', gapTimeoutMs: null, keys: 'database' },
+    ...{ storesDeadLetters: true, status: 'up', service: { ...own, program: 'connect', name: '', revision: '', project: 'shop', queues: [] } },
+    ...more,
+  };
+}
 
 const well: Facts = {
-  nowMs,
   place: cloud,
   settings: [],
   clients: [{ name: '@google-cloud/pubsub', installed: '6.9.0', range: '6.3.0' }],
   services: { pubsub: { value: 'answers' }, firestore: { value: 'answers' } },
   topics: [{ name: 'orders', need: 'SINK publishes to it', isForLetters: false, subscriptions: { value: [] } }],
   subscriptions: [{ name: 'billing', found: { value: found({}) } }],
-  consuming: {
-    leaseMs: 60_000,
-    ttlSeconds: 691_200,
-    gapTimeoutMs: 5 * minute,
-    startAt: 1,
-    sweepEveryMs: minute,
-    relayPollMs: 10_000,
-    fifo: undefined,
-  },
+  consuming: { leaseMs: 60_000, ttlSeconds: 691_200, fifo: undefined },
   indexes: [{ collection: 'ptk-parked', fields: ['consumer', 'dueAt'], isThere: { value: true } }],
-  outbox: { value: [] },
-  blocked: { value: [] },
-  parked: { value: [] },
-  delay: { value: { ...quiet, lateness } },
+  attention: { value: nothing },
+  without: scopeOf({}).without,
   usesRedis: false,
-  hasRelease: true,
 };
 
 const seen = (change: Partial<Facts>) => diagnose({ ...well, ...change });
 const commands = (change: Partial<Facts>) => seen(change).findings.map(({ command }) => command);
 
-const status: StreamStatus = {
-  ...{
-    consumer: 'billing',
-    stream: 'order 17',
-    state: 'waiting',
-    last: 3,
-    epoch: 100,
-    round: 0,
-    attempts: 0,
-    heldMs: 0,
-    triedMs: 0,
-    blocked: null,
-    skipped: 0,
-    parked: 2,
-  },
-  lowestParked: { epoch: 100, seq: 5, parkedAtMs: nowMs - 6 * minute },
-};
+const attending = (change: Partial<Attention>) => ({ attention: { value: { ...nothing, ...change } } });
+
+function withProblems(subjects: readonly Subject[], finding: Omit<Finding, 'level'>, isMore = false) {
+  const problems = subjects.map((subject) => ({ ...subject, diagnosis: described({ level: 'problem', ...finding }) }));
+  return { problems: { groups: [{ cause: finding.cause, problems, isMore }], notChecked: [], nowMs } };
+}
 
 describe('doctor', () => {
   test('has nothing to say where all is well', () => {
-    expect(diagnose(well)).toEqual({ findings: [], notChecked: [] });
+    expect(diagnose(well)).toEqual({ findings: [], notChecked: [], notes: [] });
   });
 
   test('takes nothing that it could not read for fine', () => {
@@ -90,15 +86,12 @@ describe('doctor', () => {
       topics: [{ name: 't', need: '', isForLetters: true, subscriptions: denied }],
       subscriptions: [{ name: 's', found: denied }],
       indexes: [{ collection: 'c', fields: ['a', 'b'], isThere: denied }],
-      outbox: denied,
-      blocked: denied,
-      delay: denied,
+      attention: denied,
     });
     expect(findings).toEqual([]);
     expect(notChecked.map(({ what }) => what)).toEqual([
-      ...['Pub/Sub', 'topic t', 'subscription s', 'index of c by a, b', 'outbox', 'streams', 'delayed messages'],
+      ...['Pub/Sub', 'topic t', 'subscription s', 'index of c by a, b', 'outbox', 'streams', 'delayed messages', 'handlers', 'dead letters'],
     ]);
-    expect(seen({ parked: denied }).notChecked).toEqual([{ what: 'parked messages', why: 'PERMISSION_DENIED' }]);
   });
 
   test.each([
@@ -140,69 +133,70 @@ describe('doctor', () => {
     expect(commands({ topics: [{ ...topic, subscriptions: { value: [] } }] })).toEqual([
       'gcloud pubsub subscriptions create letters --topic=letters --min-retry-delay=10s --max-retry-delay=600s --expiration-period=never --message-retention-duration=31d --project=shop',
     ]);
-    expect(seen({ topics: [{ ...topic, subscriptions: { value: ['box'] } }] })).toMatchObject({
+    expect(seen(attending({ topics: [{ kind: 'not-checked', subscription: 'box', why: '' }] }))).toMatchObject({
       findings: [],
       notChecked: [{ what: 'dead letters in box', command: 'npx pubsub-toolkit redrive --subscription box --list' }],
     });
   });
 
-  test('a relay counts as dead once an entry is due for longer than a relay ever takes', () => {
-    const entry = (dueAtMs: number) => ({ outbox: { value: [{ stream: 's', topic: 't', dueAtMs }] } });
-    expect(commands(entry(nowMs - 130_000))).toEqual([]);
-    expect(commands(entry(nowMs - 130_001))).toEqual(['npx pubsub-toolkit relay --once']);
+  const inStream = { consumer: 'billing', stream: 'order 17' };
+  const queue = 'projects/shop/locations/l/queues/q';
+
+  test.each<readonly [Subject, Omit<Finding, 'level'>, string, string]>([
+    [inStream, { cause: 'attempts-exhausted', action: 'retry' }, "stream 'order 17'", "fifo resume --consumer billing 'order 17'"],
+    [inStream, { cause: 'new-epoch', action: 'reset', epoch: 7 }, "stream 'order 17'", "fifo reset --epoch 7 --consumer billing 'order 17'"],
+    [inStream, { cause: 'never-published', action: 'skip', sequence: 4 }, "stream 'order 17'", "fifo skip --number 4 --consumer billing 'order 17'"],
+    [{ consumer: '-c', stream: '-s' }, { cause: 'never-published', action: 'reset', resetTo: 1 }, 'stream -s', 'fifo skip --number 1 --consumer=-c -- -s'],
+    [inStream, { cause: 'handler-hung', action: 'restart' }, "stream 'order 17'", "fifo status --consumer billing 'order 17'"],
+    [inStream, { cause: 'not-delivered', sequence: 4 }, "stream 'order 17'", "fifo status --consumer billing 'order 17'"],
+    [inStream, { cause: 'dead-letter', action: 'retry', deadLetter: { id: 'ab', reason: 'attempts' } }, "stream 'order 17'", 'dead-letters retry ab'],
+    [{ consumer: 'c', key: 'k' }, { cause: 'handler-failed', action: 'retry' }, 'message k', 'message --retry --consumer c k'],
+    [{ key: 'k' }, { cause: 'unpublished', action: 'relay' }, 'relay', 'relay --once'],
+    [{ key: 'k' }, { cause: 'queue-purged', action: 'repair' }, 'delayed messages', 'delay repair'],
+  ])('%j with %j', (subject, finding, what, words) => {
+    expect(seen(attending(withProblems([subject], finding))).findings).toMatchObject([{ what, command: `npx pubsub-toolkit ${words}` }]);
   });
 
-  test('sweeps count as dead once a parked message was due for three minutes', () => {
-    const parked = (dueAtMs: number) => ({ parked: { value: [{ dueAtMs, status: { ...status, lowestParked: null } }] } });
-    expect(commands(parked(nowMs - 180_000))).toEqual([]);
-    expect(commands(parked(nowMs - 180_001))).toEqual(['gcloud scheduler jobs run ptk-fifo-sweep --project=shop']);
+  test.each([
+    ['paused', `gcloud tasks queues resume ${queue} --project=shop`],
+    ['missing', `gcloud tasks queues create ${queue} ${queueFlags} --project=shop`],
+  ] as const)('a queue that is %s', (queueState, command) => {
+    const stopped = withProblems([{ queue }, inStream], { cause: 'queue-stopped', action: 'resume-queue', queue, queueState });
+    expect(commands(attending(stopped))).toEqual([command]);
   });
 
-  test('a stream that stands still is let go on, by what stopped it', () => {
-    const at = { seq: 4, sinceMs: nowMs };
-    const blocked = (reason: 'attempts' | 'epoch') => ({ blocked: { value: [{ ...status, blocked: { ...at, reason } }] } });
-    expect(commands(blocked('attempts'))).toEqual(["npx pubsub-toolkit fifo resume --consumer billing 'order 17'"]);
-    expect(commands(blocked('epoch'))).toEqual(["npx pubsub-toolkit fifo reset --consumer billing 'order 17'"]);
-  });
-
-  test('a stream that waits for a number goes on without it, unless the outbox still has it', () => {
-    const parked = (change: Partial<StreamStatus>) => ({ parked: { value: [{ dueAtMs: nowMs, status: { ...status, ...change } }] } });
-    expect(commands(parked({}))).toEqual(["npx pubsub-toolkit fifo skip --number 4 --consumer billing 'order 17'"]);
-    expect(commands(parked({ state: 'unknown', stream: '-s' }))).toEqual([
-      'npx pubsub-toolkit fifo reset --epoch 100 --to 4 --consumer billing -- -s',
-    ]);
-    expect(commands(parked({ last: 4 }))).toEqual([]);
-    expect(commands(parked({ state: 'unknown', lowestParked: { epoch: 100, seq: 1, parkedAtMs: 0 } }))).toEqual([]);
-    expect(commands(parked({ lowestParked: { epoch: 100, seq: 5, parkedAtMs: nowMs - 5 * minute } }))).toEqual([]);
-    const outbox = { value: [{ stream: 'order 17', topic: 't', dueAtMs: 0 }] };
-    expect(commands({ ...parked({}), outbox })).toEqual(['npx pubsub-toolkit relay --once']);
-  });
-
-  test('overdue delays are repaired, but where a queue stands still that comes first', () => {
-    const delay = (state: 'running' | 'paused' | 'missing') => ({
-      delay: {
-        value: { queues: [{ queue: 'projects/shop/locations/l/queues/q', state }], ledger: { ...quiet.ledger, overdue: 3 }, lateness },
-      },
+  test('problems with one fix are one finding, and a list that is cut says so', () => {
+    const pending = withProblems([{ key: 'a' }, { key: 'b' }], { cause: 'unpublished', action: 'relay' }, true);
+    expect(seen(attending(pending))).toMatchObject({
+      findings: [{ what: 'relay', details: expect.arrayContaining(['Affected: message a, message b']) }],
+      notChecked: [{ what: 'more messages pending in the outbox' }],
     });
-    expect(commands(delay('running'))).toEqual(['npx pubsub-toolkit delay repair']);
-    expect(commands({ ...delay('running'), hasRelease: false })).toEqual(['RELEASE_SERVICE=default npx pubsub-toolkit delay repair']);
-    expect(commands(delay('paused'))).toEqual(['gcloud tasks queues resume projects/shop/locations/l/queues/q --project=shop']);
-    expect(commands(delay('missing'))).toEqual([
-      `gcloud tasks queues create projects/shop/locations/l/queues/q ${queueFlags} --project=shop`,
-    ]);
   });
 
-  test('delays whose task is gone are repaired before they are overdue, also where their queue is paused', () => {
-    const lost = (missing: number, state: 'running' | 'paused' | 'missing' = 'running') => ({
-      delay: { value: { ...quiet, queues: [{ queue: 'q', state }], lateness, tasks: { lookedFor: 40, missing } } },
+  test('a consumer narrows it to its own problems', () => {
+    const blocked = withProblems([inStream, { consumer: 'other', stream: 's' }], { cause: 'attempts-exhausted', action: 'retry' });
+    expect(seen(attending({ ...blocked, only: ['other'] })).findings).toMatchObject([{ what: 'stream s' }]);
+  });
+
+  test('a pull service that has stopped is a finding, unless its subscription was deleted; an idle push service is none', () => {
+    const subscriptions = [registered('down', { status: 'down' }), registered('gone', { status: 'down' }), registered('push', { status: 'idle' })];
+    expect(seen(attending({ registry: { ...nothing.registry, subscriptions }, retired: ['gone'] }))).toMatchObject({
+      findings: [{ what: 'service of down' }],
+      notChecked: [{ what: 'service of gone' }],
     });
-    const repair = 'npx pubsub-toolkit delay repair';
-    expect(commands(lost(0))).toEqual([]);
-    expect(seen(lost(7)).findings).toMatchObject([
-      { what: 'delayed messages', why: expect.stringMatching(/^7 of 40 that were looked at have no task/), command: repair },
-    ]);
-    expect(commands(lost(7, 'paused'))).toEqual(['gcloud tasks queues resume q --project=shop', repair]);
-    expect(commands(lost(7, 'missing'))).toEqual([`gcloud tasks queues create q ${queueFlags} --project=shop`]);
+  });
+
+  test('nothing counts as checked in a project without data, or for an unknown consumer', () => {
+    const checked = (change: Partial<Attention>) => checkedIn({ ...well, topics: [], subscriptions: [], ...attending(change) }, []);
+    expect(checked({}).map(({ what }) => what)).toContain('streams');
+    expect([checked({ isEmpty: true }), checked({ only: ['biling'], unknown: ['biling'] })]).toEqual([[], []]);
+  });
+
+  test('names, errors and commands cannot drive the terminal', () => {
+    const text = 'a\n\u001b[31m\u009b\u202e';
+    const failure = { name: 'Error', code: '', place: text, message: text };
+    const blocked = withProblems([{ consumer: text, stream: text }], { cause: 'attempts-exhausted', action: 'retry', otherActions: ['skip'], failure });
+    expect(problemLines(seen({ ...attending(blocked), services: { pubsub: { unchecked: text } } })).join('')).not.toMatch(/\p{C}/u);
   });
 
   test('an index that is missing is made, under the prefix of its collection', () => {
