@@ -43,6 +43,8 @@ export type Subscription = {
   /** A delivery that is neither answered nor extended within this time is repeated. */
   readonly ackDeadlineMs: number;
   readonly filter?: (attributes: OutgoingMessage['attributes']) => boolean;
+  /** How much later than others a message is first delivered; never, if that is infinite. */
+  readonly lateMsOf?: (message: OutgoingMessage) => number;
   /** The filter as a subscriber reads it. */
   readonly filterText?: string;
   /** Pub/Sub counts deliveries only under a dead-letter policy. */
@@ -162,12 +164,14 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   const take = (subscription: Subscription, published: Published) => {
     const { topic, outgoing, takenBy } = published;
     if (topic !== subscription.topic || subscription.filter?.(outgoing.attributes) === false) return;
+    const lateMs = subscription.lateMsOf?.(outgoing) ?? 0;
+    if (lateMs === Number.POSITIVE_INFINITY) return;
     const taken: Taken = { subscription, published, attempts: 0, isAcked: false };
     waiting += 1;
     takenBy.add(subscription.name);
     if (subscription.isOrdered && outgoing.orderingKey) return deliverInOrder(taken);
-    deliver(taken, onItsWayMs());
-    if (isDuplicated()) deliver(taken, onItsWayMs());
+    deliver(taken, lateMs + onItsWayMs());
+    if (isDuplicated()) deliver(taken, lateMs + onItsWayMs());
   };
 
   return {

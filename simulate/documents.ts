@@ -337,7 +337,10 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
       doc: (id: string) => documentRef(path, id),
     });
     doc = (path: string) => documentRef(path.slice(0, path.lastIndexOf('/')), path.slice(path.lastIndexOf('/') + 1));
-    getAll = (...refs: Ref[]) => call(`a read of ${refs.map(({ path }) => path).join(', ')}`, () => refs.map(read));
+    getAll = (...given: (Ref | { readonly fieldMask: readonly string[] })[]) => {
+      const refs = given.filter((one) => 'path' in one);
+      return call(`a read of ${refs.map(({ path }) => path).join(', ')}`, () => refs.map(read));
+    };
     batch = () => {
       const writes: Write[] = [];
       return {

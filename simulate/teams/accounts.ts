@@ -18,6 +18,7 @@ export function createSubscription({ broker, plan, created, tell }: World, { nam
   broker.subscribe({
     ...{ name: subscriptionPath(name), topic: topicPath(topic), isPush: false },
     ...{ ackDeadlineMs: plan.setup.leaseMs, hidesAttempts: plan.setup.hidesAttempts },
+    lateMsOf: ({ data }) => (name === 'packing' && Buffer.from(data).toString() === plan.straggler?.id ? plan.straggler.lateMs : 0),
     ...(region && {
       filter: (attributes: OutgoingMessage['attributes']) => attributes.region === region,
       filterText: `attributes.region = "${region}"`,

@@ -1,3 +1,4 @@
+import type { Diagnosis } from '../../src/shared/diagnosis/diagnosis.ts';
 import type { Machine } from '../machine.ts';
 import type { CreatedTask } from '../tasks.ts';
 import type { ServiceName } from './names.ts';
@@ -76,6 +77,16 @@ export type Unblocking = {
   answer?: string;
 };
 
+/** A diagnosis of a stream, or with `id` of a message, and their runs as they were at that instant. */
+export type Look = {
+  readonly subscriber: Subscriber;
+  readonly stream?: string | undefined;
+  readonly id?: string;
+  readonly diagnosis: Diagnosis;
+  readonly atMs: number;
+  readonly runs: readonly (Run & { readonly isStopped: boolean })[];
+};
+
 /** What publishers, handlers and operators write down while a run goes on. */
 export type Seen = {
   /** By id, the messages whose publisher was told that they are published. */
@@ -90,6 +101,7 @@ export type Seen = {
   readonly closed: Closed[];
   readonly letters: Letter[];
   readonly unblockings: Unblocking[];
+  readonly looks: Look[];
   /** By subscription, when the last `subscribe` resolved that may have created it; else the first one. */
   readonly subscribedAtMs: Map<string, number>;
   /** Calls that an account was not allowed to make. */
@@ -103,7 +115,7 @@ export type Seen = {
 
 export const nothingSeen = (): Seen => ({
   ...{ accepted: new Map(), done: [], reuses: [], runs: [], effects: [], finishes: [], closed: [], letters: [], unblockings: [] },
-  ...{ subscribedAtMs: new Map(), denials: [], backedOff: new Set(), machines: [], serviceOf: new Map() },
+  ...{ subscribedAtMs: new Map(), denials: [], backedOff: new Set(), machines: [], serviceOf: new Map(), looks: [] },
 });
 
 /** What is left of a run once nothing was wrong any more, and everything had time to end. */

@@ -1,4 +1,5 @@
 import { minute } from '../plan.ts';
+import { gapTimeoutMs } from '../shop.ts';
 import { type Choices, choicesOf, type TroubledPlan, troublesOf } from '../troubles.ts';
 import type { ServiceName, TopicName } from './names.ts';
 
@@ -71,7 +72,10 @@ export type Setup = {
   readonly maxAttempts: number;
 };
 
-export type Plan = TroubledPlan & { readonly setup: Setup; readonly publishings: readonly Publishing[] };
+/** The first delivery of a message to `packing` takes so long; if that is for ever, something outside the toolkit has acked it. */
+export type Straggler = { readonly id: string; readonly lateMs: number };
+
+export type Plan = TroubledPlan & { readonly setup: Setup; readonly publishings: readonly Publishing[]; readonly straggler?: Straggler | undefined };
 
 /** The messages of publishers and of handlers. */
 export const itemsOf = ({ publishings }: Plan): Item[] =>
@@ -82,7 +86,14 @@ export function planOf(seed: number): Plan {
   const troubledMs = (2 + choicesOf(seed, 'length').below(4)) * minute;
   const setup = setupOf(choicesOf(seed, 'setup'), troubledMs);
   const publishings = publishingsOf(choicesOf(seed, 'publishings'), setup, troubledMs);
-  return { seed, troubledMs, spared: [], setup, publishings, ...troublesOf(choicesOf(seed, 'troubles'), setup.places, troubledMs) };
+  const straggler = stragglerOf(choicesOf(seed, 'straggler'), publishings);
+  return { seed, troubledMs, spared: [], setup, publishings, straggler, ...troublesOf(choicesOf(seed, 'troubles'), setup.places, troubledMs) };
+}
+
+function stragglerOf({ pick, isBelow, below }: Choices, publishings: readonly Publishing[]): Straggler | undefined {
+  const candidates = publishings.flatMap(({ items }) => items).filter(({ stream, topic }) => stream && topic === 'orders');
+  const { id } = candidates[below(candidates.length - 1)] ?? {};
+  return id !== undefined && isBelow(0.3) ? { id, lateMs: pick(2 * gapTimeoutMs, Number.POSITIVE_INFINITY) } : undefined;
 }
 
 function setupOf({ pick, isBelow, below }: Choices, troubledMs: number): Setup {

@@ -166,4 +166,16 @@ export const teamsProtections: readonly Protection[] = [
     line: 'change(seen, ({ record }) => closed(record))',
     without: 'change(seen, retryRequested)',
   },
+  {
+    name: 'skip is not offered for a late message',
+    file: 'shared/diagnosis/decide.ts',
+    line: 'waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs',
+    without: 'true',
+  },
+  {
+    name: 'a diagnosis sees a run that holds its stream',
+    file: 'shared/diagnosis/decide.ts',
+    line: 'if (heldMs(cursor) > 0) {',
+    without: 'if (false) {',
+  },
 ];

@@ -74,6 +74,13 @@ export const situations: Readonly<Record<string, (outcome: Outcome) => number>> 
     count(outcome.effects, ({ id, retry }) => retry > 0 && (firstPublicationOf(outcome, id)?.takenBy.length ?? 0) > 1),
   'a dead letter is discarded': ({ letters }) => count(letters, ({ action, isConfirmed }) => action === 'discard' && isConfirmed),
   'a skipped message is stored as a dead letter': ({ letters }) => count(letters, ({ reason }) => reason === 'skipped'),
+  ...Object.fromEntries(
+    (['running', 'handler-failed', 'attempts-exhausted', 'process-died', 'not-due', 'unpublished', 'not-delivered', 'dead-letter'] as const).map(
+      (cause) => [`a diagnosis says ${cause}`, ({ looks }: Outcome) => count(looks, ({ diagnosis }) => diagnosis.cause === cause)],
+    ),
+  ),
+  'a diagnosis advises skipping a message that will never come': ({ looks }) =>
+    count(looks, ({ diagnosis }) => diagnosis.state === 'missing' && diagnosis.action),
   'a skip is refused, with neither a store nor a topic for dead letters': ({ unblockings, plan: { setup } }) =>
     count(
       unblockings,

@@ -14,6 +14,7 @@ import { createQueue, type Queue } from '../tasks.ts';
 import { createSubscription } from './accounts.ts';
 import { type App, startApp } from './apps.ts';
 import type { ServiceName } from './names.ts';
+import { startOnCall } from './on-call.ts';
 import { startOperators } from './operators.ts';
 import { nothingSeen, type Outcome, type Publication, type Seen } from './outcome.ts';
 import { type Item, itemsOf, type Plan } from './plan.ts';
@@ -66,6 +67,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
   startPublishers(world);
   startOperators(world);
+  void startOnCall(world);
 
   await time.runUntil(startMs + plan.troubledMs);
   for (let quiet = 0; quiet < quietMinutes && sinceMs() < longestMs; ) {

@@ -1,0 +1,92 @@
+import { attribute } from '../../src/shared/core/message.ts';
+import type { Diagnosis } from '../../src/shared/diagnosis/diagnosis.ts';
+import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
+import { readProblems, thorough } from '../../src/shared/diagnosis/read-problems.ts';
+import { diagnoseStream } from '../../src/shared/diagnosis/read-stream.ts';
+import type { Sources } from '../../src/shared/diagnosis/sources.ts';
+import { firestoreStore } from '../../src/shared/firestore/store.ts';
+import type { Dice } from '../chance.ts';
+import { documentsClient } from '../documents.ts';
+import { minute } from '../plan.ts';
+import { gapTimeoutMs } from '../shop.ts';
+import type { Look, Unblocking } from './outcome.ts';
+import type { Subscriber } from './plan.ts';
+import type { World } from './world.ts';
+
+/** At random moments an operator diagnoses a stream or a message, and some time later may do what the diagnosis offered. */
+export async function startOnCall(world: World): Promise<never> {
+  const { plan, time, documents, redis } = world;
+  const dice = world.diceOf('operator on call');
+  // Its reads take no time and never fail, so a diagnosis and the truth are of the same instant.
+  const client = documentsClient(documents, { call: async (_, apply) => apply(), here: (run) => run(), pause: time.pause });
+  const sources: Sources = {
+    ...{ store: firestoreStore(client, time), clock: time, redis: { records: redis.records, duplicatesIn: async () => [] } },
+    consumers: [...new Set(plan.setup.subscribers.map(({ consumer }) => consumer))],
+    limitsOf: () => ({ gapTimeoutMs }),
+  };
+  for (;;) {
+    await time.pause(dice.below(minute / 2));
+    const looks = await (dice.isBelow(0.6) ? lookAtStream : dice.isBelow(0.5) ? lookAtMessage : lookAtProblems)(world, sources, dice);
+    world.seen.looks.push(...looks);
+    for (const look of looks) world.tell(() => `the diagnosis of ${look.id ?? look.stream} in ${look.subscriber.name}: ${look.diagnosis.summary}`);
+    for (const look of looks) void follow(world, look, dice).catch(() => {});
+  }
+}
+
+type Looking = (world: World, sources: Sources, dice: Dice) => Promise<Look[]>;
+
+const anyOf = <T>(all: readonly T[], dice: Dice): T | undefined => all[dice.below(all.length)];
+
+function lookOf({ seen, sinceMs }: World, subscriber: Subscriber, about: Pick<Look, 'stream' | 'id'>, diagnosis: Diagnosis): Look {
+  const runs = seen.runs.filter((run) => run.subscriber === subscriber && (about.id ? run.id === about.id : run.stream === about.stream));
+  return { ...about, subscriber, diagnosis, atMs: sinceMs(), runs: runs.map((run) => ({ ...run, isStopped: run.signal.aborted })) };
+}
+
+const lookAtStream: Looking = async (world, sources, dice) => {
+  const { stream, topic } = anyOf([...world.items.values()], dice) ?? {};
+  const subscriber = anyOf(subscribersOf(world, topic), dice);
+  if (stream === undefined || !subscriber) return [];
+  return [lookOf(world, subscriber, { stream }, await diagnoseStream(sources, subscriber.consumer, stream))];
+};
+
+const subscribersOf = ({ plan }: World, topic: string | undefined) => plan.setup.subscribers.filter((one) => one.topic === topic);
+
+const lookAtMessage: Looking = async (world, sources, dice) => {
+  const { outgoing } = anyOf(world.broker.log, dice) ?? {};
+  const item = outgoing && world.items.get(Buffer.from(outgoing.data).toString());
+  if (!outgoing || !item) return [];
+  const { lives } = await readMessage(sources, outgoing.attributes[attribute.key] ?? '');
+  return subscribersOf(world, item.topic).flatMap((subscriber) => {
+    const life = lives.find(({ consumer }) => consumer === subscriber.consumer);
+    return life ? [lookOf(world, subscriber, { id: item.id, stream: item.stream }, life.diagnosis)] : [];
+  });
+};
+
+const lookAtProblems: Looking = async (world, sources) =>
+  (await readProblems(sources, thorough)).groups.flatMap(({ problems }) =>
+    problems.flatMap(({ consumer, stream, diagnosis }) => {
+      const subscriber = world.plan.setup.subscribers.find((one) => one.consumer === consumer && stream?.startsWith(one.topic));
+      return subscriber ? [lookOf(world, subscriber, { stream }, diagnosis)] : [];
+    }),
+  );
+
+/** A missing message is always skipped; other advice is followed now and then. The advice may be out of date by then. */
+async function follow(world: World, { subscriber, stream, diagnosis }: Look, dice: Dice): Promise<void> {
+  const { state, sequence: seq, epoch, resetTo, deadLetter } = diagnosis;
+  const action = anyOf([diagnosis.action, ...diagnosis.otherActions], dice);
+  if (stream === undefined || seq === undefined || deadLetter || (state !== 'missing' && !dice.isBelow(0.2))) return;
+  if (action !== 'retry' && action !== 'skip' && action !== 'reset') return;
+  await world.time.pause(dice.below(10_000));
+  const app = anyOf(world.openApps(subscriber.service), dice);
+  if (!app) return;
+  const { streams } = app.toolkit;
+  const { name, consumer } = subscriber;
+  // A process that does not handle a subscription takes its name for that of the consumer.
+  if (consumer !== name && !(await streams.status(name, stream)).epoch) return;
+  const command: Unblocking = { kind: action === 'retry' ? 'resume' : 'skip', consumer, stream, seq, atMs: world.sinceMs() };
+  world.seen.unblockings.push(command);
+  world.tell(() => `the operator on call follows the advice: ${action} number ${seq} of ${stream} in ${name}`);
+  const reset = () => streams.reset(name, stream, { ...(epoch !== undefined && { epoch }), ...(resetTo !== undefined && { to: resetTo }) });
+  const outcome = await (action === 'retry' ? streams.resume(name, stream) : action === 'skip' ? streams.skip(name, stream, seq) : reset());
+  command.answer = outcome.kind;
+}
