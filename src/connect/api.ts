@@ -23,6 +23,7 @@ import type { ReleaseTarget } from '../shared/delay/tasks.ts';
 import type { CommandOutcome, Forced, StreamStatus } from '../shared/fifo/commands.ts';
 import type { FifoParts, fifoOptions } from '../shared/fifo/options.ts';
 import type { RedisClient } from '../shared/redis/client.ts';
+import type { RetryNowResult } from '../shared/retries/decide-now.ts';
 import type { Database } from '../shared/store/database.ts';
 import type { pullOptions } from '../shared/transports/pull.ts';
 import type { AdoptionOptions } from './adoption.ts';
@@ -52,6 +53,11 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = {
   readonly deadLetterTopic?: string | undefined;
   /** How long a dead letter stays in the store if nobody retries or discards it: 1 to 3650 days, 90 by default. */
   readonly deadLetterRetentionDays?: number | undefined;
+  /**
+   * Stores the message and stack of a handler's error with its failure, for the console and the commands. They may quote a payload, so by default only
+   * class, codes and place are stored, unless `ERROR_DETAILS` is `on`.
+   */
+  readonly errorDetails?: boolean | undefined;
   /** Full names of the queues of Cloud Tasks that hold delayed messages. */
   readonly queues?: readonly string[] | undefined;
   /** Whom the tasks call: an App Engine service (default), or a URL where `release` is mounted, in the name of a service account. */
@@ -83,6 +89,8 @@ export type SubscribeOptions<Value = Parsed> = AdoptionOptions & {
   readonly concurrency?: number | undefined;
   /** Back-off and attempt limit, with and without a stream. Without it the subscription's policies apply (`docs/retries.md`). */
   readonly retry?: RetryOptions | undefined;
+  /** Overrides `errorDetails` of `connect`. */
+  readonly errorDetails?: boolean | undefined;
   readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
   readonly fifo?: (Partial<Options<typeof fifoOptions>> & Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>) | undefined;
   readonly pull?: Partial<Options<typeof pullOptions>> | undefined;
@@ -262,6 +270,12 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
       when: { readonly cron: string; readonly timeZone?: string } | Extract<Recurrence, { everyMs: number }>,
     ): Promise<DelayedOne>;
   };
+  /**
+   * Runs the next attempt of a retrying message without a stream now; it does not wait for it. For a stream use `streams.resume`, and for a dead letter
+   * `deadLetters.retry`. With `attempts`, it is refused if the message has had another number of attempts.
+   * @throws STORE_UNAVAILABLE, and then the call may be repeated
+   */
+  retryNow(subscription: string, key: string, how?: { readonly attempts?: number | undefined }): Promise<RetryNowResult>;
   /** What operators do to streams; each call but `blocked` names the subscription first. */
   readonly streams: {
     /** Those that stand still, of every subscription of this connection. */

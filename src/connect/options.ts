@@ -40,6 +40,7 @@ const connectShape: Shape<ConnectOptions> = {
   trace: is.boolean,
   deadLetterTopic: topic,
   deadLetterRetentionDays: is.integer(1, 3_650),
+  errorDetails: is.boolean,
   queues: is.listOf(is.matching(queueName, 'a full name, projects/P/locations/L/queues/Q')),
   release: is.object({
     service: is.matching(releaseServiceName, 'the name of an App Engine service'),
@@ -59,6 +60,7 @@ const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'cl
   consumer: name,
   concurrency: is.integer(pullOptions.concurrency.min, pullOptions.concurrency.max),
   retry: retryRule,
+  errorDetails: is.boolean,
   batch: batchRule,
   dedup: is.object(shapeOf(dedupOptions)),
   fifo: is.object({
@@ -232,6 +234,13 @@ const delayStates: Readonly<Record<DelayState, true>> = { pending: true, releasi
 export function checkedState(state: DelayState | undefined): DelayState {
   checkValue('delays.list', 'the state', state ?? 'pending', is.oneOf(...Object.keys(delayStates)));
   return state ?? 'pending';
+}
+
+/** The arguments of `retryNow`. @returns its options */
+export function checkedRetryNow(subscription: string, key: string, options?: { readonly attempts?: number | undefined }) {
+  checkValue('retryNow', 'the subscription', subscription, name);
+  checkValue('retryNow', 'the key', key, name);
+  return checkedOptions('retryNow', options, { attempts: is.integer(0) });
 }
 
 const forced = { force: is.boolean };

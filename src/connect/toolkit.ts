@@ -23,6 +23,7 @@ import { deadLetterCallsOf } from './dead-letters.ts';
 import {
   checkedCommand,
   checkedRecurrence,
+  checkedRetryNow,
   checkedState,
   checkedSubscribe,
   dueTimeIn,
@@ -76,7 +77,10 @@ export function toolkitOf<Transaction>(
     return [{ ...subscriptionOf(name, options, batch), controls, token, endpoint }, batch ? sink : runtime.tracing.processing(name, sink)];
   };
 
-  const calls: Pick<Toolkit<Transaction>, 'publish' | 'subscribe' | 'receive' | 'transaction' | 'tick' | 'flush' | 'settled'> = {
+  const calls: Pick<
+    Toolkit<Transaction>,
+    'publish' | 'subscribe' | 'receive' | 'transaction' | 'tick' | 'flush' | 'settled' | 'retryNow'
+  > = {
     publish: (async (topic: string, message: Outgoing | readonly Outgoing[], how?: { transaction?: Transaction }) => {
       const transaction = transactionIn(how);
       const published = await runtime.publish(topic, Array.isArray(message) ? [...message] : [message as Outgoing], transaction);
@@ -90,6 +94,14 @@ export function toolkitOf<Transaction>(
       checkValue('transaction', 'the work', work, is.function);
       return runtime.transaction(work);
     },
+    async retryNow(subscription, key, given) {
+      const { attempts } = checkedRetryNow(subscription, key, given);
+      const here = [...runtime.subscriptions].find(({ name }) => shortName(name) === shortName(subscription));
+      return runtime.whileOpen(async () => {
+        const registered = here ?? (await runtime.registry()).subscriptions.find(({ name }) => name === shortName(subscription));
+        return runtime.retryNow({ consumer: registered?.consumer ?? shortName(subscription), key, attempts });
+      });
+    },
     tick: runtime.tick,
     flush: runtime.flush,
     settled: runtime.settled,
@@ -100,7 +112,7 @@ export function toolkitOf<Transaction>(
     get firestore() {
       return clients.firestore();
     },
-    ...refusingSurplus('', calls, { publish: 3, subscribe: 3, receive: 3, transaction: 1, tick: 0, flush: 0, settled: 1 }),
+    ...refusingSurplus('', calls, { publish: 3, subscribe: 3, receive: 3, transaction: 1, tick: 0, flush: 0, settled: 1, retryNow: 3 }),
     topic: topicCallOf(runtime, calls),
     delays: refusingSurplus('delays.', withOwnCallErrors(delaysOf(runtime)), { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 }),
     streams: refusingSurplus('streams.', streamsOf(runtime), { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 }),
@@ -122,7 +134,7 @@ export function toolkitOf<Transaction>(
 }
 
 function subscriptionOf(name: string, options: AnySubscribeOptions, batch: SubscriptionConfig['batch']): SubscriptionConfig {
-  const { topic, consumer, transaction, concurrency, closeTimeoutMs, dedup = {} } = options;
+  const { topic, consumer, transaction, concurrency, closeTimeoutMs, errorDetails, dedup = {} } = options;
   const pull = { ...options.pull, ...(closeTimeoutMs !== undefined && { closeTimeoutMs }) };
   const { onPoison, onNewEpoch, startAt, ...numbers } = options.fifo ?? {};
   const retry = retryPolicyOf(options);
@@ -135,7 +147,15 @@ function subscriptionOf(name: string, options: AnySubscribeOptions, batch: Subsc
   return {
     name,
     topic,
-    consumer: { name: consumer ?? shortName(name), mode: transaction ? 'inbox' : 'lease', dedup, fifo, retry, ...adoptionOf(options) },
+    consumer: {
+      name: consumer ?? shortName(name),
+      mode: transaction ? 'inbox' : 'lease',
+      dedup,
+      fifo,
+      retry,
+      errorDetails,
+      ...adoptionOf(options),
+    },
     pull: { ...(concurrency !== undefined && { concurrency }), ...pull, ...(batch && { concurrency: batch.deliveries }) },
     batch,
   };

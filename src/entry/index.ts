@@ -92,6 +92,7 @@ export { createRelay, type RelayPass, type RunningRelay, startRelay } from '../s
 export type { RelayParts } from '../shared/outbox/relay-turns.ts';
 export { createSequencer, type Sequenced, type Sequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
 export type { StreamStore } from '../shared/outbox/store.ts';
+export type { RetryNowResult } from '../shared/retries/decide-now.ts';
 export { type RetryTime, retry } from '../shared/retries/verdict.ts';
 export { deadLetterTopic, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 export { pullOptions } from '../shared/transports/pull.ts';

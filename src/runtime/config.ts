@@ -78,7 +78,12 @@ const command = [...location, ...postgresLocation, 'PROBE_TIMEOUT_MS'] as const;
 const deployable = [...command, 'DEAD_LETTER_TOPIC', 'LOG_LEVEL'] as const;
 const keys = ['STORE', 'REDIS_URL', 'REDIS_CLUSTER', 'REDIS_CA_FILE'] as const;
 const tasks = ['TASK_QUEUES', 'FINAL_TOPIC', 'RELEASE_SERVICE', 'RELEASE_URL', 'RELEASE_ACCOUNT'] as const;
-const dedup = [...deployable, ...keys, ...all.filter((name) => /^(CONSUMER|SUBSCRIPTION|SINK|DEDUP_)/.test(name))];
+const dedup = [
+  ...deployable,
+  ...keys,
+  'ERROR_DETAILS' as const,
+  ...all.filter((name) => /^(CONSUMER|SUBSCRIPTION|SINK|DEDUP_)/.test(name)),
+];
 /** It also releases what `connect` has delayed, and any process can retry such a dead letter. */
 const release = {
   preset: { ...presets.function, recordsDeadLetters: true },
@@ -105,7 +110,16 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
   doctor: { preset: { ...presets.function, checksStores: false }, variables: all },
   connect: {
     preset: presets.connect,
-    variables: [...location, ...tasks, 'DRAINING_QUEUES', 'DEAD_LETTER_TOPIC', 'LOG_LEVEL', 'PUSH_AUDIENCE', 'PUSH_ACCOUNT'],
+    variables: [
+      ...location,
+      ...tasks,
+      'DRAINING_QUEUES',
+      'DEAD_LETTER_TOPIC',
+      'LOG_LEVEL',
+      'ERROR_DETAILS',
+      'PUSH_AUDIENCE',
+      'PUSH_ACCOUNT',
+    ],
   },
   console: {
     preset: presets.connect,
@@ -135,6 +149,7 @@ export type Overrides = {
   readonly postgres?: PostgresAddress | undefined;
   readonly deadLetterTopic?: string | undefined;
   readonly deadLetterRetentionDays?: number | undefined;
+  readonly errorDetails?: boolean | undefined;
   readonly queues?: readonly string[] | undefined;
   readonly release?: ReleaseTarget | undefined;
   readonly create?: boolean | undefined;
@@ -206,6 +221,8 @@ export function configOf(program: Program, environment: Environment, overrides: 
       records: preset.recordsDeadLetters && (keyStore === 'database' || keyStore === 'two-tier'),
       keepMs: (overrides.deadLetterRetentionDays ?? 90) * 86_400_000,
     },
+    /** Whether a stored failure has the message and stack of its error. */
+    errorDetails: overrides.errorDetails ?? settings.ERROR_DETAILS === 'on',
     mayCreate: overrides.create ?? isLocal,
     /** Whether this process finishes, in the background, what transactions and other processes left. */
     relays: preset.hasTimers && overrides.relay !== false,

@@ -36,6 +36,8 @@ export type ConsumerConfig = {
   readonly retry?: RetryPolicy | undefined;
   /** Absent where sequence numbers are ignored. */
   readonly fifo?: FifoConfig | undefined;
+  /** Overrides that of the runtime. */
+  readonly errorDetails?: boolean | undefined;
   /** Set if its subscription runs stored retries. */
   readonly retryNow?: Pick<NonNullable<RetryFacts['retryFacts']>, 'subscription' | 'keepCopy'>;
   readonly batchLayers?: BatchLayers | undefined;

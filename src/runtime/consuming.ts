@@ -18,7 +18,7 @@ import type { Context } from './context.ts';
 import type { Controls, createControls } from './controls.ts';
 import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
 import { refusingEarly, waitingUntilDue } from './early-messages.ts';
-import { ignoringForeignCodes, type Send } from './handler.ts';
+import { ignoringForeignCodes, keepingDetails, type Send } from './handler.ts';
 import { checkKeyPlace } from './key-place.ts';
 import { withLazyStreams } from './lazy-streams.ts';
 import { honouringWaits } from './requested-waits.ts';
@@ -125,7 +125,8 @@ export async function openConsuming<Transaction>(
   const { clock } = context.system;
   const ownSink = honouringWaits((message, own) => sink(copyOf(asPublished(message)), own), retry !== undefined, context.log);
   const dueSink = waits.inTurn(refusingEarly(clock, ownSink));
-  const around = (call: Sink) => honouringWaits(ignoringForeignCodes(call), retry !== undefined, context.log);
+  const around = (call: Sink) =>
+    honouringWaits(keepingDetails(context, consumer, ignoringForeignCodes(call)), retry !== undefined, context.log);
   const batches = batch && createBatches(context, { consumer, batch, write, around });
   const shadow = withShadow(context, (...parts) => createConsumer(...parts, deadLetters));
   const layersOf = (config: ConsumerConfig) => shadow.create({ ...config, batchLayers: batches?.layers }, dueSink);

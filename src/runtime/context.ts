@@ -51,7 +51,6 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     if (!['database', 'redis', 'two-tier'].includes(keyStore))
       throw invalid(`store is "${keyStore}"; it must be firestore, postgres, redis, two-tier, or a record store`);
     const { records } = await keys();
-    if (keyStore === 'redis') return records;
     const truth = notingLongRuns(records, system.clock, processName);
     return keyStore === 'two-tier' ? twoTierRecordStore({ fast: (await redis()).done, truth, system, log }) : truth;
   };
@@ -71,6 +70,8 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
 
   return {
     config,
+    /** Names this process for an operator who must restart it. */
+    processName,
     ...restoringResources(config, ports),
     system,
     log,

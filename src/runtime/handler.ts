@@ -1,5 +1,9 @@
-import { asHandlerFailure, errorCodeOf, ToolkitError } from '../shared/core/errors.ts';
+import { verdictOf } from '../shared/core/delivery.ts';
+import { asHandlerFailure, errorCodeOf, ToolkitError, withDetails } from '../shared/core/errors.ts';
+import { readOptions } from '../shared/core/options.ts';
 import { type InboxContext, sentKeyOf } from '../shared/dedup/inbox.ts';
+import { notingOpenRuns } from '../shared/dedup/open-runs.ts';
+import { dedupOptions } from '../shared/dedup/options.ts';
 import type { ConsumerConfig, Sink } from './consumer.ts';
 import type { Context } from './context.ts';
 import type { Published } from './message.ts';
@@ -10,7 +14,7 @@ import { createSentMessages, type SentMessage } from './send.ts';
 export type Send<Transaction> = (transaction: Transaction, consumer: string, prepare: () => Prepared) => Promise<Published>;
 
 /** @returns a function that wraps a user's handler in what the preset promises it: its `send`, and the meaning of its errors */
-export function createHandlers<Transaction>(context: Context<Transaction>, write: Send<Transaction>) {
+export function createHandlers<Transaction>(context: Context<Transaction>, write: Send<Transaction>, closing: AbortSignal) {
   const { sendsByPublish, trustsErrorCodes } = context.config.preset;
   const sentMessage = createSentMessages(context);
 
@@ -31,11 +35,30 @@ export function createHandlers<Transaction>(context: Context<Transaction>, write
       return returned;
     };
 
-  return ({ name, mode }: ConsumerConfig, sink: Sink): Sink => {
-    const handle = sendsByPublish && mode === 'inbox' ? withSend(name, sink) : sink;
-    return trustsErrorCodes ? handle : ignoringForeignCodes(handle);
+  const inTransaction = ({ name: consumer, dedup }: ConsumerConfig, sink: Sink): Sink => {
+    const { config, processName: process, system, log } = context;
+    const { leaseMs } = readOptions(dedupOptions, dedup, config.tuning);
+    const store = async () => (await context.store()).records;
+    return notingOpenRuns({ consumer, process, leaseMs, store, system, log, closing }, sendsByPublish ? withSend(consumer, sink) : sink);
+  };
+
+  return (consumer: ConsumerConfig, sink: Sink): Sink => {
+    const handle = consumer.mode === 'inbox' ? inTransaction(consumer, sink) : sink;
+    return keepingDetails(context, consumer, trustsErrorCodes ? handle : ignoringForeignCodes(handle));
   };
 }
+
+/** With `errorDetails`, the message and stack of a handler's error are stored with its failure. */
+export const keepingDetails = ({ config }: Pick<Context, 'config'>, { errorDetails }: ConsumerConfig, handle: Sink): Sink =>
+  (errorDetails ?? config.errorDetails)
+    ? async (message, given) => {
+        try {
+          return await handle(message, given);
+        } catch (error) {
+          throw verdictOf(error) === error ? error : withDetails(error);
+        }
+      }
+    : handle;
 
 /** An error that only shares a code with one of the toolkit's is a failure of its handler. */
 export const ignoringForeignCodes =

@@ -34,8 +34,12 @@ export function createRetryNow<Transaction>(
   const wake = async ({ consumer, subscription }: RetryOwner): Promise<boolean> => {
     const own = [...subscriptions].find((one) => one.consumer === consumer && shortName(one.name) === subscription);
     if (own) return (await own.wakeNow?.()) ?? true;
+    const { delivery } =
+      (await context.registry()).subscriptions.find((one) => one.consumer === consumer && one.name === subscription) ?? {};
+    if (delivery === 'pull') return true;
     const push = await resources.pushConfig(subscription);
-    return !push || createWakes(context, { subscription, endpoint: async () => push, delays, timers: undefined }).now();
+    if (!push) return delivery === undefined;
+    return createWakes(context, { subscription, endpoint: async () => push, delays, timers: undefined }).now();
   };
 
   return async (given) => {

@@ -41,7 +41,8 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const publishing = createPublishing(context, background.start, delays.transactional, commits.written);
   const callers = createCallers(context);
   const { streamCommands, redeliver, redrive } = createOperations(context, delays);
-  const handlerOf = createHandlers(context, publishing.send);
+  const closeCalled = new AbortController();
+  const handlerOf = createHandlers(context, publishing.send, closeCalled.signal);
   const subscriptions = new Set<RunningSubscription>();
   const inFlight = new Set<Promise<unknown>>();
   const settling = createSettling(context, { subscriptions, calls: inFlight, runDue: background.runDue });
@@ -65,8 +66,6 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       inFlight.delete(work);
     }
   };
-
-  const closeCalled = new AbortController();
 
   const shutDown = async (closeClients: (() => Promise<void>) | undefined, handlersMs?: number): Promise<void> => {
     const closeSubscriptions = () => Promise.all([...subscriptions].map((subscription) => subscription.close(handlersMs)));

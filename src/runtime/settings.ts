@@ -188,8 +188,7 @@ export const settings = {
     pattern: accountName,
   },
   RELEASE_SERVICE: {
-    about:
-      'App Engine service that releases; the default service when absent. For commands it overrides the registered release.',
+    about: 'App Engine service that releases; the default service when absent. For commands it overrides the registered release.',
     pattern: /^[a-z][a-z0-9-]{0,62}$/,
   },
   TARGET_TOPICS: {
@@ -206,6 +205,11 @@ export const settings = {
     about: 'How long the check at startup, and each request of `doctor`, waits for a service: a whole number of ms from 1 to 999999.',
     default: '5000',
     pattern: /^[1-9]\d{0,5}$/,
+  },
+  ERROR_DETAILS: {
+    about: "Whether a stored failure has the message and stack of the handler's error, which may quote a payload.",
+    default: 'off',
+    oneOf: ['on', 'off'],
   },
   LOG_LEVEL: { about: 'Least severity that is logged.', default: 'info', oneOf: ['debug', 'info', 'warn', 'error'] },
 } as const satisfies Record<string, Setting>;

@@ -166,7 +166,12 @@ const delayFlags = {
   rate: { type: 'string', value: 'R', about: 'messages a second; needed' },
   queues: { type: 'string', value: 'N', about: 'the number of queues' },
   hours: { type: 'string', value: 'N', about: 'how many hours of lateness to show (24)' },
-  state: { type: 'string', value: 'STATE', about: 'which messages to list (pending)', choices: ['pending', 'releasing', 'fired', 'cancelled'] },
+  state: {
+    type: 'string',
+    value: 'STATE',
+    about: 'which messages to list (pending)',
+    choices: ['pending', 'releasing', 'fired', 'cancelled'],
+  },
   at: { type: 'string', value: 'INSTANT', about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required' },
   generation: { type: 'string', value: 'N', about: 'refuses if the message no longer has the generation that get or list showed' },
   ...databaseFlags,
@@ -475,7 +480,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         '',
       ),
       status: fifoVerb(
-        'shows a stream's position, why it is waiting, and the fix',
+        "shows a stream's position, why it is waiting, and the fix",
         [],
         [['pubsub-toolkit fifo status order-17', 'for the only consumer of this stream']],
       ),
@@ -548,7 +553,10 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       reschedule: delayVerb(
         'changes the due time of a message, or releases it now',
         ['at', 'generation'],
-        [['pubsub-toolkit delay reschedule reminder-4 --at 2026-01-31T09:30:00Z', 'earlier or later'], ['pubsub-toolkit delay reschedule reminder-4 --at now --generation 1', 'now, unless it was replaced']],
+        [
+          ['pubsub-toolkit delay reschedule reminder-4 --at 2026-01-31T09:30:00Z', 'earlier or later'],
+          ['pubsub-toolkit delay reschedule reminder-4 --at now --generation 1', 'now, unless it was replaced'],
+        ],
         `${delayMakes} Exit code 1: refused.`,
         '<id>',
       ),

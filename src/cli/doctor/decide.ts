@@ -109,7 +109,10 @@ export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'
       case 'stranger':
         return { why: 'no valid credentials were found', command: fixes.login() };
       case 'elsewhere':
-        return { why: 'its emulator variable is not set, so this shell mixes emulators with Google Cloud', command: fixes.useEmulator(name) };
+        return {
+          why: 'its emulator variable is not set, so this shell mixes emulators with Google Cloud',
+          command: fixes.useEmulator(name),
+        };
       case 'missing':
         return {
           why: `project ${place.projectId} has no database ${place.database}; its location cannot be changed later`,
@@ -170,7 +173,7 @@ export function usableSubscriptionsOf(
       findings.push({
         level: 'error',
         what,
-        why: 'it does not exist. Check the topic's name in this command',
+        why: "it does not exist. Check the topic's name in this command",
         command: fixes.createSubscription(name, shortOf(name)),
       });
     else if (found.value.topic === deletedTopic)
@@ -429,5 +432,9 @@ export function lossyDefaultsOf({
 /** Whether it keeps what is claimed can only be seen by writing. */
 export const redisOf = ({ usesRedis }: Pick<Facts, 'usesRedis'>): Part =>
   usesRedis
-    ? { notChecked: [{ what: 'Redis', why: 'testing it needs a write, which consumers do when they start', command: 'redis-cli -u "$REDIS_URL" ping' }] }
+    ? {
+        notChecked: [
+          { what: 'Redis', why: 'testing it needs a write, which consumers do when they start', command: 'redis-cli -u "$REDIS_URL" ping' },
+        ],
+      }
     : {};

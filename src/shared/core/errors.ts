@@ -62,6 +62,7 @@ export function asHandlerFailure(error: unknown): Error {
   for (const [key, value] of Object.entries({ ...Object(error), name: name ?? 'Error', code, stack }))
     Object.defineProperty(copy, key, { value, writable: true, configurable: true, enumerable: key !== 'stack' });
   if (Array.isArray(errors) && !Object.hasOwn(copy, 'errors')) Object.defineProperty(copy, 'errors', { value: errors });
+  if (details in Object(error)) Object.defineProperty(copy, details, { value: Object(error)[details] });
   return Object.defineProperty(copy, handlerFailure, { value: true });
 }
 

@@ -1,3 +1,4 @@
+import type { Failure } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { atOnce } from '../core/time.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../redrive/parse.ts';
@@ -29,8 +30,8 @@ export type StoredDeadLetter<M = Message> = {
   readonly detail: string;
   /** How often it ran, retries included; 0 if it never did. */
   readonly attempts: number;
-  /** The last error of its handler: class, code, the codes of its causes, and where it was thrown. Never its message, which may quote the payload. */
-  readonly error?: { readonly name: string; readonly code: string; readonly causes: readonly string[]; readonly place: string };
+  /** The last error of its handler: class, code, the codes of its causes, and where it was thrown; with `errorDetails` also its message and stack. */
+  readonly error?: Failure & { readonly causes: readonly string[] };
   /** When it first, and last, became a dead letter. */
   readonly firstDeadAt: Date;
   readonly deadAt: Date;
@@ -162,7 +163,7 @@ function described(id: string, record: DeadLetterRecord, { message, isWhole }: {
   return {
     ...{ id, key, consumer, subscription, reason, detail, attempts, message: asOriginal(record, message) },
     ...(stream !== '' && { stream, sequence: seq }),
-    ...(failure && { error: { name: failure.name, code: failure.code, causes: failure.causes ?? [], place: failure.place } }),
+    ...(failure && { error: { ...failure, causes: failure.causes ?? [] } }),
     firstDeadAt: new Date(record.firstDeadAtMs),
     deadAt: new Date(record.deadAtMs),
     ...(!isWhole && { isBodyMissing: true }),

@@ -1,9 +1,10 @@
 import type { Query, QueryDocumentSnapshot } from '@google-cloud/firestore';
 import type { Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
+import { longestNoteLeaseMs, type OpenRun } from '../dedup/open-runs.ts';
 import { redeliveryMs, retryingShards } from '../dedup/retrying.ts';
 import type { DuplicatesRow, RecordQueries, RetryingRow, Some } from '../store/inspection.ts';
-import { failedRowOf, retryingRowOf, runningRowOf } from '../store/run-rows.ts';
+import { failedRowOf, retryingRowOf, runningRowOf, withOpenRuns } from '../store/run-rows.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
@@ -32,7 +33,7 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
   const records = collection('ptk-dedup');
   const selected = records.select(...recordFields);
   const byError = selected.where('state', '==', 'failed').orderBy('failure.name').orderBy('failure.code');
-  const renewedAfter = (state: DedupRecord['state'], afterMs: number) =>
+  const renewedAfter = (state: DedupRecord['state'] | OpenRun['state'], afterMs: number) =>
     selected.where('state', '==', state).where('renewedAt', '>', new Date(afterMs)).orderBy('renewedAt');
 
   async function retryingRuns(limit: number): Promise<Some<RetryingRow>> {
@@ -59,13 +60,13 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
   }
 
   return {
-    async records(keys) {
+    records: withOpenRuns(async (keys) => {
       const refs = keys.map((key) => records.doc(key));
       return (await documents(refs, recordFields)).map((document) => {
         const stored = storedOf<DedupRecord>(document);
         return stored && { ...stored, ...writtenOf(document, stored) };
       });
-    },
+    }),
     async result(key) {
       const [document] = await documents([records.doc(key)], ['result']);
       return document?.exists ? { result: document.get('result') } : undefined;
@@ -73,7 +74,14 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
     recordConsumers: (limit, after) => consumers('ptk-dedup', limit, after),
     failedRuns: (limit) => some(byError, limit, by(failedRowOf)),
     retryingRuns,
-    longRuns: (limit) => some(renewedAfter('running', 0), limit, by(runningRowOf)),
+    async longRuns(limit) {
+      const claims = await some(renewedAfter('running', 0), limit, by(runningRowOf));
+      if (claims.isMore) return claims;
+      // Twice the lease allows for a worker's clock that is behind.
+      const open = renewedAfter('open', (await fetchNowMs()) - 2 * longestNoteLeaseMs);
+      const notes = await some(open, limit - claims.rows.length, by(runningRowOf));
+      return { rows: [...claims.rows, ...notes.rows], isMore: notes.isMore };
+    },
     duplicates(afterMs, limit) {
       const hours = collection('ptk-duplicates').where('hourAt', '>', new Date(afterMs)).orderBy('hourAt', 'desc');
       return some(hours, limit, (document) => storedOf<DuplicatesRow>(document)?.record);

@@ -1,6 +1,6 @@
 import { malformed } from '../core/errors.ts';
 import { decodeName, encodeName } from '../core/message.ts';
-import type { RegisteredSubscription } from '../services/read.ts';
+import type { RegisteredSubscription } from '../services/registry.ts';
 import type { Count, Some } from '../store/inspection.ts';
 import type { OverviewRow } from './overview.ts';
 

@@ -1,5 +1,5 @@
 import type { Answer } from '../diagnosis/sources.ts';
-import type { RegisteredSubscription } from '../services/read.ts';
+import type { RegisteredSubscription } from '../services/registry.ts';
 import type { Count } from '../store/inspection.ts';
 
 /** A count with `isMore` is a lower bound. One that cannot be had is `undefined`, never 0: its index is missing, or what it counts is not in the database. */

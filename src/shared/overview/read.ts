@@ -1,5 +1,5 @@
 import { type Answer, mostCounted, type Sources } from '../diagnosis/sources.ts';
-import { type Registry, readRegistry } from '../services/read.ts';
+import { type Registry, readRegistry } from '../services/registry.ts';
 import type { Count, Queries, Some } from '../store/inspection.ts';
 import {
   consumerOfPage,

@@ -1,5 +1,5 @@
 import type { RecordQueries } from '../store/inspection.ts';
-import { failedRowOf, retryingRowOf, runningRowOf } from '../store/run-rows.ts';
+import { failedRowOf, retryingRowOf, runningRowOf, withOpenRuns } from '../store/run-rows.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { instant, raw, sql } from './sql.ts';
 import { hasId, storedOf } from './table.ts';
@@ -7,13 +7,13 @@ import type { Tables } from './tables.ts';
 
 export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Reader, { dedup, duplicates }: Tables): RecordQueries {
   return {
-    async records(keys) {
+    records: withOpenRuns(async (keys) => {
       const find = await byIds([dedup, keys]);
       return keys.map((key) => {
         const found = find(dedup, key);
         return found && { ...storedOf(found), ...writtenOf(found), record: { ...found.record, result: null } };
       });
-    },
+    }),
     result: async (key) => (await first(dedup, hasId([key]), 1, ({ record: { result } }) => ({ result })))[0],
     recordConsumers: (limit, after) => consumers(dedup, limit, after),
     failedRuns: (limit) => some(dedup, raw('t.failure IS NOT NULL ORDER BY t.failure'), limit, (found) => failedRowOf(found.id, found)),
@@ -22,8 +22,11 @@ export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Rea
         ORDER BY t.retrying_kind, t.retrying_until`;
       return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
     },
-    longRuns: (limit) =>
-      some(dedup, raw('t.renewed_at IS NOT NULL ORDER BY t.renewed_at'), limit, (found) => runningRowOf(found.id, found)),
+    async longRuns(limit) {
+      // The note of a transaction expires with its lease.
+      const rest = sql`t.renewed_at IS NOT NULL AND t.expires_at > ${instant(await fetchNowMs())} ORDER BY t.renewed_at`;
+      return some(dedup, rest, limit, (found) => runningRowOf(found.id, found));
+    },
     duplicates: (afterMs, limit) =>
       some(duplicates, sql`t.hour_at > ${instant(afterMs)} ORDER BY t.hour_at DESC`, limit, ({ record }) => record),
   };

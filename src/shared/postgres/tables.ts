@@ -37,7 +37,7 @@ export function createTables(server: Server) {
   return {
     dedup: table<LongRun>('dedup', {
       failure: ['text', ({ state, failure }) => (state === 'failed' && failure ? `${failure.name} ${failure.code}` : null)],
-      renewed_at: ['time', ({ state, renewedAtMs }) => (state === 'running' && renewedAtMs) || null],
+      renewed_at: ['time', ({ state, renewedAtMs }) => (['running', 'open'].includes(state) && renewedAtMs) || null],
       retrying_consumer: ['text', (record) => retryingIn(record)?.consumer ?? null],
       retrying_kind: ['text', (record) => kindOf(retryingIn(record))],
       retrying_until: ['time', (record) => retryingIn(record)?.untilAtMs ?? null],

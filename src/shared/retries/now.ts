@@ -64,7 +64,7 @@ async function makeDue(parts: WaitParts, id: string, first: Stored<RetryRecord>)
     if (isHeld(current)) return false;
     const nowMs = Math.floor(current.nowMs);
     const times = { dueAtMs: nowMs, waitsUntilMs: nowMs, agedFromMs: Math.min(record.agedFromMs, nowMs) };
-    const due = { ...record, ...times, rev: record.rev + 1, runId: '', opId: parts.system.randomId() };
+    const due: RetryRecord = { ...record, ...times, rev: record.rev + 1, runId: '', opId: parts.system.randomId() };
     const put: Settled<RetryRecord> = await settledPut(parts, id, due, version, 'forever');
     // After a lost response a process may have taken the retry already, which is what was asked for.
     if (put.kind === 'applied' || put.current?.record.waitsUntilMs !== record.waitsUntilMs) break;

@@ -155,7 +155,7 @@ export type RunningRow = Stored<RunRow & Pick<DedupRecord, 'leaseMs' | 'firstSee
 export type DuplicatesRow = { readonly v?: number; readonly hourAtMs: number; readonly counts: unknown };
 
 export interface RecordQueries {
-  /** By their keys in `Store.records`, in the order asked for and in any format; without `result`. */
+  /** By their keys in `Store.records`, in the order asked for and in any format; without `result`. See also `withOpenRuns`. */
   records(keys: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Written) | undefined)[]>;
   /** `undefined` if there is no such record. */
   result(key: string): Promise<{ readonly result: unknown } | undefined>;
@@ -169,7 +169,7 @@ export interface RecordQueries {
    * been failing for more than 15 s, and others only if few records have failed.
    */
   retryingRuns(limit: number): Promise<Some<RetryingRow>>;
-  /** Runs whose lease has been renewed, and later attempts (see `notingLongRuns`), the least recently renewed first. */
+  /** Runs whose lease has been renewed, later attempts and long transactions (see `notingLongRuns`, `notingOpenRuns`). Those whose process died come first. */
   longRuns(limit: number): Promise<Some<RunningRow>>;
   /** The hours that begin after `afterMs`, latest first. */
   duplicates(afterMs: number, limit: number): Promise<Some<DuplicatesRow>>;

@@ -2,9 +2,10 @@ import { consumerIn } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
+import { noteIdOf, runOfNote } from '../dedup/open-runs.ts';
 import { isGivenUp, isRetrying, lastFailureOf, retryAtOf } from '../dedup/retrying.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
-import type { FailedRow, RetryingRow, RunningRow } from './inspection.ts';
+import type { FailedRow, RecordQueries, RetryingRow, RunningRow } from './inspection.ts';
 
 // The rows that `RecordQueries` makes of dedup records, on every database.
 
@@ -33,9 +34,26 @@ export function retryingRowOf(id: string, stored: Stored<DedupRecord>): Retrying
   };
 }
 
-export function runningRowOf(id: string, { record, version, writtenAtMs, nowMs }: Stored<DedupRecord>): RunningRow | undefined {
+export function runningRowOf(id: string, stored: Stored<DedupRecord>): RunningRow | undefined {
+  const { record, version, writtenAtMs, nowMs } = runOfNote(stored) ?? stored;
   const { leaseMs, firstSeenAtMs, startedAtMs = firstSeenAtMs, process } = record;
   const run = runOf(id, record);
-  if (!run || isGivenUp(record)) return undefined;
+  if (!run || record.state !== 'running' || isGivenUp(record)) return undefined;
   return { record: { ...run, leaseMs, firstSeenAtMs, startedAtMs, ...(process && { process }) }, version, writtenAtMs, nowMs };
 }
+
+/** Shows a key whose handler is in a long transaction as running. That costs a second read for each key that is not done. */
+export const withOpenRuns =
+  (read: RecordQueries['records']): RecordQueries['records'] =>
+  async (keys) => {
+    const records = await read(keys);
+    const unfinished = keys.filter((_, index) => records[index]?.record.state !== 'done');
+    const notes = await read(unfinished.map(noteIdOf));
+    return keys.map((key, index) => {
+      const [found, open] = [records[index], runOfNote(notes[unfinished.indexOf(key)])];
+      if (!open || !found) return open ?? found;
+      const { attempts, leaseMs, startedAtMs, process } = open.record;
+      const run = { state: 'running', attempts, leaseMs, ...(startedAtMs && { startedAtMs }), ...(process && { process }) } as const;
+      return { ...found, writtenAtMs: open.writtenAtMs, record: { ...found.record, ...run } };
+    });
+  };

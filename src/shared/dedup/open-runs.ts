@@ -1,0 +1,88 @@
+import type { Handler } from '../core/delivery.ts';
+import { textOf } from '../core/errors.ts';
+import { hash } from '../core/message.ts';
+import type { Log, RecordStore, Stored, System, Version } from '../core/ports.ts';
+import { firstRev } from '../core/records.ts';
+import { validSequenceRefOf } from '../redrive/parse.ts';
+import type { DedupRecord } from './decide.ts';
+import type { LongRun } from './long-runs.ts';
+import { consumerScope, recordIdOf } from './run.ts';
+
+// A handler in a transaction leaves no trace before it commits, and its dedup record is locked. So one that takes long writes a note beside that record.
+
+/** A note is a long run in a state of its own (**wire**). It guards nothing, and counts only while it is renewed. */
+export type OpenRun = Omit<LongRun, 'state'> & { readonly state: 'open' | 'ended' };
+
+export const noteIdOf = (recordId: string): string => `${recordId}~open`;
+export const longestNoteLeaseMs = 60_000;
+
+/** A note as the running record that it stands for; `undefined` if its run has ended or its process has died, which rolls the transaction back. */
+export function runOfNote<Found extends Stored<DedupRecord>>(found: Found | undefined): Found | undefined {
+  const isOpen = found && (found.record.state as string) === 'open' && found.nowMs < found.writtenAtMs + found.record.leaseMs;
+  return isOpen ? { ...found, record: { ...found.record, state: 'running' } } : undefined;
+}
+
+export type OpenRunParts = {
+  readonly consumer: string;
+  readonly process: string;
+  readonly leaseMs: number;
+  store(): Promise<RecordStore<DedupRecord>>;
+  readonly system: System;
+  readonly log: Log;
+  /** No note is renewed after this, so that a handler that hangs does not keep its process alive. */
+  readonly closing: AbortSignal;
+};
+
+/** Writes a note while a handler runs for longer than a third of its lease. A shorter run costs one timer. */
+export function notingOpenRuns(parts: OpenRunParts, handle: Handler): Handler {
+  const { consumer, process, system, log, closing } = parts;
+  const { clock } = system;
+  const leaseMs = Math.min(parts.leaseMs, longestNoteLeaseMs);
+
+  return async (message, context) => {
+    const { idempotencyKey: key = '', attempt: attempts = 1, round } = context;
+    const startedAtMs = clock.nowMs();
+    let noted: { readonly runId: string; version: Version | 'absent'; written: Promise<void> } | undefined;
+
+    const write = async (state: OpenRun['state'], own: NonNullable<typeof noted>) => {
+      const [store, nowMs, { messageId }] = [await parts.store(), clock.nowMs(), message];
+      const id = noteIdOf(recordIdOf(consumerScope(consumer), hash(key), round));
+      const note: OpenRun = {
+        ...{ v: 1, rev: firstRev(nowMs), state, runId: own.runId, attempts, leaseMs, ttlMs: leaseMs, key, fingerprint: '' },
+        ...{ supersedes: null, seqRef: validSequenceRefOf(message) ?? null, messageId, originId: messageId, result: null },
+        ...{ firstSeenAtMs: startedAtMs, startedAtMs, renewedAtMs: nowMs, process },
+      };
+      const put = () => store.put(id, note as unknown as DedupRecord, own.version, leaseMs);
+      let result = await put();
+      // Of two copies that run at once, the first keeps the note.
+      if ('conflict' in result && (result.conflict?.record.runId === own.runId || !runOfNote(result.conflict))) {
+        own.version = result.conflict?.version ?? 'absent';
+        result = await put();
+      }
+      if ('version' in result) own.version = result.version;
+    };
+    const enqueue = (state: OpenRun['state']) => {
+      noted ??= { runId: system.randomId(), version: 'absent', written: Promise.resolve() };
+      const own = noted;
+      own.written = own.written
+        .then(() => write(state, own))
+        .catch((error: unknown) => log.debug({ key, reason: textOf(error) }, 'long transaction not noted'));
+      return own.written;
+    };
+
+    let isEnded = false;
+    const beat = async () => {
+      if (closing.aborted) return;
+      await enqueue('open');
+      if (!isEnded) cancel = clock.after(leaseMs / 3, () => void beat());
+    };
+    let cancel = clock.after(leaseMs / 3, () => void beat());
+    try {
+      return await handle(message, context);
+    } finally {
+      isEnded = true;
+      cancel();
+      if (noted && !closing.aborted) void enqueue('ended');
+    }
+  };
+}
