@@ -138,6 +138,7 @@ const deadLetterFilterFlags = {
 
 const deadLetterFlags = {
   ...deadLetterFilterFlags,
+  id: { type: 'string', value: 'ID', about: 'one dead letter; the same as the operand' },
   all: { type: 'boolean', about: 'selects every dead letter; needed without an id or a filter' },
   limit: { type: 'string', value: 'N', about: 'at most this many' },
   'dry-run': { type: 'boolean', about: 'prints how many are selected, and changes nothing' },
@@ -156,14 +157,14 @@ const fifoFlags = {
   'dead-letter-topic': { type: 'string', value: 'TOPIC', about: 'or DEAD_LETTER_TOPIC: also publish the skipped message to this topic' },
   force: {
     type: 'boolean',
-    about: 'take the stream from the process that holds it; its handler may already have had its effect',
+    about: 'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost',
   },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
 
 const delayFlags = {
-  rate: { type: 'string', value: 'R', about: 'messages a second; needed' },
+  rate: { type: 'string', value: 'R', about: 'messages per second; required' },
   queues: { type: 'string', value: 'N', about: 'the number of queues' },
   hours: { type: 'string', value: 'N', about: 'how many hours of lateness to show (24)' },
   state: {
@@ -342,6 +343,32 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
     ],
     activity: 'checking',
   },
+  status: {
+    about: 'shows each subscription with its counts, and the current problems',
+    flags: { consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: show only this consumer' }, ...databaseFlags, json },
+    notes: `A count with + is a lower bound, and ? one that cannot be read. Running counts only retries and handlers that have run for about 20 s. Pub/Sub's own backlog is not shown. ${reached(...database)}
+Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could not run, or found no data of the toolkit.`,
+    examples: [['pubsub-toolkit status', 'running, retrying, parked and delayed messages, and dead letters']],
+    activity: 'reading the database',
+  },
+  message: {
+    about: 'shows why the message with a key or delay id is waiting, or retries it now',
+    operands: '<key>',
+    flags: {
+      consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: only this consumer' },
+      stream: { type: 'string', value: 'NAME', about: 'only the message in this stream' },
+      retry: { type: 'boolean', about: 'run the next attempt of a failed message without a stream now' },
+      ...databaseFlags,
+      json,
+    },
+    notes: `It never prints a body. ${reached(...database)}
+Exit code 1: nothing is stored under the key, or the retry was refused; 2: it could not run.`,
+    examples: [
+      ['pubsub-toolkit message invoice-9', 'its state, history and last error at each consumer'],
+      ['pubsub-toolkit message invoice-9 --retry', 'after fixing the cause'],
+    ],
+    activity: 'reading the database',
+  },
   migrate: {
     about: "creates or upgrades the toolkit's schema in Postgres",
     flags: migrateFlags,
@@ -432,7 +459,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       retry: {
         ...deadLetterVerb(
           'runs dead letters again',
-          [...deadLetterFilters, 'all', 'limit', 'dry-run'],
+          ['id', ...deadLetterFilters, 'all', 'limit', 'dry-run'],
           [['pubsub-toolkit dead-letters retry --group 9c1e5b7d4086', 'one group']],
           'A service that stores dead letters runs them itself; for any other the message is published to its topic again. Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not retried.',
         ),
@@ -441,7 +468,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       discard: {
         ...deadLetterVerb(
           'deletes dead letters without handling them',
-          [...deadLetterFilters, 'all', 'limit', 'dry-run', 'yes'],
+          ['id', ...deadLetterFilters, 'all', 'limit', 'dry-run', 'yes'],
           [['pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes', 'what the handler cannot read']],
           'Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not discarded.',
         ),
