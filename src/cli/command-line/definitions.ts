@@ -157,7 +157,8 @@ const fifoFlags = {
   'dead-letter-topic': { type: 'string', value: 'TOPIC', about: 'or DEAD_LETTER_TOPIC: also publish the skipped message to this topic' },
   force: {
     type: 'boolean',
-    about: 'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost',
+    about:
+      'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost',
   },
   ...databaseFlags,
   json,
