@@ -23,7 +23,7 @@ test('with --json every failure is one line on stdout, and exit codes are as scr
   const failures = [
     ['emulator --json --time never', 1, 'USAGE', '--time is "never"'],
     ['emulator --json --tpoic x', 1, 'USAGE', "unknown option '--tpoic'"],
-    ['redrive --json --list', 1, 'USAGE', '--subscription is missing'],
+    ['redrive --json', 1, 'USAGE', '--as is missing'],
     ['fifo --json', 1, 'USAGE', 'it needs one of blocked, status'],
     ['fifo status s --json', 1, 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
     ['delay status --json', 1, 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],

@@ -30,8 +30,8 @@ export function memoryLetters(): MemoryLetters {
       for (const { messageId } of free) pulled.add(messageId);
       return free;
     },
-    async ack({ messageId }) {
-      letters.delete(messageId);
+    async ack(...handles) {
+      for (const { messageId } of handles) letters.delete(messageId);
     },
     async release(given) {
       released = given.length;

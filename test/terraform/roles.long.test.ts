@@ -4,7 +4,7 @@ import { openToolkit } from '../../src/connect/open.ts';
 import { consoleHandler } from '../../src/console/console.ts';
 import { sections } from '../../src/console/sections.ts';
 import { rolePermissions } from '../../src/emulator/iam/roles.ts';
-import { startEmulator } from '../../src/emulator/server.ts';
+import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
 import { deadLetter, type Message } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { runCommand } from '../support/command.ts';
@@ -76,8 +76,15 @@ async function actInConsole(environment: Environment, { messageId }: Letter): Pr
   expect((await delayed.submit({ ...delayed.formOf('Due now'), at: '2099-01-01T00:00:00Z' })).status).toBe(200);
 }
 
-const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promise<unknown>>> = {
+const rows: Readonly<Record<string, (env: Environment, letter: Letter, emulator: Emulator) => Promise<unknown>>> = {
   '`doctor`': (env) => runCommand(['doctor', '--subscription=billing'], env),
+  '`dead-letters groups`, `list`, `show`': commands('dead-letters groups', 'dead-letters list'),
+  '`dead-letters import`, `retry`, `discard`': async (env, _, emulator) => {
+    const attributes = { 'ptk-dead-reason': 'tooOld', 'ptk-dead-source': 'projects/shop/subscriptions/billing' };
+    const body = JSON.stringify({ messages: [{ data: '', attributes }] });
+    await fetch(`http://${emulator.pubsub.address}/v1/projects/shop/topics/dead-letters:publish`, { method: 'POST', body });
+    await commands('dead-letters import', 'dead-letters retry --reason=tooOld', 'dead-letters discard --all --yes')(env);
+  },
   '`redrive --list`': commands('redrive --subscription=dead-letters --list'),
   '`redrive --as`': commands('redrive --subscription=dead-letters --as=accept-new'),
   '`delay status`, `list`, `get`': commands('delay status', 'delay list', 'delay get later'),
@@ -99,7 +106,7 @@ test.each(Object.entries(rows))('%s needs the roles of its row in docs/deploy.md
     'operator@shop.iam.gserviceaccount.com',
     roles.map((role) => ({ role })),
   );
-  await use({ ...variables, ...env }, letter);
+  await use({ ...variables, ...env }, letter, emulator);
   expect(emulator.permissionsDenied()).toEqual([]);
   const used = emulator.permissionsUsed().filter(({ account }) => account === email);
   expect(roles.filter((role) => !used.some(({ permission }) => rolePermissions.get(role)?.has(permission)))).toEqual([]);

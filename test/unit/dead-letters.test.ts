@@ -1,8 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { ack, deadLetter, nack } from '../../src/shared/core/delivery.ts';
 import { keptFailureOf } from '../../src/shared/core/errors.ts';
+import { copyMarkOf, recordIdOfCopy } from '../../src/shared/dead-letters/copies.ts';
 import {
   afterRetry,
+  closed,
+  isRunByService,
   deadLetterIdOf,
   decideRecord,
   decideStart,
@@ -37,8 +40,35 @@ describe('the id of a dead letter', () => {
   });
 });
 
+test('a letter on a topic is a copy only with the mark of its own source, and unless Pub/Sub has given it up since', () => {
+  const id = 'a'.repeat(32);
+  const copy = { 'ptk-dead-record': copyMarkOf(id, 'billing'), 'ptk-dead-source': 'billing' };
+  const others = [{ ...copy, 'ptk-dead-source': 'alerts' }, { ...copy, CloudPubSubDeadLetterSourceDeliveryCount: '5' }, {}];
+  expect([copy, ...others].map(recordIdOfCopy)).toEqual([id, undefined, undefined, undefined]);
+});
+
+test('a closed record outlives its letter on a topic', () => {
+  expect([closed(recordOf({ topic: 't' })).keepMs > 31 * 86_400_000, closed(recordOf({})).keepMs]).toEqual([true, 3_600_000]);
+});
+
+test.each([
+  [{}, 'other', true],
+  [{ reason: 'skipped' }, 'stopped', true],
+  [{ reason: 'skipped' }, 'other', false],
+  [{ imported: true, stream: 's' }, 'stores', true],
+  [{ imported: true }, 'stopped', false],
+  [{ imported: true, reason: 'deliveries', stream: 's' }, 'stores', false],
+  [{ imported: true, detail: 'cut, as no topic takes it' }, 'stores', false],
+] as const)('the retry of %j for a service that is %s is run by the service: %s', (more, service, expected) => {
+  expect(isRunByService(recordOf(more), service)).toBe(expected);
+});
+
 describe('a message that becomes a dead letter again', () => {
   const again = recordOf({ deadAtMs: 9_000, attempts: 0 });
+
+  test('replaces the record that a command holds to publish it, which that command then cannot close', () => {
+    expect(decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again)).toMatchObject({ state: 'dead', runId: '', batch: '' });
+  });
 
   test('keeps its first time and its attempts', () => {
     expect(decideRecord(stored({ attempts: 3 }), again)).toMatchObject({ rev: 2, firstDeadAtMs: 1_000, deadAtMs: 9_000, attempts: 3 });
