@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readOnce } from '../../src/console/reads/once.ts';
+import { readDuplicates } from '../../src/console/reads/duplicates.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
 import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
 import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
@@ -9,7 +9,7 @@ const { indexes = [], fieldOverrides = [] } = shippedIndexes;
 const reads: Record<string, (sources: Sources) => Promise<Answer>> = {
   now: readProblems,
   message: (sources) => readMessage(sources, 'k'),
-  once: readOnce,
+  duplicates: readDuplicates,
 };
 
 test.each([
@@ -17,9 +17,9 @@ test.each([
   ['ptk-streams', 'carried.dueAt', 'now'],
   ['ptk-outbox', 'keyHash', 'message'],
   ['ptk-delays', 'keyHash', 'message'],
-  ['ptk-duplicates', 'hourAt', 'once'],
-  ['ptk-dedup', 'state, failure.name, failure.code', 'now once'],
-  ['ptk-dedup', 'state, renewedAt', 'now once'],
+  ['ptk-duplicates', 'hourAt', 'duplicates'],
+  ['ptk-dedup', 'state, failure.name, failure.code', 'now'],
+  ['ptk-dedup', 'state, renewedAt', 'now'],
 ])('the index of %s on %s is for %s alone', async (collection, fields, page) => {
   const isLeft = ({ collectionGroup }: { readonly collectionGroup: string }, paths: string) =>
     collectionGroup !== collection || paths !== fields;

@@ -47,6 +47,16 @@ describe('delayed messages', () => {
     expect(JSON.stringify(pages)).not.toContain('s3cret');
   });
 
+  test('are filtered by topic before the list is cut', async () => {
+    const { delays, read } = open();
+    const schedule = (id: string, target: string, inMs: number) => delays().schedule({ key: id, data: '', target }, { id, inMs });
+    await Promise.all(upTo(51).map((n) => schedule(`mail-${n}`, 'mails', minute)));
+    await Promise.all([schedule('later', 'calls', 2 * day), schedule('sooner', 'projects/p/topics/calls', day)]);
+    const { rows, isMore } = await read(readDelayed, undefined, 'projects/p/topics/calls');
+    expect([rows.map(({ id }) => id), isMore]).toEqual([['sooner', 'later'], false]);
+    expect(await read(readDelayed, undefined, 'mails')).toMatchObject({ rows: { length: 50 }, isMore: true });
+  });
+
   test('a page that nobody has told is refused', async () => {
     const { sources } = open();
     for (const after of [
@@ -85,16 +95,14 @@ describe('delayed messages', () => {
 });
 
 describe('the outbox', () => {
-  test('has what no relay has published a minute after it might, the longest due first', async () => {
+  test('has what is not published yet, the longest due first', async () => {
     const { sequencer, publisher, read } = open();
     publisher.refusal = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
     for (const stream of ['b', 'a']) {
       await sequencer().publish(draft(`${stream}1`, { stream, data: Buffer.from('s3cret') }));
       await time.advance(1_000);
     }
-    expect((await read(readOutbox)).rows).toEqual([]);
-    await time.advance(2 * minute);
-    const { rows, next } = await read(readOutbox, 'overdue');
+    const { rows, next } = await read(readOutbox, 'pending');
     expect(rows.map(({ stream, key, seq }) => [stream, key, seq])).toEqual([
       ['b', 'b1', 1],
       ['a', 'a1', 1],

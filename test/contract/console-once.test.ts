@@ -1,6 +1,7 @@
 import { createClient } from 'redis';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
-import { readOnce } from '../../src/console/reads/once.ts';
+import { readDuplicates } from '../../src/console/reads/duplicates.ts';
+import { readRetrying } from '../../src/console/reads/runs.ts';
 import { readConsumers } from '../../src/console/reads/streams.ts';
 import { malformed } from '../../src/shared/core/errors.ts';
 import { hash, type Message } from '../../src/shared/core/message.ts';
@@ -28,7 +29,7 @@ const { connectedAnew, connected, emulator } = connections();
 const hour = 60 * minute;
 
 describe('what fails now', () => {
-  test('stands in groups of one error, and is gone once its message is done', async () => {
+  test('is listed with its error, and is gone once its message is done', async () => {
     const { sequencer, consumer, read } = open();
     const { publish, flush } = sequencer();
     const keys = upTo(6).map((n) => `k${n}`);
@@ -37,15 +38,29 @@ describe('what fails now', () => {
     const errors = [new TypeError('s3cret'), Object.assign(new Error('s3cret'), { code: 'ECONNREFUSED' })];
     let runs = 0;
     await consumer('billing', () => Promise.reject(errors[runs++ % 2])).deliver(...keys);
-    const answer = await read(readOnce);
-    expect(answer.failed.rows.map(({ failure: { name, code } }) => `${name} ${code}`)).toEqual([
+    const answer = await read(readRetrying);
+    expect(answer.rows.map(({ failure }) => `${failure?.name} ${failure?.code}`).sort()).toEqual([
       ...Array(3).fill('Error ECONNREFUSED'),
       ...Array(3).fill('TypeError '),
     ]);
-    expect(answer.failed.rows[0]).toMatchObject({ consumer: 'billing', attempts: 1, stream: expect.stringMatching(/^k/) });
+    expect(answer.rows[0]).toMatchObject({ consumer: 'billing', attempts: 1, stream: expect.stringMatching(/^k/) });
     expect(JSON.stringify(answer)).not.toContain('s3cret');
     await consumer('billing').deliver(...keys.slice(1));
-    expect((await read(readOnce)).failed.rows.map(({ key }) => key)).toEqual(['k1']);
+    expect((await read(readRetrying)).rows.map(({ key }) => key)).toEqual(['k1']);
+  });
+
+  test('is filtered by consumer before the list is cut', async () => {
+    const { addToOutbox, relay, consumer, read } = open();
+    const keys = upTo(52).map((n) => `k${n}`);
+    await Promise.all(keys.map((key) => addToOutbox('mails', key)));
+    await relay()();
+    const failing = () => Promise.reject(new TypeError('no'));
+    await consumer('crowd', failing).deliver(...keys);
+    await time.advance(minute);
+    await consumer('billing', failing).deliver('k7');
+    const all = await read(readRetrying);
+    expect([all.rows.length, all.isMore, all.rows.some((row) => row.consumer === 'billing')]).toEqual([50, true, false]);
+    expect(await read(readRetrying, 'billing')).toMatchObject({ rows: [{ consumer: 'billing', key: 'k7' }], isMore: false });
   });
 
   test('is a problem while its message is retried, and not once that is a dead letter', async () => {
@@ -97,8 +112,7 @@ describe('duplicates', () => {
     await one.resting();
     await Promise.all([one.close(), other.close()]);
     const thisHourMs = Math.floor(time.nowMs() / hour) * hour;
-    const { duplicates } = await read(readOnce);
-    expect(duplicates).toEqual({
+    expect(await read(readDuplicates)).toMatchObject({
       rows: [
         { hourAtMs: thisHourMs, consumer: 'my.app', counts: { hop: 1 } },
         { hourAtMs: thisHourMs - hour, consumer: 'my.app', counts: { redelivery: 3 } },
@@ -154,8 +168,8 @@ describe('duplicates', () => {
       ['ptk-duplicates/c1', { hourAt: hourAt(0), counts: { 'a~hop': 'many', b: 2, '%~hop': 1, 'c~hop': 5 } }],
       ['ptk-duplicates/c2', { v: 2, hourAt: hourAt(0), counts: { 'a~hop': 1 } }],
     ]);
-    const { duplicates, reads } = await read(readOnce);
-    expect(duplicates).toEqual({
+    const { rows, isMore, reads } = await read(readDuplicates);
+    expect({ rows, isMore }).toEqual({
       rows: [
         { hourAtMs: hourAt(0).getTime(), consumer: 'c', counts: { hop: 5 } },
         { hourAtMs: hourAt(1).getTime(), consumer: 'a', counts: { hop: 150 } },
@@ -191,7 +205,7 @@ describe('where the keys are in Redis alone', () => {
     }
     const store = storeOf(await connectedAnew()).store;
     const rows = async () => {
-      const { duplicates } = await readOnce({ store, clock: machine.clock, redis: redisSources(redis) });
+      const duplicates = await readDuplicates({ store, clock: machine.clock, redis: redisSources(redis) });
       return duplicates.rows.filter((row) => row.consumer === consumer);
     };
     await expect.poll(async () => (await rows()).reduce((sum, { counts }) => sum + (counts.publisher_retry ?? 0), 0)).toBe(2);
@@ -204,7 +218,7 @@ describe('where the keys are in Redis alone', () => {
     const project = newProjectId();
     const environment = { GOOGLE_CLOUD_PROJECT: project, COLLECTION_PREFIX: newKeyPrefix(), STORE: 'redis', REDIS_URL: inject('redisUrl') };
     const { url } = await startConsole({ project, emulator: emulator(), environment });
-    expect(await (await fetch(`${url}once`)).text()).toContain('no list tells');
+    expect(await (await fetch(`${url}once`)).text()).toContain('in Redis cannot be listed');
   });
 });
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { mostCounted } from '../../src/console/reads/sources.ts';
+import { mostCounted } from '../../src/shared/diagnosis/sources.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { consoleWorlds } from '../support/emulator-console.ts';
 import { documentsOf, pages, type Size } from '../support/full-console.ts';

@@ -61,21 +61,21 @@ test('the first page at its address is whole: where it looks, what needs somebod
 
   const { line } = await start([], { GOOGLE_CLOUD_PROJECT: projectId });
   const page = await open(line.split(' ')[0] ?? '');
-  expect(await page.title()).toBe(`Now · ${projectId}`);
+  expect(await page.title()).toBe(`Overview · ${projectId}`);
   expect(await page.locator('.place, .why p').allInnerTexts()).toEqual([
     `Emulator ${projectId}${onPostgres ? ` / Postgres ${databaseEnvironment(projectId).DATABASE_SCHEMA}` : ''}`,
-    '1 stream stands still',
+    'Blocked streams 1',
   ]);
   const place = String.raw`RangeError at e2e/console-command\.long\.test\.ts:\d+`;
-  expect(await page.locator('tbody tr').allInnerTexts()).toEqual([expect.stringMatching(`^order-17\tbilling\t1\t${place}\t`)]);
-  expect(await page.locator('#foot').textContent()).toMatch(onPostgres ? /^\d+ rows read$/ : /^\d+ documents read$/);
+  expect(await page.locator('.why tbody tr').allInnerTexts()).toEqual([expect.stringMatching(`^blocked\torder-17\tbilling\t.*\n${place}\t`)]);
+  expect(await page.locator('#foot > span').getAttribute('title')).toMatch(onPostgres ? /^\d+ rows read$/ : /^\d+ documents read$/);
   // Its style and its script have come too.
   expect(await page.locator('header').evaluate((header) => getComputedStyle(header).display)).toBe('flex');
   expect(await page.getByRole('button', { name: 'Live' }).isVisible()).toBe(true);
   const links = await page
     .locator('nav a')
     .evaluateAll((all) => all.map((link) => ({ name: link.textContent, href: (link as HTMLAnchorElement).href })));
-  expect(links.map(({ name }) => name)).toEqual(['Now', 'Message', 'Streams', 'Delayed', 'Outbox', 'Dead letters', 'Once']);
+  expect(links.map(({ name }) => name)).toEqual(['Overview', 'Failures', 'Dead letters', 'Streams 1', 'Delayed', 'Outbox', 'Message']);
   for (const { name, href } of links) expect([name, (await page.goto(href))?.status()]).toEqual([name, 200]);
   expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
 });

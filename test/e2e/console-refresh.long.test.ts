@@ -1,5 +1,6 @@
 import type { Page, Route } from 'playwright-core';
 import { expect, test } from 'vitest';
+import type { Toolkit } from '../../src/connect/api.ts';
 import { useBrowser } from '../support/browser.ts';
 import { connections } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
@@ -9,7 +10,6 @@ import { leaveToRelay } from './console-fixtures.ts';
 const open = useBrowser();
 const { connectedAnew, emulator } = connections();
 
-/** A page of a stream in a time that only the test moves, and the requests by which it refreshes, which only the test answers. */
 async function openStream() {
   const ptk = await connectedAnew({ relay: false });
   await ptk.subscribe('billing', async () => {}, { topic: 'orders', fifo: { holdMs: 0 } });
@@ -21,6 +21,11 @@ async function openStream() {
   await publish(3);
   const { records } = storeOf(ptk);
   await expect.poll(() => records('ptk-parked')).toHaveLength(1);
+  return { ...(await openPage(ptk, 'stream?stream=order-17&consumer=billing')), publish };
+}
+
+/** A page in a time that only the test moves, and the requests by which it refreshes, which only the test answers. */
+async function openPage(ptk: Toolkit, path: string) {
   const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
   // Not a page of the console: that would start refreshing by the real clock.
   const page = await open(`${url}look.css`);
@@ -38,7 +43,7 @@ async function openStream() {
   const fetches = () => page.evaluate(() => Number(sessionStorage.getItem('fetches')));
   const asked: Route[] = [];
   await page.route(/./, (route) => (route.request().resourceType() === 'fetch' ? void asked.push(route) : route.continue()));
-  await page.goto(`${url}stream?stream=order-17&consumer=billing`);
+  await page.goto(url + path);
   /** Lets the page ask, and answers it. */
   const refresh = async () => {
     await expect.poll(() => page.clock.runFor(5_000).then(() => asked.length)).toBe(1);
@@ -46,7 +51,7 @@ async function openStream() {
     await asked.pop()?.continue();
     await answered;
   };
-  return { page, asked, fetches, refresh, publish };
+  return { page, asked, fetches, refresh };
 }
 
 const setHidden = (page: Page, isHidden: boolean) =>
@@ -78,10 +83,36 @@ test('what has the focus and what is open stay so while the numbers change', asy
   const { page, refresh, publish } = await openStream();
   const squares = page.locator('.squares .parked');
   await page.getByText('1 parked', { exact: true }).click();
+  await page.mouse.move(0, 0);
   const button = page.getByRole('button', { name: 'Show body' }).first();
   await button.focus();
   await publish(4);
   for (let refreshes = 0; refreshes < 3 || (await squares.count()) < 2; refreshes++) await refresh();
   expect(await button.evaluate((element) => element === document.activeElement)).toBe(true);
   expect(await button.isVisible()).toBe(true);
+});
+
+test.each(['hover', 'focus'] as const)('a row does not move while its button has the %s, and the page says that it is paused', async (how) => {
+  const ptk = await connectedAnew();
+  const ids = ['first-message', 'send-reminder', 'delete-account'];
+  for (const [index, id] of ids.entries()) await ptk.publish('jobs', { key: id, id, text: id, delayMs: (index + 1) * 86_400_000 });
+  const { page, refresh } = await openPage(ptk, 'delayed');
+  const button = page.locator('tr', { hasText: 'send-reminder' }).getByRole('button', { name: 'Due now' });
+  await button[how]();
+  const place = await button.boundingBox();
+  const [rows, held] = [page.locator('tbody tr'), page.locator('body.held')];
+
+  // A change below the button is shown.
+  await ptk.publish('jobs', { key: 'last', id: 'last', text: 'last', delayMs: 9 * 86_400_000 });
+  while ((await rows.count()) < 4 && (await held.count()) === 0) await refresh();
+  expect(await rows.count()).toBe(4);
+
+  await ptk.delays.cancel('first-message');
+  while ((await rows.count()) === 4 && (await held.count()) === 0) await refresh();
+  expect([await rows.count(), await button.boundingBox()]).toEqual([4, place]);
+  expect(await button.evaluate((element, state) => element.matches(`:${state}`), how)).toBe(true);
+
+  await (how === 'hover' ? page.mouse.move(0, 0) : button.blur());
+  while ((await rows.count()) === 4) await refresh();
+  expect(await held.count()).toBe(0);
 });

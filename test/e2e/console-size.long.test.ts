@@ -3,7 +3,7 @@ import { sections } from '../../src/console/sections.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { connections } from '../support/connected.ts';
 import { shippedIndexes } from '../support/emulator-console.ts';
-import { beyondReads, fill } from '../support/full-console.ts';
+import { beyondReads, fill, writeDocuments } from '../support/full-console.ts';
 import { fetchPage } from '../support/plain-page.ts';
 
 const startMs = Date.UTC(2026, 0, 1);
@@ -23,8 +23,8 @@ test('120 delayed messages are on three pages, none twice or left out, while ear
   const shown: string[][] = [];
   for (let url: string | undefined = `${consoleUrl(ptk.projectId)}delayed`; url !== undefined; ) {
     const page = await fetchPage(url);
-    // The key is the third of six columns.
-    shown.push(page.texts('td').filter((_, index) => index % 6 === 2));
+    // The key is the third of seven columns.
+    shown.push(page.texts('td').filter((_, index) => index % 7 === 2));
     url = page.links.find(({ text }) => text === 'Next page')?.url;
     if (shown.length === 1)
       await publish(
@@ -40,16 +40,29 @@ test('no page reads more than 300 documents, where each list is longer than it s
   const { projectId, firestore, publish } = await connectedAnew({ relay: false });
   await publish('calls', { text: 'call back' });
   await fill(firestore, beyondReads, startMs);
+  const record = (n: number) => ({ v: 1, state: 'done', key: `${n}` });
+  await writeDocuments(
+    firestore,
+    Array.from({ length: 45 }, (_, n) => [`ptk-dedup/consumer-${n}~1`, record(n)] as const),
+  );
   // The first request connects the console.
   await fetchPage(consoleUrl(projectId));
   const stream = '?consumer=billing&stream=order-0';
-  const queries: Readonly<Record<string, string>> = { message: '?key=delayed-7', stream, 'take-over': stream };
+  const queries: Readonly<Record<string, readonly string[]>> = {
+    message: ['?key=delayed-7', '?key=k2'],
+    stream: [stream],
+    'take-over': [stream],
+    streams: ['', '?list=blocked', '?waiting=billing'],
+    once: ['', '?consumer=billing', '?list=running', '?list=duplicates'],
+    delayed: ['', '?topic=orders', '?id=call-7'],
+  };
+  const pages = sections.filter(({ needsEmulator }) => !needsEmulator).flatMap(({ path }) => (queries[path] ?? ['']).map((query) => path + query));
   const read: Record<string, number> = {};
-  for (const { path } of sections.filter(({ needsEmulator }) => !needsEmulator)) {
+  for (const page of pages) {
     const before = emulator().firestore.documentReads();
-    const { status } = await fetchPage(`${consoleUrl(projectId)}${path}${queries[path] ?? ''}`);
-    expect([path, status]).toEqual([path, 200]);
-    read[path] = emulator().firestore.documentReads() - before;
+    const { status } = await fetchPage(consoleUrl(projectId) + page);
+    expect([page, status]).toEqual([page, 200]);
+    read[page] = emulator().firestore.documentReads() - before;
   }
   expect(Object.entries(read).filter(([, documents]) => documents > 300)).toEqual([]);
   expect(read.streams).toBeGreaterThan(50);

@@ -50,14 +50,15 @@ test('a button of an old page changes nothing once the stream has moved', async 
   const { publish, failing, handled, says, click, formOf, press, lines } = await started({ maxAttempts: 1 });
   failing.add('2');
   await publish(1, 2, 3);
-  await says('Number 2 failed');
+  await says('Sequence number 2 failed');
+  await says('1 message is parked behind it');
   const [retry, skip] = [formOf('Try 2 again'), formOf('Skip 2')];
   failing.clear();
   await click('Try 2 again');
-  await says('Every number is done.');
+  await says('Every message of the stream is done.');
 
-  expect(await press(skip)).toBe('Nothing was left to do. The stream has come to number 3.');
-  expect(await press(retry)).toBe('Nothing was left to do. The stream has come to number 3.');
+  expect(await press(skip)).toBe('Nothing was left to do. The stream is done up to sequence number 3.');
+  expect(await press(retry)).toBe('Nothing was left to do. The stream is done up to sequence number 3.');
   expect(handled).toEqual(['1', '2', '3']);
   expect(lines.map(({ outcome }) => outcome)).toEqual(['done', 'nothing', 'nothing']);
 });
@@ -65,15 +66,15 @@ test('a button of an old page changes nothing once the stream has moved', async 
 test('a number is not skipped that was missing when the page was made, and has come since', async () => {
   const { ptk, publish, failing, says, formOf, press } = await started({ maxAttempts: 0 });
   await publish(1, 2);
-  await says('Every number is done.');
+  await says('Every message of the stream is done.');
   failing.add('3');
   await publish(3);
-  await says('Number 3 failed');
+  await says('Sequence number 3 failed');
   // As it was shown before the number came.
-  const form = { ...formOf('Handle numbers again'), action: 'fifo.skip', number: '3', version: '1.0' };
-  expect(await press(form)).toContain('Nothing was changed: the stream has moved since the button was shown.');
+  const form = { ...formOf('Replay'), action: 'fifo.skip', number: '3', version: '1.0' };
+  expect(await press(form)).toContain('Nothing was changed: the stream has changed since the page was loaded.');
   failing.clear();
-  await says('Every number is done.');
+  await says('Every message of the stream is done.');
   expect((await ptk.streams.status('billing', stream)).skipped).toBe(0);
 });
 
@@ -83,20 +84,20 @@ test('the first number of a stream is passed over too, before its consumer has a
   await leaveToRelay(ptk, 'orders', first);
   await storeOf(ptk).change('ptk-outbox', { state: 'dead', nextAttemptAt: null });
   await publish(2, 3);
-  await says('Number 1 will not come.');
+  await says('Sequence number 1 was refused by its topic');
   const form = formOf('Skip 1');
   await click('Skip 1');
-  await says('Every number is done.');
-  expect(await press(form)).toBe('Nothing was left to do. The stream has come to number 3.');
+  await says('Every message of the stream is done.');
+  expect(await press(form)).toBe('Nothing was left to do. The stream is done up to sequence number 3.');
   expect(handled).toEqual(['2', '3']);
 });
 
 test('numbers are handled again once, however often the button is clicked', async () => {
   const { ptk, publish, says, formOf, press } = await started();
   await publish(1, 2, 3);
-  await says('Every number is done.');
-  const form = { ...formOf('Handle numbers again'), number: '2' };
-  expect(await press(form)).toContain('Numbers from 2 on run again as they come back');
+  await says('Every message of the stream is done.');
+  const form = { ...formOf('Replay'), number: '2' };
+  expect(await press(form)).toContain('Messages from sequence number 2 on run again');
   expect(await press(form)).toContain('Nothing was left to do.');
   expect(await ptk.streams.status('billing', stream)).toMatchObject({ last: 1, round: 1 });
 });
@@ -104,15 +105,15 @@ test('numbers are handled again once, however often the button is clicked', asyn
 test('a stream follows the new counter of its publisher', async () => {
   const { ptk, publish, says, click, handled } = await started();
   await publish(1, 2);
-  await says('Every number is done.');
+  await says('Every message of the stream is done.');
   await storedIn(ptk, 'streams').clear();
   await storedIn(ptk, 'outbox').clear();
   // A publisher that knows nothing of the old one.
   const anew = await connected({ projectId: ptk.projectId });
   await anew.publish('orders', { stream, key: 'again', text: 'again' });
-  await says('The counter of the publisher was made anew');
-  await click('Go on with the new counter');
-  await says('Every number is done.');
+  await says('counter was recreated');
+  await click('Reset to the new counter');
+  await says('Every message of the stream is done.');
   expect(handled).toEqual(['1', '2', 'again']);
 });
 
@@ -123,9 +124,9 @@ test('a stream that goes to a lane is handled here again', async () => {
   await publish(1, 2, 3);
   // A click is refused while number 3 is still on its way to the lane.
   await ptk.settled();
-  await says('Its messages go to the topic lane, from number 2 on.');
-  await click('Go on here');
-  await says('Every number is done.');
+  await says('diverted to topic lane from sequence number 2 on.');
+  await click('Resume the stream');
+  await says('Every message of the stream is done.');
   await publish(4);
   await expect.poll(() => handled).toEqual(['1', '4']);
   expect(lines).toHaveLength(1);

@@ -39,18 +39,18 @@ describe('a stream that stands still', () => {
     const { url, lines } = await consoleOf(ptk);
     const page = await open(url);
     await shows(page, async () => {
-      expect(await textOf(page)).toContain('1 stream stands still');
+      expect(await textOf(page)).toContain('Blocked streams: 1');
     });
-    expect(await page.locator('tbody tr').allInnerTexts()).toEqual([
-      expect.stringMatching(/^order-3\tbilling\t4\tRangeError at e2e\/console\.long\.test\.ts:\d+\t/),
+    expect(await page.locator('#attempts-exhausted tbody tr').allInnerTexts()).toEqual([
+      expect.stringMatching(/^blocked\torder-3\tbilling\tSequence number 4 failed 3 times.*\nRangeError at e2e\/console\.long\.test\.ts:\d+\t/),
     ]);
     expect(await page.content()).not.toContain('4242');
 
     // Who asks for a message behind it finds the same button there.
     await page.goto(`${url}message?key=order-3/5`);
-    expect(await page.locator('.why > p').allInnerTexts()).toEqual([
-      expect.stringContaining('It waits for number 4.'),
-      expect.stringContaining('Number 4 failed 3 times, and the stream stopped'),
+    expect(await page.locator('.why > p, .why > .hint').allInnerTexts()).toEqual([
+      expect.stringContaining('parked until sequence number 4 is done.'),
+      expect.stringContaining('Sequence number 4 failed 3 times and blocks the stream.'),
     ]);
     expect(await page.locator('.why .main').allInnerTexts()).toEqual(['Try 4 again']);
     await page.goto(url);
@@ -58,11 +58,12 @@ describe('a stream that stands still', () => {
     isBroken = false;
     await page.getByRole('link', { name: 'order-3' }).click();
     await page.getByRole('button', { name: 'Try 4 again' }).click();
-    expect(await textOf(page, '.outcome')).toContain('Number 4 may run again.');
-    // By itself the page shows that the stream has moved.
-    await page.getByText('Every number is done.').waitFor();
-    await page.getByRole('link', { name: 'Now', exact: true }).click();
-    expect(await textOf(page)).toContain('Nothing needs you.');
+    expect(await textOf(page, '.outcome')).toContain('Sequence number 4 will be retried.');
+    // The page refreshes by itself, once the pointer is on no control.
+    await page.mouse.move(0, 0);
+    await page.getByText('Every message of the stream is done.').waitFor();
+    await page.getByRole('link', { name: 'Overview', exact: true }).click();
+    expect(await textOf(page)).toContain('No problems found in what was checked.');
     expect(lines).toEqual([expect.objectContaining({ action: 'fifo.resume', stream: 'order-3', number: 4, outcome: 'done' })]);
   });
 
@@ -86,16 +87,40 @@ describe('a stream that stands still', () => {
     expect(await page.locator('.why .main').allInnerTexts()).toEqual(['Skip 7 …']);
 
     await page.locator('.why .main').click();
+    await page.mouse.move(0, 0);
     // As two clicks do, where the browser does not give up the first one.
     await page.locator('.why form').evaluate((form) => {
       const body = new URLSearchParams([...new FormData(form as HTMLFormElement)].map(([name, value]) => [name, String(value)]));
       return Promise.all([1, 2].map(() => fetch(location.href, { method: 'POST', body })));
     });
-    await page.getByText('Every number is done.').waitFor();
-    expect(await page.locator('dd').first().textContent()).toBe('12');
+    await page.getByText('Every message of the stream is done.').waitFor();
+    expect(await page.locator('dt:text("Done up to") + dd').textContent()).toBe('12');
     expect(handled.toSorted((one, other) => Number(one) - Number(other))).toEqual([...range(1, 6), ...range(8, 12)].map(String));
     expect(lines.map(({ action, outcome }) => `${action} ${outcome}`).toSorted()).toEqual(['fifo.skip done', 'fifo.skip nothing']);
   });
+});
+
+test('buttons work for names with line feeds, which a browser rewrites in a form', async () => {
+  const ptk = await connectedAnew();
+  let isDown = true;
+  const handled: string[] = [];
+  const handle = async (message: { text(): string }) => {
+    if (isDown) throw new Error('down');
+    handled.push(message.text());
+  };
+  await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { maxAttempts: 1 } });
+  await ptk.publish('orders', { key: 'paid', stream: 'order-17\n', text: 'paid' });
+  await ptk.publish('orders', { key: 'call', id: 'call\r17\n', delayMs: 3_600_000, text: 'call' });
+  await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
+  isDown = false;
+  const page = await open((await consoleOf(ptk)).url);
+  await page.getByRole('link', { name: 'order-17' }).click();
+  await page.getByRole('button', { name: 'Try 1 again' }).click();
+  await expect.poll(() => handled).toEqual(['paid']);
+  await page.goto('delayed');
+  await page.getByRole('button', { name: 'Due now' }).click();
+  await page.getByRole('button', { name: 'Confirm: Due now' }).click();
+  await expect.poll(() => handled).toEqual(['paid', 'call']);
 });
 
 const nasty = `"><img src=x onerror=alert(1)>`;

@@ -23,10 +23,10 @@ describe('the page of a message', () => {
     const steps = async () =>
       [...(await fetchPage(ofThird)).markup.matchAll(/<li class="(\w+)"><b>.*?datetime="([^"]+)"/g)].map(([, what, at]) => ({ what, at }));
     const stepNames = async () => (await steps()).map(({ what }) => what);
-    await pageSaying(ofThird, 'Parked, early: it came before its turn. It waits for number 2.');
+    await pageSaying(ofThird, 'The message is parked until sequence number 2 is done.');
     await expect.poll(stepNames).toContain('published');
 
-    const stream = await pageSaying(`${url}stream?stream=order-17`, 'Number 2 is written down, and not published yet.');
+    const stream = await pageSaying(`${url}stream?stream=order-17`, 'Sequence number 2 is pending in the outbox.');
     expect((await stream.submit(stream.formOf('Publish now'))).outcome).toBe('Published 1 message.');
 
     await expect.poll(stepNames).toEqual(['numbered', 'published', 'running', 'done']);
@@ -39,36 +39,102 @@ describe('a stream whose handler does not end', () => {
   const time = manualTime(Date.now());
   const { connectedAnew, emulator } = connections({ time });
 
-  test('is taken from its process, on a page that says what may happen twice', async () => {
+  test('is offered no button, and a take-over is refused with the fix', async () => {
     const ptk = await connectedAnew();
     let runs = 0;
-    const firstRun = Promise.withResolvers<void>();
+    const run = Promise.withResolvers<void>();
     const handle = async () => {
       runs += 1;
-      if (runs === 1) await firstRun.promise;
+      await run.promise;
     };
-    await ptk.subscribe('billing', handle, { topic: 'orders', ...atOnce });
+    await ptk.subscribe('billing', handle, { topic: 'orders', ...atOnce, fifo: { holdMs: 0, gapTimeoutMs: 1_000 } });
     await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
     await expect.poll(() => runs).toBe(1);
-    const { url, lines } = await startConsole({ emulator: emulator(), project: ptk.projectId });
+    const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
+    await time.advance(2_000);
 
-    const address = `${url}stream?stream=order-17&consumer=billing`;
-    const stream = await pageSaying(address, 'Number 1 is running.');
-    expect(stream.markup).not.toMatch(/<section class="why(?:(?!<\/section>).)*<button/s);
-    const takeOver = await fetchPage(stream.links.find(({ text }) => text === 'It does not end …')?.url ?? '');
-    expect(takeOver.texts('section', 'why')).toEqual([
-      expect.stringContaining('The effect of number 1 may have happened, and happens again.'),
+    const query = '?stream=order-17&consumer=billing';
+    for (const path of [`stream${query}`, `take-over${query}`, 'message?key=1', '']) {
+      const page = await pageSaying(url + path, 'its handler may be hung');
+      expect([page.texts('main').join(), page.forms.map(({ fields }) => fields.action).filter((action) => action !== 'message.body')]).toEqual([expect.stringContaining('restart'), []]);
+    }
+    const { epoch } = await ptk.streams.status('billing', 'order-17');
+    const form = { action: 'fifo.takeOver', consumer: 'billing', stream: 'order-17', number: '1', epoch: String(epoch) };
+    const refused = await fetchPage(`${url}stream${query}`, {}, form);
+    expect([refused.status, refused.outcome]).toEqual([409, expect.stringMatching(/^Nothing was changed\..*restart that process/)]);
+
+    run.resolve();
+    await pageSaying(`${url}stream${query}`, 'Every message of the stream is done.');
+    expect(runs).toBe(1);
+  });
+});
+
+describe('during an outage', () => {
+  const { connectedAnew, emulator } = connections();
+
+  test('the overview counts by subscription, links to the lists, and "Retry now" runs a message once', async () => {
+    const ptk = await connectedAnew({ errorDetails: true });
+    let isDown = true;
+    const handled: string[] = [];
+    const charge = async (message: { json(): unknown }) => {
+      const invoice = String(message.json());
+      if (isDown) throw new TypeError('card s3cret', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) });
+      handled.push(invoice);
+    };
+    await ptk.subscribe('billing', charge, { topic: 'orders', retry: { minMs: 600_000 } });
+    await ptk.subscribe('reminders', async () => {}, { topic: 'calls' });
+    // More dead letters than a group of the overview has rows.
+    await ptk.publish(
+      'orders',
+      range(1, 12).map((number) => ({ key: `junk-${number}`, text: 'no JSON' })),
+    );
+    await expect.poll(() => Array.fromAsync(ptk.deadLetters.list())).toHaveLength(12);
+    await ptk.publish('orders', { key: 'invoice-9', json: 9 });
+    await ptk.publish('calls', { key: 'call-17', text: 'call', delayMs: 3_600_000 });
+    const started = (rules: ConsoleOptions = {}) => startConsole({ emulator: emulator(), project: ptk.projectId, ...rules });
+    const { url, sent, lines } = await started();
+    await pageSaying(`${url}once`, 'Retry now');
+
+    const overview = await fetchPage(url);
+    const cells = overview.texts('td');
+    // Problem, running, retrying, parked, delayed and dead letters.
+    expect([cells.slice(1, 7), cells.slice(10, 16)]).toEqual([
+      ['retrying', '0', '1', '0', '0', '12'],
+      ['', '0', '0', '0', '1', '0'],
     ]);
-    const taken = await takeOver.submit(takeOver.formOf('Run 1 once more'));
-    expect(taken.links).toContainEqual({ text: 'Back to the stream', url: address });
+    expect(overview.texts('section', 'why')).toEqual([
+      expect.stringMatching(/^Failing messages 1.*invoice-9.*caused by ECONNREFUSED/s),
+      expect.stringMatching(/^Dead letters 12/),
+    ]);
+    expect(overview.links.slice(1, 5).map(({ text }) => text)).toEqual(['Failures 1', 'Dead letters 12', 'Streams', 'Delayed 1']);
+    const counts = overview.links.filter(({ text }) => /^\d+$/.test(text));
+    const lists = await Promise.all(counts.map(async (link) => (await fetchPage(link.url)).texts('main').join()));
+    expect(lists).toEqual(['invoice-9', 'junk-7', 'call-17'].map((key) => expect.stringContaining(key)));
+    expect((await fetchPage(`${url}message?key=junk-7`)).texts('section', 'why')).toEqual([expect.stringContaining('is a dead letter')]);
 
-    // The key stays busy until the lease of the first run, one minute, is over.
-    await time.advance(60_000);
-    firstRun.reject(new Error('ended'));
-    await expect.poll(() => time.advance(250).then(() => runs)).toBe(2);
-    await pageSaying(address, 'Every number is done.');
-    expect(runs).toBe(2);
-    expect(lines).toEqual([expect.objectContaining({ action: 'fifo.takeOver', stream: 'order-17', number: 1, outcome: 'done' })]);
+    const failures = await fetchPage(`${url}once`);
+    const page = await fetchPage(`${url}message?key=invoice-9`);
+    expect(sent.filter(({ body }) => body.includes('s3cret'))).toEqual([]);
+    const look = page.formOf('Show error');
+    expect((await page.submit(look)).texts('pre')).toEqual(['card s3cret', expect.stringContaining('console.test.ts')]);
+    const hidden = await fetchPage(`${(await started({ payloads: false })).url}once`, {}, look);
+    const redacted = await fetchPage(`${(await started({ redact: () => ({ kind: 'result', value: { message: '…' } }) })).url}once`, {}, look);
+    expect([hidden.status, /s3cret|Show error/.test(hidden.markup), redacted.texts('pre')]).toEqual([409, false, ['…']]);
+
+    isDown = false;
+    const retry = failures.formOf('Retry now');
+    expect((await failures.submit({ ...retry, attempts: '0' })).status).toBe(409);
+    await failures.submit(retry);
+    await pageSaying(`${url}message?key=invoice-9`, 'The message is done.');
+    expect([(await failures.submit(retry)).outcome, handled]).toEqual(['The message is already done.', ['9']]);
+    expect(JSON.stringify(lines)).not.toContain('s3cret');
+  });
+
+  test('the overview of an empty project does not say that all is well', async () => {
+    const { url } = await startConsole({ emulator: emulator(), project: 'misspelled' });
+    const page = await fetchPage(url);
+    expect([page.texts('section', 'good'), page.texts('section', 'wait')]).toEqual([[], [expect.stringContaining('could not be made')]]);
+    expect(page.texts('li')).toContainEqual(expect.stringContaining('no subscription is registered'));
   });
 });
 

@@ -32,22 +32,25 @@ async function firstOf(list: AsyncIterable<{ readonly id: string }>): Promise<st
 const advance = (ms: number) => emulator().time.advance(ms);
 
 describe('a delayed message, from its page', () => {
-  test('is listed with its due time, and comes now', async () => {
-    const { got, until, pages } = await delayedCall();
-    expect(await pages.text('delayed')).toMatch(/in 2 h\n.*\ncall-17\ncalls\n/);
+  test('is listed with its due time, and is published now after a question', async () => {
+    const { ptk, id, got, until, pages } = await delayedCall();
+    expect(await pages.text('delayed')).toMatch(/in 2 h\ncall-17\n.*\ncalls\n/);
     const old = await pages.markup('delayed');
-    expect(await pages.press('delayed', 'Due now')).toMatchObject({ kind: 'done' });
+    const asked = await pages.press('delayed', 'Due now');
+    expect(asked).toMatchObject({ kind: 'question', text: expect.stringMatching(/Key\ncall-17\n.*Due\n[\d: -]+ UTC\n\(\nin 2 h/s) });
+    expect(await ptk.delays.get(id)).toMatchObject({ generation: 1 });
+    expect(await pages.pressOn(asked.markup, 'delayed', 'Confirm: Due now')).toMatchObject({ kind: 'done' });
     expect(await pages.again()).toMatchObject({ kind: 'nothing', text: expect.stringContaining('is due at') });
     await advance(0);
     await until(1);
     await expect.poll(() => backlog('reminders')).toBe(0);
     expect(await pages.pressOn(old, 'delayed', 'Due now')).toMatchObject({
       kind: 'nothing',
-      text: expect.stringMatching(/^It was published as \d+\.$/),
+      text: expect.stringMatching(/^The message was published with id \d+\.$/),
     });
     await advance(3 * hourMs);
     expect([backlog('reminders'), got]).toEqual([0, ['call back']]);
-    expect(await pages.text('delayed')).toContain('No message waits for its time.');
+    expect(await pages.text('delayed')).toContain('No delayed messages.');
   });
 
   test('comes at another time', async () => {
@@ -74,7 +77,7 @@ describe('a delayed message, from its page', () => {
     else await client.purgeQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
     await client.close();
     expect(emulator().tasks.pending()).toEqual([]);
-    expect(await pages.press(page, 'Give it a new task')).toMatchObject({ kind: 'done' });
+    expect(await pages.press(page, 'Recreate task')).toMatchObject({ kind: 'done' });
     await advance(2 * hourMs);
     await until(1);
   });
@@ -82,7 +85,7 @@ describe('a delayed message, from its page', () => {
   test('is cancelled after a question, and once', async () => {
     const { got, pages, page } = await delayedCall();
     expect(await pages.press(page, 'Cancel')).toMatchObject({ kind: 'done' });
-    expect(await pages.again()).toMatchObject({ kind: 'nothing', text: 'It is cancelled.' });
+    expect(await pages.again()).toMatchObject({ kind: 'nothing', text: 'The message was cancelled.' });
     await advance(3 * hourMs);
     // The backlog too: a message that was released may not have reached the handler yet.
     expect([backlog('reminders'), got]).toEqual([0, []]);
@@ -94,10 +97,41 @@ describe('a delayed message, from its page', () => {
     await ptk.delays.reschedule(id, { delayMs: hourMs });
     expect(await pages.pressOn(old, page, 'Cancel')).toMatchObject({
       kind: 'refused',
-      text: expect.stringContaining('it was changed since'),
+      text: expect.stringContaining('was replaced or rescheduled since'),
     });
     expect(await ptk.delays.get(id)).toMatchObject({ state: 'pending' });
   });
+
+  test.each(['delayed', 'delayed?id=next-step', 'message?key=reminder'])(
+    '"Due now" on %s publishes no other message that has taken its id',
+    async (path) => {
+      const ptk = await connectedAnew();
+      await ptk.publish('jobs', { key: 'reminder', id: 'next-step', delayMs: hourMs, text: 'remind' });
+      const pages = consolePages(`http://${emulator().tasks.address}/console/`);
+      const [old, asked] = [await pages.markup(path), await pages.press(path, 'Due now')];
+      await ptk.publish('jobs', { key: 'close-account', id: 'next-step', delayMs: 720 * hourMs, text: 'close' });
+      const before = await ptk.delays.get('next-step');
+      const refused = { kind: 'refused', text: expect.stringContaining('close-account') };
+      expect(await pages.pressOn(old, path, 'Due now')).toMatchObject(refused);
+      expect(await pages.pressOn(asked.markup, path, 'Confirm: Due now')).toMatchObject(refused);
+      expect(await ptk.delays.get('next-step')).toEqual(before);
+    },
+  );
+
+  // Postgres keeps these tasks itself, and has no queue to pause.
+  if (!onPostgres)
+    test('has no "Due now" while its queue is paused, and an old button names the queue', async () => {
+      const { ptk, id, pages } = await delayedCall();
+      const asked = await pages.press('delayed', 'Due now');
+      const client = tasksClient(emulator().tasks.address);
+      await client.pauseQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
+      await client.close();
+      const paused = expect.stringContaining('Queue ptk is paused');
+      for (const path of ['', 'delayed', 'message?key=call-17']) expect(await pages.text(path)).toEqual(paused);
+      expect(await pages.text('delayed')).not.toContain('Due now');
+      expect(await pages.pressOn(asked.markup, 'delayed', 'Confirm: Due now')).toMatchObject({ kind: 'refused', text: paused });
+      expect(await ptk.delays.get(id)).toMatchObject({ generation: 1 });
+    });
 });
 
 test('pages of delayed messages hold each once, though earlier ones are added between them', async () => {

@@ -28,7 +28,7 @@ describe('the console on an emulator', () => {
       expect(await (await fetch(`http://${address}/`)).text()).toBe('Ok\n');
       const response = await fetch(`http://${address}/console`);
       expect([response.status, response.url]).toEqual([200, `http://${address}/console/`]);
-      expect(await response.text()).toContain(`<title>Now · ${ptk.projectId}</title>`);
+      expect(await response.text()).toContain(`<title>Overview · ${ptk.projectId}</title>`);
     }
   });
 
@@ -45,7 +45,7 @@ describe('the console on an emulator', () => {
   test('is about the project of its address, also before that has a topic and after it was emptied', async () => {
     await shop();
     for (const [path, title] of [
-      ['@my-shop/', 'Now · my-shop'],
+      ['@my-shop/', 'Overview · my-shop'],
       ['@example.com%3Ashop/streams', 'Streams · example.com:shop'],
     ])
       expect(await (await fetch(`http://${emulator().tasks.address}/console/${path}`)).text()).toContain(`<title>${title}</title>`);
@@ -102,28 +102,28 @@ describe('the console on an emulator', () => {
   test('lets things go wrong, and stops that', async () => {
     const { pages } = await shop();
     const typed = { kind: 'duplicate', resource: 'worker', times: '2' };
-    expect(await pages.press('emulator', 'Let it happen', typed)).toMatchObject({ kind: 'done' });
+    expect(await pages.press('emulator', 'Add rule', typed)).toMatchObject({ kind: 'done' });
     expect(await pages.again()).toMatchObject({ kind: 'nothing' });
     expect(emulator().faults.rules()).toEqual([{ kind: 'duplicate', resource: 'worker', probability: 1, times: 2 }]);
-    expect(await pages.press('emulator', 'Let it happen', { kind: 'delay' })).toMatchObject({
+    expect(await pages.press('emulator', 'Add rule', { kind: 'delay' })).toMatchObject({
       kind: 'refused',
       text: expect.stringContaining('needs delayMs'),
     });
-    expect(await pages.press('emulator', 'Let nothing go wrong')).toMatchObject({ kind: 'done' });
+    expect(await pages.press('emulator', 'Remove all rules')).toMatchObject({ kind: 'done' });
     expect(emulator().faults.rules()).toEqual([]);
   });
 
   test('goes no further in time by a second click', async () => {
     const { pages } = await shop();
     const beforeMs = emulator().time.nowMs();
-    await pages.press('emulator', '1 h on');
+    await pages.press('emulator', '+1 h');
     expect(await pages.again()).toMatchObject({ kind: 'nothing' });
     expect(emulator().time.nowMs()).toBe(beforeMs + 3_600_000);
   });
 
   test('empties the emulator after a question', async () => {
     const { pages } = await shop();
-    expect(await pages.press('emulator', 'Empty the emulator')).toMatchObject({ kind: 'done' });
+    expect(await pages.press('emulator', 'Reset the emulator')).toMatchObject({ kind: 'done' });
     expect([emulator().pubsub.topics(), emulator().firestore.documentCount()]).toEqual([[], 0]);
   });
 });

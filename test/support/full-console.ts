@@ -2,9 +2,11 @@
 
 import type { Firestore } from '@google-cloud/firestore';
 import { readDelayed, readDueTimes } from '../../src/console/reads/delayed.ts';
-import { readOnce } from '../../src/console/reads/once.ts';
+import { readBadges } from '../../src/console/reads/badges.ts';
+import { readDuplicates } from '../../src/console/reads/duplicates.ts';
+import { readRetrying, readRunning } from '../../src/console/reads/runs.ts';
 import { readOutbox } from '../../src/console/reads/outbox.ts';
-import { readStreams, readWaiting } from '../../src/console/reads/streams.ts';
+import { readBlocked, readStreams, readWaiting } from '../../src/console/reads/streams.ts';
 import { hash, keyHashOf, shardOf } from '../../src/shared/core/message.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
 import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
@@ -116,5 +118,11 @@ export const pages: Readonly<Record<string, (sources: Sources) => Promise<Answer
   'Delayed, bars': readDueTimes,
   Outbox: (sources) => readOutbox(sources),
   'Outbox, dead': (sources) => readOutbox(sources, 'dead'),
-  Once: readOnce,
+  'Delayed, one topic': (sources) => readDelayed(sources, undefined, 'orders'),
+  'Streams, blocked': readBlocked,
+  Retrying: (sources) => readRetrying(sources),
+  'Retrying, one consumer': (sources) => readRetrying(sources, consumer),
+  Running: readRunning,
+  Duplicates: readDuplicates,
+  Badges: readBadges,
 };

@@ -502,7 +502,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         '',
       ),
       status: fifoVerb(
-        'shows a stream's position, why it is waiting, and the fix',
+        "shows a stream's position, why it is waiting, and the fix",
         [],
         [['pubsub-toolkit fifo status order-17', 'for the only consumer of this stream']],
       ),

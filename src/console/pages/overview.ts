@@ -7,6 +7,7 @@ import type { Registry } from '../../shared/services/registry.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { readSubscriptions } from '../reads/overview.ts';
 import { readRegistered } from '../reads/registered.ts';
+import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
 import { count, cutNote, distance, linkTo, named, plural, shortCount } from '../view/parts.ts';
 import { problemTable } from '../view/problems.ts';
@@ -15,7 +16,7 @@ import type { Page, Section } from '../view/view.ts';
 import { subscriptionTable } from './subscriptions.ts';
 
 /** One thing that needs attention: its line in the summary, and its panel. */
-type Finding = { readonly id: string; readonly title: string; readonly amount: string; readonly panel: Html };
+type Finding = { readonly id: string; readonly title: string; readonly amount: string; readonly tone?: string; readonly panel: Html };
 type NotChecked = ProblemsAnswer['notChecked'];
 
 const page: Page = async (view, query) => {
@@ -32,7 +33,7 @@ const page: Page = async (view, query) => {
   ].filter((finding) => finding !== undefined);
   const notChecked = [...problems.notChecked, ...gapsOf(registry, overview, topics)];
   const panels = findings.map(
-    ({ id, title, amount, panel }) => html`<section class="why bad" id="${id}"><p><b>${title}</b> <span class="badge bad">${amount}</span></p>${panel}</section>`,
+    ({ id, title, amount, tone = 'bad', panel }) => html`<section class="why ${tone}" id="${id}"><p><b>${title}</b> <span class="badge ${tone}">${amount}</span></p>${panel}</section>`,
   );
   return html`
 <h1>Overview</h1>
@@ -50,7 +51,7 @@ function summary(findings: readonly Finding[], notChecked: NotChecked): Html {
   const gaps = notChecked.length > 0 && html`<a href="#not-checked">${plural(notChecked.length, 'check')} could not be made.</a>`;
   if (findings.length === 0)
     return html`<section class="why ${gaps ? 'wait' : 'good'}" id="summary"><p>No problems found in what was checked. ${gaps}</p></section>`;
-  const links = findings.map(({ id, title, amount }) => html`<a href="#${id}">${stateBadge('blocked', { label: `${title}: ${amount}` })}</a>`);
+  const links = findings.map(({ id, title, amount, tone }) => html`<a href="#${id}">${stateBadge(tone === 'wait' ? 'retrying' : 'blocked', { label: `${title}: ${amount}` })}</a>`);
   return html`<p class="line" id="summary">${links}${gaps}</p>`;
 }
 
@@ -75,7 +76,8 @@ function groupOf({ cause, problems, isMore }: ProblemGroup, nowMs: number): Find
   const advice = [...new Set(problems.map(({ diagnosis }) => diagnosis.advice))];
   const panel = html`${advice.length === 1 && html`<span class="hint">${advice}</span>`}
 ${problemTable(problems, nowMs)}${cutNote({ rows: problems, isMore }, linkTo(path, query, 'Open the list'))}`;
-  return { id: cause, title: titles[cause], amount: shortCount({ count: problems.length, isMore }), panel };
+  const tone = problems[0] ? toneOf(problems[0].diagnosis) : 'bad';
+  return { id: cause, tone, title: titles[cause], amount: shortCount({ count: problems.length, isMore }), panel };
 }
 
 function stoppedServices({ subscriptions }: Registry, nowMs: number): Finding | undefined {
@@ -93,7 +95,7 @@ function deadLetters({ totals: { deadLetters: stored = { count: 0, isMore: false
   const panel = html`<span class="hint">${stored.count > 0 && `Stored: ${count(stored)}.`}${onTopics} They are not retried automatically.
 ${linkTo('dead-letters', {}, 'Retry or discard them')}</span>`;
   const all = { count: waiting.reduce((sum, { atLeast }) => sum + atLeast, stored.count), isMore: stored.isMore || waiting.length > 0 };
-  return { id: 'dead', title: 'Dead letters to work off', amount: shortCount(all), panel };
+  return { id: 'dead', title: titles['dead-letter'], amount: shortCount(all), panel };
 }
 
 function gapsOf(registry: Registry, { totals, rows }: Overview, topics: readonly TopicCheck[]): NotChecked {

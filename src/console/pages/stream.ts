@@ -1,5 +1,8 @@
 import type { Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
 import { readStream, type Square, type StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
+import type { Registry } from '../../shared/services/registry.ts';
+import { shortName } from '../../runtime/resources.ts';
+import { readRegistered } from '../reads/registered.ts';
 import { readConsumers } from '../reads/streams.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html, link } from '../view/html.ts';
@@ -15,15 +18,18 @@ import { parkReasons } from './streams.ts';
 const page: Page = async (view, query) => {
   const stream = query.get('stream') ?? '';
   const { consumers } = await view.read(readConsumers);
-  const consumer = query.get('consumer') ?? consumers[0] ?? '';
-  if (stream === '' || consumer === '')
+  const asked = query.get('consumer') ?? consumers[0] ?? '';
+  if (stream === '' || asked === '')
     return html`<h1>Stream</h1>${empty(html`${stream !== '' && 'No subscription is known yet. '}Choose a ${linkTo('streams', {}, 'stream')}.`)}`;
-  const answer = await view.read(readStream, consumer, stream);
+  const [first, { registry }] = await Promise.all([view.read(readStream, asked, stream), view.read(readRegistered)]);
+  const candidates = consumers.filter((name) => mayReceive(registry, name, first.numbering?.topic));
+  const consumer = query.has('consumer') || first.diagnosis.cause !== 'unknown' ? asked : (candidates[0] ?? asked);
+  const answer = consumer === asked ? first : await view.read(readStream, consumer, stream);
   const { diagnosis, key, nowMs } = answer;
   const tabOf = (name: string) => ({ label: name, href: link('stream', { stream, consumer: name }), isCurrent: name === consumer });
   return html`
 <h1>${named(stream)}</h1>
-${tabs('Consumers', [...new Set([consumer, ...consumers])].sort().map(tabOf))}
+${tabs('Consumers', [...new Set([consumer, ...candidates])].sort().map(tabOf))}
 <div id="stream" data-live>
 <section class="why ${toneOf(diagnosis)}">
 ${diagnosisOf(diagnosis, nowMs, [['Message', key && keyLink(key)]])}
@@ -34,6 +40,13 @@ ${position(answer)}
 </div>
 ${replay(view, answer)}`;
 };
+
+/** A consumer is ruled out only if it has registered other topics, and some consumer has registered this one: a delay function republishes to another. */
+function mayReceive({ subscriptions }: Registry, consumer: string, topic = ''): boolean {
+  const ofTopic = subscriptions.filter((one) => one.topic !== '' && shortName(one.topic) === shortName(topic));
+  const own = subscriptions.filter((one) => one.consumer === consumer);
+  return ofTopic.length === 0 || own.length === 0 || own.some((one) => one.topic === '' || ofTopic.includes(one));
+}
 
 function sequence(view: View, { squares, parked, nowMs, diagnosis }: StreamAnswer): Html | undefined {
   if (squares.length === 0) return undefined;

@@ -29,11 +29,14 @@ export function subscriptionTable({ rows, next, nowMs }: Overview, groups: reado
 function rowOf(row: OverviewRow, groups: readonly ProblemGroup[], nowMs: number): Row {
   const { consumer, name, registered, oldestAtMs } = row;
   const worst = groups.flatMap(({ problems }) => problems).find((problem) => problem.consumer === consumer);
-  const isDown = registered?.status === 'down';
+  const problem =
+    (registered?.status === 'down' && stateBadge('blocked', { label: 'no service' })) ||
+    (worst && diagnosisBadge(worst.diagnosis)) ||
+    (Boolean(row.deadLetters?.count) && stateBadge('dead', { label: 'dead letters', isProblem: true }));
   const details = [registered?.topic && html`topic ${topicName(registered.topic)}`, registered?.delivery, name !== consumer && html`consumer ${named(consumer)}`];
   const cells = [
     html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
-    isDown ? stateBadge('blocked', { label: 'no service', isProblem: true }) : worst && html`<a href="#${worst.diagnosis.cause}">${diagnosisBadge(worst.diagnosis)}</a>`,
+    problem,
     countCell(row.running, { href: link('once', { list: 'running' }) }),
     countCell(row.retrying, { href: link('once', { consumer }), tone: 'wait' }),
     countCell(row.parked, { href: link('streams', { waiting: consumer }) }),
@@ -44,5 +47,5 @@ function rowOf(row: OverviewRow, groups: readonly ProblemGroup[], nowMs: number)
       ? html`${distance(registered.lastSeenAtMs, nowMs)}<br><small>${registered.status === 'idle' && 'idle · '}version ${registered.version}</small>`
       : html`<small>not registered</small>`,
   ];
-  return { id: JSON.stringify([consumer, name]), isProblem: isDown || worst !== undefined, cells };
+  return { id: JSON.stringify([consumer, name]), isProblem: problem !== false, cells };
 }

@@ -5,8 +5,8 @@ import { distance, facts } from './parts.ts';
 import { diagnosisBadge } from './states.ts';
 
 /** The class of a `.why` panel. */
-export const toneOf = ({ level, cause }: Pick<Diagnosis, 'level' | 'cause'>): string =>
-  level === 'problem' ? 'bad' : level === 'waiting' ? 'wait' : cause === 'done' ? 'good' : 'plain';
+export const toneOf = ({ level, state, cause }: Diagnosis): 'bad' | 'wait' | 'good' | 'plain' =>
+  level === 'ok' ? (cause === 'done' ? 'good' : 'plain') : level === 'problem' && state !== 'retrying' ? 'bad' : 'wait';
 
 const dueLabels: Partial<Record<Cause, string>> = {
   'handler-failed': 'Next attempt',
@@ -21,9 +21,10 @@ const dueLabels: Partial<Record<Cause, string>> = {
  * @param nowMs by the store's clock
  */
 export function diagnosisOf(diagnosis: Diagnosis, nowMs: number, more: readonly (readonly [string, Shown])[] = []): Html {
-  const { summary, advice, cause, failure, sinceMs, dueAtMs } = diagnosis;
+  const { summary, advice, cause, failure, behind, sinceMs, dueAtMs } = diagnosis;
   const rows = [
     ['Last error', failure && failureLine(failure)],
+    [`Error at ${behind?.sequence}`, behind?.failure && failureLine(behind.failure)],
     ['Since', sinceMs === undefined || sinceMs === dueAtMs ? undefined : distance(sinceMs, nowMs)],
     [dueLabels[cause] ?? 'Due', dueAtMs === undefined ? undefined : distance(dueAtMs, nowMs)],
     ...more,

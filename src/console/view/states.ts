@@ -19,9 +19,9 @@ export const meanings: Readonly<Record<ShownState, string>> = {
   unknown: 'nothing is stored',
 };
 
-/** A state as a word, a symbol and a colour. A problem is filled and has a warning symbol. */
+/** A state as a word, a symbol and a colour. A problem is filled, and has a warning symbol unless it is retried by itself. */
 export const stateBadge = (state: ShownState, { label, isProblem }: { readonly label?: string; readonly isProblem?: boolean } = {}): Html =>
-  html`<span class="state ${state}${isProblem && ' bad'}" title="${label === undefined && meanings[state]}">${label ?? (state === 'dead' ? 'dead letter' : state)}</span>`;
+  html`<span class="state ${state}${isProblem && (state === 'retrying' ? ' urgent' : ' bad')}" title="${label === undefined && meanings[state]}">${label ?? (state === 'dead' ? 'dead letter' : state)}</span>`;
 
 /** Where the cause says more than the state. */
 const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {

@@ -1,19 +1,20 @@
 import { expect, test } from 'vitest';
 import { createAnswers } from '../../../src/console/answers.ts';
-import type { Sources } from '../../../src/console/reads/sources.ts';
+import type { PageSources } from '../../../src/console/reads/registered.ts';
 
 /** Answers of a store that counts how often it is asked, in a time that the test moves. */
 function world(isFree = false) {
   const clock = { ms: 0, monotonicMs: () => clock.ms };
   const cost: number[] = [];
-  const answers = createAnswers({} as Sources, clock, isFree);
-  const read = answers.reader(({ reads }) => cost.push(reads));
+  const answers = createAnswers(async () => ({ sources: {} as PageSources, reads: 2, nowMs: clock.ms, lacksIndex: false }), clock, isFree);
+  /** A request has a reader of its own. */
+  const reader = () => answers.reader(({ reads }) => cost.push(reads));
   const store = { isDown: false };
-  const readPage = async (_: Sources, name: string) => {
+  const readPage = async (_: PageSources, name: string) => {
     if (store.isDown) throw new Error('away');
     return { reads: 7, nowMs: clock.ms, lacksIndex: false, name };
   };
-  return { answers, clock, cost, ask: (name: string) => read(readPage, name), store };
+  return { answers, clock, cost, ask: (name: string) => reader()(readPage, name), store };
 }
 
 test('who asks the same within 5 s gets the same answer, which cost nothing more', async () => {
@@ -24,7 +25,8 @@ test('who asks the same within 5 s gets the same answer, which cost nothing more
   await ask('b');
   clock.ms = 5_000;
   expect((await ask('a')).nowMs).toBe(5_000);
-  expect(cost.toSorted()).toEqual([0, 0, 7, 7, 7]);
+  // The registry, for 2 reads, is shared too.
+  expect(cost.toSorted()).toEqual([0, 0, 0, 2, 2, 7, 7, 7]);
 });
 
 test('after an action everything is read anew, and again half a second later', async () => {
