@@ -8,7 +8,11 @@ import type { DeadLetterRecord, ListedDeadLetter } from './store.ts';
 export const isTaken = 'another command or a retry is working on it, or has finished it';
 
 /** Changes a record unless another command or a run came first. @returns the record as written or as it is since, if the change was made */
-export async function change(parts: DeadLetterParts, seen: ListedDeadLetter, next: (current: Stored<DeadLetterRecord>) => DeadLetterRecord) {
+export async function change(
+  parts: DeadLetterParts,
+  seen: ListedDeadLetter,
+  next: (current: Stored<DeadLetterRecord>) => DeadLetterRecord,
+) {
   const opId = parts.system.randomId();
   for (let current: Stored<DeadLetterRecord> | undefined = seen; current && isAvailable(current, seen.record); ) {
     const record: DeadLetterRecord = { ...next(current), rev: current.record.rev + 1, opId };

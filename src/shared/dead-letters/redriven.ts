@@ -23,7 +23,10 @@ export async function findRecord(parts: DeadLetterParts, letter: DeadLetterMessa
 const mostPerKey = 100;
 
 /** The dead record of a copy that had no room for `ptk-dead-record`, by its key and content. @throws STORE_UNAVAILABLE */
-export async function findUnmarked(parts: DeadLetterParts, { key, source, deadLetter }: DeadLetterInfo): Promise<ListedDeadLetter | undefined> {
+export async function findUnmarked(
+  parts: DeadLetterParts,
+  { key, source, deadLetter }: DeadLetterInfo,
+): Promise<ListedDeadLetter | undefined> {
   const subscription = isSubscription(source) ? { subscription: shortNameOf(source) } : { consumer: '' };
   for (const found of await parts.store.page({ state: 'dead', key, ...subscription }, mostPerKey)) {
     if (!isReadable(found.record) || !found.record.message || found.record.imported) continue;
@@ -118,7 +121,9 @@ export function withStoredLetters(
       if (ofSubscription(handles).length > 0) await subscription.ack(...ofSubscription(handles));
     },
     async release(handles) {
-      const { obsolete = [], kept = [] } = Object.groupBy(hidden.values(), ({ id }) => (!isLooking && closedIds.has(id) ? 'obsolete' : 'kept'));
+      const { obsolete = [], kept = [] } = Object.groupBy(hidden.values(), ({ id }) =>
+        !isLooking && closedIds.has(id) ? 'obsolete' : 'kept',
+      );
       await subscription.release([...ofSubscription(handles), ...kept]);
       if (obsolete.length > 0) await subscription.ack(...obsolete);
     },
