@@ -55,8 +55,8 @@ async function connectionOf(runtime: OpenRuntime, { environment, database, log, 
 }
 
 /** What creates a task or asks its queue reads the registry again, because services may register while the console is open. */
-async function delaysOf({ delays: { commands } }: OpenRuntime): Promise<Connection['delays']> {
-  const { get, list, cancel, cancelSeen } = await commands();
+async function delaysOf({ delays: { commands, entries } }: OpenRuntime): Promise<Connection['delays']> {
+  const { get, list, cancel, cancelSeen } = await entries();
   return {
     ...{ get, list, cancel, cancelSeen },
     schedule: async (...call) => (await commands()).schedule(...call),

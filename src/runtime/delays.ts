@@ -164,6 +164,8 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
         release === config.delays.release ? parts.scheduler : schedulerOf(release, location),
       );
     },
+    /** For reading and cancelling, which need no queue and no release. Opening it sends no request. */
+    entries: async () => createDelays(await services()),
     client: async () => (await open()).client,
     /** Call it before a message is delayed. @throws INVALID_SETTINGS if the release would not find the message */
     checkRelease,

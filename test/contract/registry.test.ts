@@ -5,6 +5,7 @@ import { commandConfig } from '../../src/cli/command-line/with-runtime.ts';
 import { runCli } from '../../src/cli/program.ts';
 import { openToolkit } from '../../src/connect/open.ts';
 import { openConnection } from '../../src/console/connection.ts';
+import { readSources } from '../../src/console/reads/registered.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { findConsumer } from '../../src/runtime/find-consumer.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
@@ -173,6 +174,7 @@ test('a console that is open finds the queue and release of a service that start
   await createSubscription(ptk, 'calls');
   await ptk.publish('calls', { key: 'a', id: 'a', text: 'a', delayMs: 60 * minuteMs });
   await ptk.settled();
+  expect((await readSources(runtime)).sources.queues?.names).toEqual([`${queueOf(projectId)}-late`]);
   expect(await delays.reschedule('a', 'PT0S')).toMatchObject({ outcome: 'rescheduled' });
   await emulator().time.advance(minuteMs);
   expect(waitingKeys('calls')).toEqual(['a']);

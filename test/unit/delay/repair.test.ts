@@ -64,7 +64,14 @@ describe('a repair', () => {
     const stored = (await ledger.get(key)) ?? expect.fail();
     await ledger.put(key, { ...stored.record, v: 2 as never }, stored.version, 'forever');
     const before = await ledger.get(key);
-    expect(await repair()).toEqual(found({ checked: 1, failed: 1, failure: expect.stringContaining('of format 2') }));
+    expect(await repair()).toEqual(
+      found({
+        checked: 1,
+        failed: 1,
+        failure: expect.stringContaining('of format 2'),
+        failures: [{ id: 'order 7', reason: expect.any(String) }],
+      }),
+    );
     expect([(await ledger.get(key))?.version, names.size]).toEqual([before?.version, 1]);
   });
 
@@ -159,7 +166,12 @@ describe('a repair', () => {
     tasks.clear();
     failure.schedule = later;
     state.of = 'missing';
-    expect(await repair()).toEqual(found({ checked: 1, failed: 1, failure: 'the queue is missing' }, 'missing'));
+    expect(await repair()).toEqual(
+      found(
+        { checked: 1, failed: 1, failure: 'the queue is missing', failures: [{ id: 'order 7', reason: 'the queue is missing' }] },
+        'missing',
+      ),
+    );
     failure.schedule = undefined;
     state.of = 'running';
     expect(await repair()).toEqual(found({ checked: 1, tooNew: 1 }));
@@ -181,7 +193,9 @@ describe('a repair', () => {
       return scheduler.exists(name);
     };
     const repair = createRepair({ ...parts, scheduler: { ...scheduler, exists } });
-    expect(await repair()).toEqual(found({ checked: 250, rearmed: 249, failed: 1, failure: 'the queue is missing' }));
+    expect(await repair()).toEqual(
+      found({ checked: 250, rearmed: 249, failed: 1, failure: 'the queue is missing', failures: [expect.anything()] }),
+    );
     expect(await repair()).toEqual(found({ checked: 250, rearmed: 1 }));
     expect(tasks.size).toBe(250);
   });
