@@ -28,7 +28,6 @@ export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Rea
         ORDER BY t.retrying_until`;
       return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
     },
-      some(dedup, raw('t.renewed_at IS NOT NULL ORDER BY t.renewed_at'), limit, (found) => runningRowOf(found.id, found)),
     async longRuns(limit) {
       // The note of a transaction expires with its lease.
       const rest = sql`t.renewed_at IS NOT NULL AND t.expires_at > ${instant(await fetchNowMs())} ORDER BY t.renewed_at`;

@@ -173,7 +173,6 @@ export interface RecordQueries {
   retryingRuns(limit: number): Promise<Some<RetryingRow>>;
   /** Those of one consumer, without the records of version 0.2.0. */
   retryingRunsOf(consumer: string, limit: number): Promise<Some<RetryingRow>>;
-  /** Runs whose lease has been renewed, and later attempts (see `notingLongRuns`), the least recently renewed first. */
   /** Runs whose lease has been renewed, later attempts and long transactions (see `notingLongRuns`, `notingOpenRuns`). Those whose process died come first. */
   longRuns(limit: number): Promise<Some<RunningRow>>;
   /** The hours that begin after `afterMs`, latest first. */
