@@ -1,9 +1,9 @@
-import { nack, type VerdictHandler } from '../shared/core/delivery.ts';
+import { failedDeadLetter, nack, type VerdictHandler } from '../shared/core/delivery.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { fullSubscriptionName, type Message, traceIdOf } from '../shared/core/message.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import type { SweepPlaces } from '../shared/core/ports.ts';
-import type { RetryPolicy } from '../shared/core/retry-policy.ts';
+import { isFailure, type RetryPolicy } from '../shared/core/retry-policy.ts';
 import { asPublished } from '../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
@@ -16,7 +16,7 @@ import { type BatchConfig, createBatches } from './batches.ts';
 import { type Consumer, type ConsumerConfig, createConsumer, type FifoConfig, type Sink } from './consumer.ts';
 import type { Context } from './context.ts';
 import type { Controls, createControls } from './controls.ts';
-import { deadLetterPartsOf, deadLettersOf, noTopic } from './dead-letters.ts';
+import { deadLetterPartsOf, deadLettersOf, markingRecords, noTopic } from './dead-letters.ts';
 import { refusingEarly, waitingUntilDue } from './early-messages.ts';
 import { ignoringForeignCodes, keepingDetails, type Send } from './handler.ts';
 import { checkKeyPlace } from './key-place.ts';
@@ -143,7 +143,7 @@ export async function openConsuming<Transaction>(
   return {
     described: { name, known, consumer: consumer.name, fifoOptions: consumer.fifo?.options },
     /** Takes the deliveries of the transport. */
-    deliver: keeping(guardingRetention(isExpiring, waits.storing(layers))),
+    deliver: markingLastDeliveries(context, consumer, known, keeping(guardingRetention(isExpiring, waits.storing(layers)))),
     sweep: layers.sweep,
     deadLetters,
     waits,
@@ -208,6 +208,23 @@ function checkFits({ log, config }: Pick<Context, 'log' | 'config'>, name: strin
   const refused = findings.flatMap(({ level, text }) => (level === 'refuse' ? [text] : []));
   if (refused.length > 0) throw invalid(`subscription ${name} does not fit: ${refused.join('; and ')}`);
   if (!config.isLocal) for (const { text } of findings) log.warn({ subscription: name, reason: text }, 'subscription does not fit');
+}
+
+/** A subscription's dead-letter policy takes a message after its last delivery, and tells nobody. If the message comes again after all, its run clears the mark. */
+function markingLastDeliveries<Transaction>(
+  context: Context<Transaction>,
+  { name, keys }: ConsumerConfig,
+  known: KnownSubscription | undefined,
+  handle: VerdictHandler,
+): VerdictHandler {
+  const most = known?.facts.maxDeliveryAttempts;
+  if (most === undefined) return handle;
+  const marks = keyingDeadLetters(markingRecords(context, name, false, { async publish() {} }), keys?.keyOf);
+  return async (message, given) => {
+    const verdict = await handle(message, given);
+    if (isFailure(verdict) && (message.deliveryAttempt ?? 0) >= most) await marks.publish(message, failedDeadLetter('attempts', '', undefined));
+    return verdict;
+  };
 }
 
 /** The back-off of a dead letter that has no topic to go to: it would otherwise be redelivered at once. */

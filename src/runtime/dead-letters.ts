@@ -93,7 +93,7 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
 }
 
 /** Marks the dedup record of each dead letter. @param isTransactional a stream's transaction holds the record meanwhile, and marks it itself */
-function markingRecords(context: DeadLetterContext, consumer: string, isTransactional: boolean, route: DeadLetters): DeadLetters {
+export function markingRecords(context: DeadLetterContext, consumer: string, isTransactional: boolean, route: DeadLetters): DeadLetters {
   const { config, system, log } = context;
   const roundOf = async (stream: string) => (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
   return {

@@ -91,11 +91,14 @@ export async function openPushSubscription<Transaction>(
         const push = await resources.pushConfig(name).catch((error: unknown) => seen.push ?? Promise.reject(error));
         seen = { push, atMs: system.clock.monotonicMs() };
       }
-      // Eventarc's endpoint takes only its own pushes, which it turns into events.
-      return seen.push && !seen.push.url.includes('__GCP_CloudEventsMode') ? { url: seen.push.url, token: seen.push.token } : undefined;
+      return seen.push && endpointOf(seen.push);
     },
   };
 }
+
+/** Eventarc's endpoint takes only its own pushes, which it turns into events. */
+export const endpointOf = ({ url, token }: PushConfig): TaskEndpoint | undefined =>
+  url.includes('__GCP_CloudEventsMode') ? undefined : { url, token };
 
 function mismatchOf(push: PushConfig | undefined, expected: CallerToken | undefined): string | undefined {
   if (!push) return 'this is a pull subscription, so nothing is pushed to receive: give it a push endpoint, or use subscribe';

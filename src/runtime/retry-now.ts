@@ -7,6 +7,7 @@ import { requestRetry } from '../shared/retries/now.ts';
 import type { RunningSubscription } from './consuming.ts';
 import type { Context } from './context.ts';
 import type { DelayParts } from './delays.ts';
+import { endpointOf } from './push-subscription.ts';
 import { shortName } from './resources.ts';
 import { waitPartsOf } from './retries.ts';
 import { createWakes } from './wakes.ts';
@@ -39,7 +40,8 @@ export function createRetryNow<Transaction>(
     if (delivery === 'pull') return true;
     const push = await resources.pushConfig(subscription);
     if (!push) return delivery === undefined;
-    return createWakes(context, { subscription, endpoint: async () => push, delays, timers: undefined }).now();
+    const endpoint = async () => endpointOf(push);
+    return createWakes(context, { subscription, endpoint, delays, timers: undefined }).now();
   };
 
   return async (given) => {

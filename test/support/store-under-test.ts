@@ -50,9 +50,9 @@ type Parts = {
 /** A project's store on the database under test, with its schema. */
 export const storeUnderTest = (parts: Parts): StoreUnderTest => (onPostgres ? inPostgres(parts) : inFirestore(parts));
 
-/** The store of a connection, until the end of the test. */
-export function storeOf(ptk: Toolkit): StoreUnderTest {
-  const opened = storeUnderTest({ projectId: ptk.projectId, system: patientSystem, firestore: () => ptk.firestore });
+/** The store of a connection, until the end of the test. @param time of its emulator, if that is manual */
+export function storeOf(ptk: Toolkit, time?: Parts['time']): StoreUnderTest {
+  const opened = storeUnderTest({ projectId: ptk.projectId, system: patientSystem, firestore: () => ptk.firestore, ...(time && { time }) });
   onTestFinished(opened.close);
   return opened;
 }

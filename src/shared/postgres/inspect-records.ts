@@ -24,7 +24,7 @@ export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Rea
     },
     async longRuns(limit) {
       // The note of a transaction expires with its lease.
-      const rest = sql`t.renewed_at IS NOT NULL AND t.expires_at > ${instant(await fetchNowMs())} ORDER BY t.renewed_at`;
+      const rest = sql`t.renewed_at IS NOT NULL AND coalesce(t.expires_at, 'infinity') > ${instant(await fetchNowMs())} ORDER BY t.renewed_at`;
       return some(dedup, rest, limit, (found) => runningRowOf(found.id, found));
     },
     duplicates: (afterMs, limit) =>

@@ -1,7 +1,7 @@
 import { hash, keyHashOf } from '../core/message.ts';
 import type { DeadLetterRecord, RetryOwner } from '../dead-letters/store.ts';
 import type { LongRun } from '../dedup/long-runs.ts';
-import { retryingShards } from '../dedup/retrying.ts';
+import { isGivenUp, redeliveryMs, retryingShards } from '../dedup/retrying.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { ReleaseRecord } from '../delay/release-record.ts';
 import type { TaskMark } from '../delay/transactional.ts';
@@ -23,9 +23,13 @@ export type HourlyCounts = { readonly v: 1; readonly hourAtMs: number; readonly 
 /** Consumer and subscription in one short column (**wire**). */
 export const ownerOf = ({ consumer, subscription }: RetryOwner): string => hash(JSON.stringify([consumer, subscription])).slice(0, 32);
 
-const retryingIn = ({ state, retrying }: LongRun) => (state === 'done' ? undefined : retrying);
-const kindOf = (retrying: LongRun['retrying']) =>
-  retrying ? (retryingShards.failed.includes(retrying.shard) ? 'failed' : 'waiting') : null;
+/** A record from before the field `retrying` counts by its failure. */
+function retryingIn(record: LongRun): { readonly consumer?: string; readonly kind: string; readonly untilAtMs: number } | undefined {
+  const { state, retrying, failure } = record;
+  if (state === 'done' || retrying === null) return undefined;
+  if (retrying) return { ...retrying, kind: retryingShards.failed.includes(retrying.shard) ? 'failed' : 'waiting' };
+  return failure && !isGivenUp(record) ? { kind: 'failed', untilAtMs: failure.failedAtMs + redeliveryMs } : undefined;
+}
 
 export type Tables = ReturnType<typeof createTables>;
 
@@ -39,7 +43,7 @@ export function createTables(server: Server) {
       failure: ['text', ({ state, failure }) => (state === 'failed' && failure ? `${failure.name} ${failure.code}` : null)],
       renewed_at: ['time', ({ state, renewedAtMs }) => (['running', 'open'].includes(state) && renewedAtMs) || null],
       retrying_consumer: ['text', (record) => retryingIn(record)?.consumer ?? null],
-      retrying_kind: ['text', (record) => kindOf(retryingIn(record))],
+      retrying_kind: ['text', (record) => retryingIn(record)?.kind ?? null],
       retrying_until: ['time', (record) => retryingIn(record)?.untilAtMs ?? null],
     }),
     cursors: table<Cursor>('cursors', { blocked_at: ['time', ({ blocked }) => blocked?.sinceMs ?? null] }),
