@@ -7,6 +7,7 @@ import { requestRetry } from '../shared/retries/now.ts';
 import type { RunningSubscription } from './consuming.ts';
 import type { Context } from './context.ts';
 import type { DelayParts } from './delays.ts';
+import { endpointOf } from './push-subscription.ts';
 import { shortName } from './resources.ts';
 import { waitPartsOf } from './retries.ts';
 import { createWakes } from './wakes.ts';
@@ -34,8 +35,13 @@ export function createRetryNow<Transaction>(
   const wake = async ({ consumer, subscription }: RetryOwner): Promise<boolean> => {
     const own = [...subscriptions].find((one) => one.consumer === consumer && shortName(one.name) === subscription);
     if (own) return (await own.wakeNow?.()) ?? true;
+    const { delivery } =
+      (await context.registry()).subscriptions.find((one) => one.consumer === consumer && one.name === subscription) ?? {};
+    if (delivery === 'pull') return true;
     const push = await resources.pushConfig(subscription);
-    return !push || createWakes(context, { subscription, endpoint: async () => push, delays, timers: undefined }).now();
+    if (!push) return delivery === undefined;
+    const endpoint = async () => endpointOf(push);
+    return createWakes(context, { subscription, endpoint, delays, timers: undefined }).now();
   };
 
   return async (given) => {
