@@ -28,7 +28,7 @@ export async function runFifo(invocation: Invocation<'fifo'>, environment: Envir
       const consumers = await findConsumers(runtime);
       const streams: StreamStatus[] = [];
       for (const consumer of consumers) streams.push(...(await (await commandsFor(consumer)).blocked()));
-      const none = consumers.length > 0 ? 'no stream is blocked' : `no consumer was found in project ${shell.projectId}`;
+      const none = `no stream is blocked${consumers.length > 0 ? '' : `: project ${shell.projectId} has no consumer with streams`}`;
       report({ streams, consumers }, streams.length > 0 ? streams.map(listLineOf) : [none]);
       return 0;
     }

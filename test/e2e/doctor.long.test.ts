@@ -1,6 +1,5 @@
 import { execFile, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,6 +22,7 @@ import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { createSequencer } from '../../src/shared/outbox/sequencer.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
+import { refusingAddress } from '../emulator/refusing-port.ts';
 import { databaseEnvironment, onFirestore } from '../support/database-under-test.ts';
 import { context } from '../support/memory-fifo-processes.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
@@ -152,10 +152,11 @@ test('it tells people in short lines, and without a project that it could not ru
     shell(`${built} doctor`, { FINAL_TOPIC: 'nowhere' }),
     shell(`${built} doctor --json`, { GOOGLE_CLOUD_PROJECT: '' }),
   ]);
-  expect([missing.code, missing.stdout.split('\n').slice(0, 2)]).toEqual([
+  expect([missing.code, missing.stdout.split('\n').slice(0, 3)]).toEqual([
     1,
     [
-      'error  topic nowhere: there is none, and FINAL_TOPIC is where delayed messages go when they are due',
+      expect.stringMatching(/^project ptk-doctor \(emulator\), (Firestore database \(default\)|Postgres database postgres:.*, schema \w+)$/),
+      'error  topic nowhere: it does not exist, but FINAL_TOPIC is where delayed messages go when they are due',
       `    node -e 'const { PubSub } = require("@google-cloud/pubsub"); new PubSub().createTopic("nowhere")'`,
     ],
   ]);
@@ -204,33 +205,36 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
     return store.park({ ...place, v: 1, reason: 'early', parkedAtMs: longAgoMs, dueAtMs, message: numbered(stream, seq) });
   };
   await park('forgotten', 1, longAgoMs);
-  await park('gap', 3, system.clock.nowMs());
+  await park('gap', 2, system.clock.nowMs());
 
-  const swept = createHttpServer((_, response) => void fifo.sweep('forgotten').then(() => response.end()));
-  const PORT = String(await listening(swept));
-  await withWorkarounds(['relay', `stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap'], { PORT });
+  await withWorkarounds([`stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap', 'relay'], {});
+  await fifo.sweep('forgotten');
   expect(handled).toEqual(['remade', 'forgotten']);
-  swept.close();
 });
 
 // postgres-commands.test.ts has a Postgres that gives none.
 if (onFirestore)
-  test('services that give no answer are found, with the command that starts an emulator on their ports', async () => {
-    const silent = createServer(() => {});
-    const port = await listening(silent);
-    const address = `127.0.0.1:${port}`;
-    const variables = { PUBSUB_EMULATOR_HOST: address, FIRESTORE_EMULATOR_HOST: address, CLOUD_TASKS_EMULATOR_HOST: address };
-    const { code, stdout } = await shell(`${built} doctor --json`, { ...variables, PROBE_TIMEOUT_MS: '300' });
-    const start = `npx pubsub-toolkit emulator --pubsub-port ${port} --firestore-port ${port} --tasks-port ${port}`;
+  test('an emulator that is stopped is told from one that does not answer in time', async () => {
+    const busy = createServer(() => {});
+    const addresses = { PUBSUB_EMULATOR_HOST: await refusingAddress(), FIRESTORE_EMULATOR_HOST: `127.0.0.1:${await listening(busy)}` };
+    const { code, stdout } = await shell(`${built} doctor --json`, { ...addresses, PROBE_TIMEOUT_MS: '300' });
     const { findings }: Diagnosis = JSON.parse(stdout).doctor;
     expect([code, findings.map(({ what, command }) => [what, command])]).toEqual([
       1,
       [
-        ['Pub/Sub', start],
-        ['Firestore', start],
+        ['Pub/Sub', expect.stringContaining(`npx pubsub-toolkit emulator --pubsub-port ${addresses.PUBSUB_EMULATOR_HOST.split(':')[1]} `)],
+        ['Firestore', 'PROBE_TIMEOUT_MS=60000 npx pubsub-toolkit doctor'],
       ],
     ]);
-    silent.close();
+    busy.close();
+  });
+
+// On Postgres the schema shows that the database is the toolkit's.
+if (onFirestore)
+  test.each(['doctor', 'status'])('%s names a project that holds nothing of the toolkit, and exits with 2', async (command) => {
+    const lines: string[] = [];
+    const code = await runCli([command], { ...env, GOOGLE_CLOUD_PROJECT: 'mistyped', CONSUMER: '' }, (line) => void lines.push(line));
+    expect([code, lines[0], lines.at(-1)]).toEqual([2, expect.stringContaining('project mistyped'), expect.stringMatching(/^nothing could be checked/)]);
   });
 
 /** An emulator that a line in a shell runs until the test is over: the variables that it prints. */

@@ -99,7 +99,7 @@ describe('migrate', () => {
 
 describe('the choice of the database', () => {
   const blocked = ['fifo', 'blocked', '--consumer', 'billing'];
-  const none = 'no stream stands still\n';
+  const none = 'no stream is blocked\n';
 
   test.each([blocked, ['delay', 'status'], ['relay', '--once']])('%s with the flag asks Firestore nothing', async (...args) => {
     const { run, flags, google } = await migrated();
@@ -232,6 +232,19 @@ describe('doctor', () => {
     await query(statement.replace('%', schema));
     const { code, findings } = await doctor();
     expect([code, findings.map(({ what, why, command }) => `${what} ${why} ${command}`)]).toEqual([1, [expect.stringMatching(finding)]]);
+  });
+
+  test('warns of commits that are not durable, and its statement turns synchronous_commit on', async () => {
+    const { doctor, schema, env } = await migrated();
+    const role = `${schema}_role`;
+    await query(`create role ${role} login superuser password 'test'; alter role ${role} set synchronous_commit = off`);
+    onTestFinished(async () => void (await query(`drop role ${role}`)));
+    const asRole = { ...env, DATABASE_URL: Object.assign(new URL(url), { username: role, password: 'test' }).href };
+    const { code, findings, notes } = await doctor([], asRole);
+    // The server of the tests runs without fsync.
+    expect([code, findings, notes]).toMatchObject([1, [{ level: 'warning', what: 'synchronous_commit' }], [{ what: 'fsync' }]]);
+    await query(`set local role ${role}; ${/-c '(.*)'$/.exec(findings[0]?.command ?? '')?.[1]}`);
+    expect(await doctor([], asRole)).toMatchObject({ code: 0, findings: [] });
   });
 
   test('finds missing privileges, and its statements grant them', async () => {

@@ -333,7 +333,7 @@ export const commands = {
   doctor: {
     about: 'finds problems, and prints the command that fixes each',
     flags: doctorFlags,
-    notes: `Without --live it only reads. It finds subscriptions, queues and dead-letter topics from what running services have registered; SUBSCRIPTION, TASK_QUEUES, DEAD_LETTER_TOPIC and the other variables override that. What it cannot read is listed as not checked. ${reached(...database)}
+    notes: `Without --live it changes nothing. It finds subscriptions, queues and dead-letter topics from what running services have registered; SUBSCRIPTION, TASK_QUEUES, DEAD_LETTER_TOPIC and the other variables override that. What it cannot read is listed as not checked. ${reached(...database)}
 With --live it also sends its own messages through the probe topic, the database and the queue, and removes what they leave. It never calls your handlers.
 Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could not run, could check nothing, or was interrupted.`,
     examples: [
