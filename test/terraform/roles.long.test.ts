@@ -77,7 +77,7 @@ async function actInConsole(environment: Environment, { messageId }: Letter): Pr
 }
 
 const rows: Readonly<Record<string, (env: Environment, letter: Letter, emulator: Emulator) => Promise<unknown>>> = {
-  '`doctor`': (env) => runCommand(['doctor', '--subscription=billing'], env),
+  '`doctor`, `status`': (env) => Promise.all([runCommand(['doctor', '--subscription=billing'], env), runCommand(['status'], env)]),
   '`dead-letters groups`, `list`, `show`': commands('dead-letters groups', 'dead-letters list'),
   '`dead-letters import`, `retry`, `discard`': async (env, _, emulator) => {
     const attributes = { 'ptk-dead-reason': 'tooOld', 'ptk-dead-source': 'projects/shop/subscriptions/billing' };
