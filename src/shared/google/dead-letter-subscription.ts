@@ -127,6 +127,6 @@ export async function readSubscription(pubsub: PubSub, name: string): Promise<Su
 
 /** All subscriptions of the client's project. @throws the error of the client */
 export async function listSubscriptions(pubsub: PubSub): Promise<SubscriptionSetup[]> {
-  const list = { project: `projects/${pubsub.projectId}`, pageSize: 1_000 };
+  const list = { project: `projects/${pubsub.projectId}` };
   return (await request<SubscriptionResponse[]>(pubsub, 'listSubscriptions', list, { timeout: lookupTimeoutMs })).map(setupOf);
 }
