@@ -3,7 +3,7 @@ import { each, type SimulatedPromise } from '../checks.ts';
 import type { Machine } from '../machine.ts';
 import { startMs } from '../plan.ts';
 import { isCalm } from '../troubles.ts';
-import { lettersOf, type Look, type Outcome, type Publication } from './outcome.ts';
+import { type Look, lettersOf, type Outcome, type Publication } from './outcome.ts';
 
 const nameOf = ({ id, stream, subscriber, atMs, diagnosis }: Look) =>
   `at ${atMs} ms, ${id ?? stream} in ${subscriber.name} was diagnosed as ${diagnosis.cause} (${diagnosis.summary})`;
@@ -19,7 +19,10 @@ const hadTrouble = ({ stops, badCalls }: Machine, { atMs }: Look): boolean =>
 
 const hasBeenTroubled = (outcome: Outcome, look: Look) => outcome.machines.some((machine) => hadTrouble(machine, look));
 const hasFailed = (outcome: Outcome, look: Look) => runsOf(look).some(({ end }) => end !== undefined) || hasBeenTroubled(outcome, look);
-const isNeverTaken = (outcome: Outcome, look: Look) => !copiesOf(outcome, look).some(({ takenBy }) => takenBy.includes(look.subscriber.name));
+const isNeverTaken = (outcome: Outcome, look: Look) =>
+  !copiesOf(outcome, look).some(({ takenBy }) => takenBy.includes(look.subscriber.name));
+
+const isStraggler = (outcome: Outcome, look: Look) => copiesOf(outcome, look).some(({ id }) => id === outcome.plan.straggler?.id);
 
 /** Whether every message that the subscription has got of the stream has had its effect, or has become a dead letter. */
 function isFinished(outcome: Outcome, look: Look): boolean {
@@ -44,7 +47,8 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   'process-died': hasBeenTroubled,
   'handler-hung': (outcome, look) => look.runs.some(({ end }) => !end) || hasBeenTroubled(outcome, look),
   'not-due': (outcome, look) => copiesOf(outcome, look).every(({ atMs }) => atMs >= look.atMs) || hasBeenTroubled(outcome, look),
-  'not-delivered': (outcome, look) => isNeverTaken(outcome, look) || !isCalm(outcome.plan),
+  'not-delivered': (outcome, look) =>
+    (runsOf(look).length === 0 && isStraggler(outcome, look)) || isNeverTaken(outcome, look) || !isCalm(outcome.plan),
   'never-published': (outcome, look) => copiesOf(outcome, look).length === 0,
   // No plan has a topic that refuses a message, a paused queue or a new counter.
   'refused-by-topic': () => false,
@@ -67,7 +71,7 @@ export const diagnosisPromises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       each(outcome.looks, (look) => {
         const { cause, state } = look.diagnosis;
-        if (isRunning(look) && state !== 'running' && state !== 'hung' && !hasBeenTroubled(outcome, look)) return `${nameOf(look)} while its handler ran`;
+        if (isRunning(look) && state !== 'running' && state !== 'hung') return `${nameOf(look)} while its handler ran`;
         return truths[cause]?.(outcome, look) === false && `${nameOf(look)}, which was not true`;
       }),
   },
@@ -75,7 +79,7 @@ export const diagnosisPromises: readonly SimulatedPromise<Outcome>[] = [
     row: 'Skip is not offered for a message that is late, running or retrying',
     check: (outcome) =>
       each(
-        outcome.looks.filter(({ diagnosis }) => [diagnosis.action, ...diagnosis.otherActions].some((one) => one === 'skip' || one === 'reset')),
+        outcome.looks.filter(({ diagnosis }) => [diagnosis.action, ...diagnosis.otherActions].includes('skip')),
         (look) => {
           const isSafe = look.diagnosis.state === 'blocked' ? !isRunning(look) : isNeverTaken(outcome, look);
           return !isSafe && `${nameOf(look)} with the advice to skip it`;

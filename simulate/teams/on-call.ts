@@ -28,7 +28,8 @@ export async function startOnCall(world: World): Promise<never> {
     await time.pause(dice.below(minute / 2));
     const looks = await (dice.isBelow(0.6) ? lookAtStream : dice.isBelow(0.5) ? lookAtMessage : lookAtProblems)(world, sources, dice);
     world.seen.looks.push(...looks);
-    for (const look of looks) world.tell(() => `the diagnosis of ${look.id ?? look.stream} in ${look.subscriber.name}: ${look.diagnosis.summary}`);
+    for (const look of looks)
+      world.tell(() => `the diagnosis of ${look.id ?? look.stream} in ${look.subscriber.name}: ${look.diagnosis.summary}`);
     for (const look of looks) void follow(world, look, dice).catch(() => {});
   }
 }
@@ -72,21 +73,18 @@ const lookAtProblems: Looking = async (world, sources) =>
 
 /** A missing message is always skipped; other advice is followed now and then. The advice may be out of date by then. */
 async function follow(world: World, { subscriber, stream, diagnosis }: Look, dice: Dice): Promise<void> {
-  const { state, sequence: seq, epoch, resetTo, deadLetter } = diagnosis;
+  const { state, sequence: seq, deadLetter } = diagnosis;
   const action = anyOf([diagnosis.action, ...diagnosis.otherActions], dice);
   if (stream === undefined || seq === undefined || deadLetter || (state !== 'missing' && !dice.isBelow(0.2))) return;
-  if (action !== 'retry' && action !== 'skip' && action !== 'reset') return;
+  if (action !== 'retry' && action !== 'skip') return;
   await world.time.pause(dice.below(10_000));
   const app = anyOf(world.openApps(subscriber.service), dice);
   if (!app) return;
   const { streams } = app.toolkit;
   const { name, consumer } = subscriber;
-  // A process that does not handle a subscription takes its name for that of the consumer.
-  if (consumer !== name && !(await streams.status(name, stream)).epoch) return;
   const command: Unblocking = { kind: action === 'retry' ? 'resume' : 'skip', consumer, stream, seq, atMs: world.sinceMs() };
   world.seen.unblockings.push(command);
   world.tell(() => `the operator on call follows the advice: ${action} number ${seq} of ${stream} in ${name}`);
-  const reset = () => streams.reset(name, stream, { ...(epoch !== undefined && { epoch }), ...(resetTo !== undefined && { to: resetTo }) });
-  const outcome = await (action === 'retry' ? streams.resume(name, stream) : action === 'skip' ? streams.skip(name, stream, seq) : reset());
+  const outcome = await (action === 'retry' ? streams.resume(name, stream) : streams.skip(name, stream, seq));
   command.answer = outcome.kind;
 }

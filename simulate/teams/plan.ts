@@ -75,7 +75,11 @@ export type Setup = {
 /** The first delivery of a message to `packing` takes so long; if that is for ever, something outside the toolkit has acked it. */
 export type Straggler = { readonly id: string; readonly lateMs: number };
 
-export type Plan = TroubledPlan & { readonly setup: Setup; readonly publishings: readonly Publishing[]; readonly straggler?: Straggler | undefined };
+export type Plan = TroubledPlan & {
+  readonly setup: Setup;
+  readonly publishings: readonly Publishing[];
+  readonly straggler?: Straggler | undefined;
+};
 
 /** The messages of publishers and of handlers. */
 export const itemsOf = ({ publishings }: Plan): Item[] =>
@@ -87,7 +91,15 @@ export function planOf(seed: number): Plan {
   const setup = setupOf(choicesOf(seed, 'setup'), troubledMs);
   const publishings = publishingsOf(choicesOf(seed, 'publishings'), setup, troubledMs);
   const straggler = stragglerOf(choicesOf(seed, 'straggler'), publishings);
-  return { seed, troubledMs, spared: [], setup, publishings, straggler, ...troublesOf(choicesOf(seed, 'troubles'), setup.places, troubledMs) };
+  return {
+    seed,
+    troubledMs,
+    spared: [],
+    setup,
+    publishings,
+    straggler,
+    ...troublesOf(choicesOf(seed, 'troubles'), setup.places, troubledMs),
+  };
 }
 
 function stragglerOf({ pick, isBelow, below }: Choices, publishings: readonly Publishing[]): Straggler | undefined {

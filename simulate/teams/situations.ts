@@ -75,9 +75,9 @@ export const situations: Readonly<Record<string, (outcome: Outcome) => number>> 
   'a dead letter is discarded': ({ letters }) => count(letters, ({ action, isConfirmed }) => action === 'discard' && isConfirmed),
   'a skipped message is stored as a dead letter': ({ letters }) => count(letters, ({ reason }) => reason === 'skipped'),
   ...Object.fromEntries(
-    (['running', 'handler-failed', 'attempts-exhausted', 'process-died', 'not-due', 'unpublished', 'not-delivered', 'dead-letter'] as const).map(
-      (cause) => [`a diagnosis says ${cause}`, ({ looks }: Outcome) => count(looks, ({ diagnosis }) => diagnosis.cause === cause)],
-    ),
+    (
+      ['running', 'handler-failed', 'attempts-exhausted', 'process-died', 'not-due', 'unpublished', 'not-delivered', 'dead-letter'] as const
+    ).map((cause) => [`a diagnosis says ${cause}`, ({ looks }: Outcome) => count(looks, ({ diagnosis }) => diagnosis.cause === cause)]),
   ),
   'a diagnosis advises skipping a message that will never come': ({ looks }) =>
     count(looks, ({ diagnosis }) => diagnosis.state === 'missing' && diagnosis.action),

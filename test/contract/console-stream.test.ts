@@ -114,6 +114,34 @@ describe('why a stream stands still', () => {
     });
   });
 
+  test('a stream is not listed as blocked until its delayed message is overdue', async () => {
+    const { sequencer, consumer, commands, delays, publisher } = open();
+    const { publish, flush } = sequencer();
+    for (const key of ['a', 'b']) await publish(draft(key));
+    await flush();
+    await delays().schedule(
+      { key: 'a', data: 'a', attributes: publisher.published[0]?.message.attributes ?? {} },
+      { id: 'a', inMs: 30 * minute },
+    );
+    await consumer('billing').deliver('b');
+    await time.advance(30 * minute);
+    expect(await commands('billing').blocked()).toEqual([]);
+    await time.advance(minute);
+    expect(await commands('billing').blocked()).toMatchObject([{ stream: 's', diagnosis: { cause: 'overdue' } }]);
+  });
+
+  test('a missing first message can be skipped once, and becomes a dead letter if it still arrives', async () => {
+    const { consumer, commands } = await numbered();
+    const { deliver } = consumer('billing');
+    await deliver('3');
+    expect(await commands('billing').skip('s', 2)).toMatchObject({ kind: 'refused' });
+    expect(await commands('billing').skip('s', 1)).toMatchObject({ kind: 'done', status: { last: 1, diagnosis: { sequence: 2 } } });
+    await deliver('2');
+    expect(await commands('billing').skip('s', 1)).toMatchObject({ kind: 'refused' });
+    expect(await deliver('1')).toEqual(['deadLetter skipped']);
+    expect(await commands('billing').status('s')).toMatchObject({ last: 3, parked: 0 });
+  });
+
   test('no more than 65 documents are read, however much waits', async () => {
     const { sequencer, consumer, read } = open();
     const { publish, flush } = sequencer();

@@ -10,6 +10,7 @@ import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../src/shared/core/message.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
+import { diagnoseStream } from '../../src/shared/diagnosis/read-stream.ts';
 import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
@@ -106,7 +107,14 @@ export async function consoleWorlds(indexes = shippedIndexes) {
         };
         return { deliver, sweep: inOrder.sweep };
       },
-      commands: (consumer: string) => createFifoCommands({ ...shared, consumer, store: store.cursors, deadLetters }),
+      commands: (consumer: string) =>
+        createFifoCommands({
+          ...shared,
+          consumer,
+          store: store.cursors,
+          deadLetters,
+          diagnose: (stream) => diagnoseStream(sources, consumer, stream),
+        }),
       /** Messages under ids; their tasks are made nowhere. */
       delays: (): Delays =>
         createDelays({

@@ -133,8 +133,7 @@ function ofParkedHead({ parkedAtMs: sinceMs, dueAtMs }: NonNullable<StreamFacts[
 function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   const { cursor, lowest, entry, delay, letter, limits, nowMs } = facts;
   if (letter && letter.state !== 'closed') return ofLetter(letter);
-  // Without a cursor there is nothing to skip from.
-  const skip = cursor ? ({ action: 'skip' } as const) : ({ action: 'reset', resetTo: seq } as const);
+  const skip = { action: 'skip' } as const;
   const early = ofPublisher(facts);
   if (early?.cause === 'refused-by-topic') return { ...early, ...((cursor || lowest) && skip) };
   if (early && early.cause !== 'cancelled' && early.cause !== 'dead-letter') return early;

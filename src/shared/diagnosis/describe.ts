@@ -34,7 +34,7 @@ const shortName = (name = ''): string => name.slice(name.lastIndexOf('/') + 1);
 
 const stalled = 'The next attempt is overdue: check that the service is running, and look for the message among the dead letters.';
 const skipping = ({ action }: Finding) =>
-  (action === 'skip' || action === 'reset') && 'Skip it to let the stream go on. If it still arrives, it becomes a dead letter.';
+  action === 'skip' && 'Skip it to let the stream go on. If it still arrives, it becomes a dead letter.';
 
 /** The summary, then the sentences of the advice. */
 const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => readonly (string | false | undefined)[]>> = {

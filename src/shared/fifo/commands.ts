@@ -173,6 +173,13 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     return found;
   };
 
+  /** The place of a consumer's first message, if the stream has no cursor and later messages are parked. Only the diagnosis knows where a consumer starts. */
+  const missingFirst = async (stream: string): Promise<Pick<Place, 'epoch' | 'seq'> | undefined> => {
+    if (!parts.diagnose || (await settledGet(storeParts, cursorKeyOf(consumer, stream)))) return undefined;
+    const [{ epoch, sequence: seq }, lowest] = await Promise.all([parts.diagnose(stream), store.lowest(consumer, stream)]);
+    return lowest && lowest.epoch === epoch && seq !== undefined && seq < lowest.seq ? { epoch, seq } : undefined;
+  };
+
   const change = async (
     stream: string,
     force: boolean | undefined,
@@ -237,8 +244,10 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       return [...streams, ...(await stuck())];
     },
 
-    skip: (stream, seq, { force } = {}) =>
-      change(stream, force, (cursor) => {
+    async skip(stream, seq, { force } = {}) {
+      const first = await missingFirst(stream);
+      return await change(stream, force, (cursor) => {
+        if (!cursor && first?.seq === seq) return (_, writeId) => skippedNext(freshCursor(first.epoch, seq), writeId);
         if (!cursor) return `stream ${stream} has no cursor of consumer ${consumer}; reset gives it one`;
         if (cursor.last + 1 !== seq) return `number ${seq} of stream ${stream} is not the next one, which is ${cursor.last + 1}`;
         const place = { consumer, stream, epoch: cursor.epoch, seq };
@@ -252,7 +261,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
           unpark.push(place);
           return skippedNext(claimed, writeId);
         };
-      }),
+      });
+    },
 
     async resume(stream, { force } = {}) {
       let inLane: InLane | undefined;

@@ -127,12 +127,12 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
   ['was taken by a dead-letter policy', { entry: entry(), letter }, 'dead-letter problem retry', { deadLetter: { id: 'l' } }],
   ['has no outbox entry', {}, 'never-published problem skip'],
   ['has no outbox entry, and may be late', { lowest: parked(5, { parkedAtMs: ago(4) }) }, 'undelivered waiting'],
-  ['is the first, and has no outbox entry', { cursor: undefined }, 'never-published problem reset', { sequence: 1, resetTo: 1 }],
+  ['is the first, and has no outbox entry', { cursor: undefined }, 'never-published problem skip', { sequence: 1 }],
   [
     'is the first of a consumer that starts at 3',
     { cursor: undefined, limits: { gapTimeoutMs: minute, startAt: 3 } },
-    'never-published problem reset',
-    { sequence: 3, resetTo: 3 },
+    'never-published problem skip',
+    { sequence: 3 },
   ],
   [
     'is the first that it has seen',

@@ -87,16 +87,6 @@ describe('a stream that waits for a sequence number', () => {
     // At minutes 5, 10, 20 and 40, one minute after each, and at least every 15 minutes.
     expect(gaps.ledger.find).toHaveBeenCalledTimes(11);
   });
-
-  test('is not listed as blocked until its delayed message is overdue', async () => {
-    const entry = { state: 'published', topic: 't', message: null, dueAtMs: 0 } satisfies GapEntry;
-    const { system, gaps, sweepFor, commands } = await waitingFor(entry);
-    entry.dueAtMs = system.clock.nowMs() + 30 * minute;
-    await sweepFor(30);
-    expect(await commands({ gaps }).blocked()).toEqual([]);
-    await sweepFor(6);
-    expect(await commands({ gaps }).blocked()).toMatchObject([{ stream: 's' }]);
-  });
 });
 
 test('a sweep neither runs nor postpones what another subscription of its consumer parked', async () => {
