@@ -53,10 +53,18 @@ export async function stageIncident() {
   ]);
   await ptk.publish(
     'reminders',
-    range(24).map((n) => ({ key: `cart-${400 + n}/reminder`, id: `cart-${400 + n}`, json: n, delayMs: Math.round(5 * minute * 1.35 ** n) })),
+    range(24).map((n) => ({
+      key: `cart-${400 + n}/reminder`,
+      id: `cart-${400 + n}`,
+      json: n,
+      delayMs: Math.round(5 * minute * 1.35 ** n),
+    })),
   );
-  const isStaged = async () =>
-    (await ptk.streams.blocked()).length === declined.length && (await Array.fromAsync(ptk.deadLetters.list())).length === 124;
+  const isStaged = async () => {
+    let letters = 0;
+    for await (const _ of ptk.deadLetters.list()) letters += 1;
+    return letters === 124 && (await ptk.streams.blocked()).length === declined.length;
+  };
   while (!(await isStaged())) await sleep(200);
   return { emulator, ptk, url: `http://${emulator.pubsub.address}/console/@shop/` };
 }

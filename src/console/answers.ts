@@ -21,7 +21,11 @@ export type Answers = {
 };
 
 /** @param isFree an emulator bills no reads, so that each viewer has its own */
-export function createAnswers(readSources: () => Promise<Answer & { readonly sources: PageSources }>, clock: Pick<Clock, 'monotonicMs'>, isFree: boolean): Answers {
+export function createAnswers(
+  readSources: () => Promise<Answer & { readonly sources: PageSources }>,
+  clock: Pick<Clock, 'monotonicMs'>,
+  isFree: boolean,
+): Answers {
   const known = new Map<unknown, Map<string, Shared>>();
   let movingUntilMs = Number.NEGATIVE_INFINITY;
 

@@ -34,7 +34,15 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
     const about = query.get('stream') ?? query.get('key');
     const title = [about, section?.title ?? 'Not found'].filter(Boolean).join(' – ');
     const menu = sections.filter((known) => known.under === undefined && isThere(known));
-    const frame = { view, title, current: section?.under ?? path, menu, badges: await badges, outcome: hasOutcome ? undefined : outcome, cost };
+    const frame = {
+      view,
+      title,
+      current: section?.under ?? path,
+      menu,
+      badges: await badges,
+      outcome: hasOutcome ? undefined : outcome,
+      cost,
+    };
     return { status, type: 'text/html', body: framed(frame, main).toString() };
   };
   if (!section) return reply(404, notice('Page not found.'));

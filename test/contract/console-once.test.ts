@@ -51,7 +51,7 @@ describe('what fails now', () => {
 
   test('is filtered by consumer before the list is cut', async () => {
     const { addToOutbox, relay, consumer, read } = open();
-    const keys = upTo(52).map((n) => `k${n}`);
+    const keys = upTo(42).map((n) => `k${n}`);
     await Promise.all(keys.map((key) => addToOutbox('mails', key)));
     await relay()();
     const failing = () => Promise.reject(new TypeError('no'));
@@ -59,7 +59,7 @@ describe('what fails now', () => {
     await time.advance(minute);
     await consumer('billing', failing).deliver('k7');
     const all = await read(readRetrying);
-    expect([all.rows.length, all.isMore, all.rows.some((row) => row.consumer === 'billing')]).toEqual([50, true, false]);
+    expect([all.rows.length, all.isMore, all.rows.some((row) => row.consumer === 'billing')]).toEqual([40, true, false]);
     expect(await read(readRetrying, 'billing')).toMatchObject({ rows: [{ consumer: 'billing', key: 'k7' }], isMore: false });
   });
 

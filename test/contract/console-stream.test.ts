@@ -181,8 +181,8 @@ describe('streams by name', () => {
     const { consumer, read } = await numbered();
     await consumer('billing').deliver('1', '2', '3', '5');
     await consumer('shipping', failing, { options: { maxAttempts: 1 } }).deliver('1');
-    const { rows, consumers } = await read(readStreams);
-    expect(consumers).toEqual(['billing', 'shipping']);
+    const { rows, hasMoreConsumers } = await read(readStreams);
+    expect([hasMoreConsumers, (await read(readStreams, '', undefined, 1)).hasMoreConsumers]).toEqual([false, true]);
     expect(rows).toEqual([
       {
         ...{ stream: 's', next: 13, epoch: expect.any(Number), topic: 't' },

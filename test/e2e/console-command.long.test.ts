@@ -67,7 +67,9 @@ test('the first page at its address is whole: where it looks, what needs somebod
     'Blocked streams 1',
   ]);
   const place = String.raw`RangeError at e2e/console-command\.long\.test\.ts:\d+`;
-  expect(await page.locator('.why tbody tr').allInnerTexts()).toEqual([expect.stringMatching(`^blocked\torder-17\tbilling\t.*\n${place}\t`)]);
+  expect(await page.locator('.why tbody tr').allInnerTexts()).toEqual([
+    expect.stringMatching(`^blocked\torder-17\tbilling\t.*\n${place}\t`),
+  ]);
   expect(await page.locator('#foot > span').getAttribute('title')).toMatch(onPostgres ? /^\d+ rows read$/ : /^\d+ documents read$/);
   // Its style and its script have come too.
   expect(await page.locator('header').evaluate((header) => getComputedStyle(header).display)).toBe('flex');

@@ -92,27 +92,30 @@ test('what has the focus and what is open stay so while the numbers change', asy
   expect(await button.isVisible()).toBe(true);
 });
 
-test.each(['hover', 'focus'] as const)('a row does not move while its button has the %s, and the page says that it is paused', async (how) => {
-  const ptk = await connectedAnew();
-  const ids = ['first-message', 'send-reminder', 'delete-account'];
-  for (const [index, id] of ids.entries()) await ptk.publish('jobs', { key: id, id, text: id, delayMs: (index + 1) * 86_400_000 });
-  const { page, refresh } = await openPage(ptk, 'delayed');
-  const button = page.locator('tr', { hasText: 'send-reminder' }).getByRole('button', { name: 'Due now' });
-  await button[how]();
-  const place = await button.boundingBox();
-  const [rows, held] = [page.locator('tbody tr'), page.locator('body.held')];
+test.each(['hover', 'focus'] as const)(
+  'a row does not move while its button has the %s, and the page says that it is paused',
+  async (how) => {
+    const ptk = await connectedAnew();
+    const ids = ['first-message', 'send-reminder', 'delete-account'];
+    for (const [index, id] of ids.entries()) await ptk.publish('jobs', { key: id, id, text: id, delayMs: (index + 1) * 86_400_000 });
+    const { page, refresh } = await openPage(ptk, 'delayed');
+    const button = page.locator('tr', { hasText: 'send-reminder' }).getByRole('button', { name: 'Due now' });
+    await button[how]();
+    const place = await button.boundingBox();
+    const [rows, held] = [page.locator('tbody tr'), page.locator('body.held')];
 
-  // A change below the button is shown.
-  await ptk.publish('jobs', { key: 'last', id: 'last', text: 'last', delayMs: 9 * 86_400_000 });
-  while ((await rows.count()) < 4 && (await held.count()) === 0) await refresh();
-  expect(await rows.count()).toBe(4);
+    // A change below the button is shown.
+    await ptk.publish('jobs', { key: 'last', id: 'last', text: 'last', delayMs: 9 * 86_400_000 });
+    while ((await rows.count()) < 4 && (await held.count()) === 0) await refresh();
+    expect(await rows.count()).toBe(4);
 
-  await ptk.delays.cancel('first-message');
-  while ((await rows.count()) === 4 && (await held.count()) === 0) await refresh();
-  expect([await rows.count(), await button.boundingBox()]).toEqual([4, place]);
-  expect(await button.evaluate((element, state) => element.matches(`:${state}`), how)).toBe(true);
+    await ptk.delays.cancel('first-message');
+    while ((await rows.count()) === 4 && (await held.count()) === 0) await refresh();
+    expect([await rows.count(), await button.boundingBox()]).toEqual([4, place]);
+    expect(await button.evaluate((element, state) => element.matches(`:${state}`), how)).toBe(true);
 
-  await (how === 'hover' ? page.mouse.move(0, 0) : button.blur());
-  while ((await rows.count()) === 4) await refresh();
-  expect(await held.count()).toBe(0);
-});
+    await (how === 'hover' ? page.mouse.move(0, 0) : button.blur());
+    while ((await rows.count()) === 4) await refresh();
+    expect(await held.count()).toBe(0);
+  },
+);

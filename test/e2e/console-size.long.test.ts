@@ -56,7 +56,9 @@ test('no page reads more than 300 documents, where each list is longer than it s
     once: ['', '?consumer=billing', '?list=running', '?list=duplicates'],
     delayed: ['', '?topic=orders', '?id=call-7'],
   };
-  const pages = sections.filter(({ needsEmulator }) => !needsEmulator).flatMap(({ path }) => (queries[path] ?? ['']).map((query) => path + query));
+  const pages = sections
+    .filter(({ needsEmulator }) => !needsEmulator)
+    .flatMap(({ path }) => (queries[path] ?? ['']).map((query) => path + query));
   const read: Record<string, number> = {};
   for (const page of pages) {
     const before = emulator().firestore.documentReads();

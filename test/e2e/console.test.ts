@@ -6,6 +6,7 @@ import { connections, createSubscription } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
 import { fetchPage, pageSaying } from '../support/plain-page.ts';
 import { startRedisServer } from '../support/redis-server.ts';
+import { storeOf } from '../support/store-under-test.ts';
 import { atOnce, leaveToRelay, range } from './console-fixtures.ts';
 
 describe('the page of a message', () => {
@@ -56,7 +57,10 @@ describe('a stream whose handler does not end', () => {
     const query = '?stream=order-17&consumer=billing';
     for (const path of [`stream${query}`, `take-over${query}`, 'message?key=1', '']) {
       const page = await pageSaying(url + path, 'its handler may be hung');
-      expect([page.texts('main').join(), page.forms.map(({ fields }) => fields.action).filter((action) => action !== 'message.body')]).toEqual([expect.stringContaining('restart'), []]);
+      expect([
+        page.texts('main').join(),
+        page.forms.map(({ fields }) => fields.action).filter((action) => action !== 'message.body'),
+      ]).toEqual([expect.stringContaining('restart'), []]);
     }
     const { epoch } = await ptk.streams.status('billing', 'order-17');
     const form = { action: 'fifo.takeOver', consumer: 'billing', stream: 'order-17', number: '1', epoch: String(epoch) };
@@ -88,7 +92,7 @@ describe('during an outage', () => {
       'orders',
       range(1, 12).map((number) => ({ key: `junk-${number}`, text: 'no JSON' })),
     );
-    await expect.poll(() => Array.fromAsync(ptk.deadLetters.list())).toHaveLength(12);
+    await expect.poll(() => storeOf(ptk).records('ptk-dead-letters')).toHaveLength(12);
     await ptk.publish('orders', { key: 'invoice-9', json: 9 });
     await ptk.publish('calls', { key: 'call-17', text: 'call', delayMs: 3_600_000 });
     const started = (rules: ConsoleOptions = {}) => startConsole({ emulator: emulator(), project: ptk.projectId, ...rules });
@@ -118,7 +122,11 @@ describe('during an outage', () => {
     const look = page.formOf('Show error');
     expect((await page.submit(look)).texts('pre')).toEqual(['card s3cret', expect.stringContaining('console.test.ts')]);
     const hidden = await fetchPage(`${(await started({ payloads: false })).url}once`, {}, look);
-    const redacted = await fetchPage(`${(await started({ redact: () => ({ kind: 'result', value: { message: '…' } }) })).url}once`, {}, look);
+    const redacted = await fetchPage(
+      `${(await started({ redact: () => ({ kind: 'result', value: { message: '…' } }) })).url}once`,
+      {},
+      look,
+    );
     expect([hidden.status, /s3cret|Show error/.test(hidden.markup), redacted.texts('pre')]).toEqual([409, false, ['…']]);
 
     isDown = false;

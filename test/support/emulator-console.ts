@@ -8,6 +8,7 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { calendar } from '../../src/shared/calendar.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../src/shared/core/message.ts';
+import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
 import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
@@ -37,7 +38,7 @@ export const noon = Date.parse('2026-01-01T12:00:00Z');
 
 /** What the console reads of a Redis without a key prefix. */
 export const redisSources = (client: RedisClient) => ({
-  records: redisRecordStore(client, 'ptk:dedup:'),
+  records: redisRecordStore<DedupRecord>(client, 'ptk:dedup:'),
   duplicatesIn: duplicatesInRedis(client, '').read,
 });
 

@@ -1,11 +1,11 @@
 /** A database as full as the console has to bear, and everything that its pages read. */
 
 import type { Firestore } from '@google-cloud/firestore';
-import { readDelayed, readDueTimes } from '../../src/console/reads/delayed.ts';
 import { readBadges } from '../../src/console/reads/badges.ts';
+import { readDelayed, readDueTimes } from '../../src/console/reads/delayed.ts';
 import { readDuplicates } from '../../src/console/reads/duplicates.ts';
-import { readRetrying, readRunning } from '../../src/console/reads/runs.ts';
 import { readOutbox } from '../../src/console/reads/outbox.ts';
+import { readRetrying, readRunning } from '../../src/console/reads/runs.ts';
 import { readBlocked, readStreams, readWaiting } from '../../src/console/reads/streams.ts';
 import { hash, keyHashOf, shardOf } from '../../src/shared/core/message.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';

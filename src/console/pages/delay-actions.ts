@@ -42,7 +42,11 @@ const cancel: Action = (view, form) =>
   changed(view, form, async ({ id, key, generation }) => {
     const { outcome } = await view.delays.cancelSeen(id, { generation });
     if (outcome !== 'cancelled') return { kind: 'refused', text: outcome === 'changed' ? changedSince : tooLate };
-    return { kind: 'done', text: html`${named(key || id)} was cancelled, and will not be published.`, about: { after: { state: 'cancelled' } } };
+    return {
+      kind: 'done',
+      text: html`${named(key || id)} was cancelled, and will not be published.`,
+      about: { after: { state: 'cancelled' } },
+    };
   });
 
 const reschedule = oncePerForm((view, form) =>

@@ -55,7 +55,9 @@ ${filter && isMore ? cut : pager('delayed', query, next)}
 /** The first message of each cause explains the others. */
 const problemsOf = (view: View, rows: readonly DiagnosedDelay[], nowMs: number): readonly Html[] =>
   rows
-    .filter(({ diagnosis: { level, cause } }, index) => level === 'problem' && rows.findIndex((row) => row.diagnosis.cause === cause) === index)
+    .filter(
+      ({ diagnosis: { level, cause } }, index) => level === 'problem' && rows.findIndex((row) => row.diagnosis.cause === cause) === index,
+    )
     .map(
       ({ diagnosis, key, id }) => html`<section class="why bad" id="${diagnosis.cause}">
 ${diagnosisOf(diagnosis, nowMs, [['Earliest', linkTo('delayed', { id }, key || id)]])}<div class="buttons">${remedies(view, diagnosis, {})}</div></section>`,

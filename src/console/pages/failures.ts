@@ -1,8 +1,21 @@
 import { failureLine as textOfFailure, withoutDetails } from '../../shared/core/errors.ts';
-import { readRetrying, readRunning, type Retrying } from '../reads/runs.ts';
+import { type Retrying, readRetrying, readRunning } from '../reads/runs.ts';
 import { failureLine } from '../view/failure.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { cutNote, distance, empty, keyLink, linkTo, named, numberColumn, plural, type Row, streamLink, table, tabs } from '../view/parts.ts';
+import {
+  cutNote,
+  distance,
+  empty,
+  keyLink,
+  linkTo,
+  named,
+  numberColumn,
+  plural,
+  type Row,
+  streamLink,
+  table,
+  tabs,
+} from '../view/parts.ts';
 import { problemTable } from '../view/problems.ts';
 import { diagnosisBadge, legend } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
@@ -33,7 +46,7 @@ ${table(
 )}</section>`;
 }
 
-function rowOf(view: View, { consumer, key, stream, attempts, failure, canRetryNow, diagnosis }: Retrying, nowMs: number): Row {
+function rowOf(view: View, { consumer, key, stream, attempts, failure, diagnosis }: Retrying, nowMs: number): Row {
   const cells = [
     diagnosisBadge(diagnosis),
     keyLink(key),
@@ -42,7 +55,7 @@ function rowOf(view: View, { consumer, key, stream, attempts, failure, canRetryN
     attempts,
     failure && distance(failure.failedAtMs, nowMs),
     diagnosis.dueAtMs === undefined ? diagnosis.state === 'retrying' && 'when redelivered' : distance(diagnosis.dueAtMs, nowMs),
-    html`<div class="buttons">${errorButton(view, diagnosis.failure, { consumer, key })}${canRetryNow && remedies(view, diagnosis, { consumer, key }, 'quiet')}</div>`,
+    html`<div class="buttons">${errorButton(view, diagnosis.failure, { consumer, key })}${remedies(view, diagnosis, { consumer, key }, 'quiet')}</div>`,
   ];
   return { id: JSON.stringify([consumer, key]), cells };
 }

@@ -35,7 +35,9 @@ const showBody: Action = async (view, form) => {
   const body = await view.readBody(name);
   const about = { body: name };
   if (!body) {
-    const text = name.startsWith('ptk-dedup/') ? 'Its result is not stored. The option replay stores results.' : 'The body is no longer stored.';
+    const text = name.startsWith('ptk-dedup/')
+      ? 'Its result is not stored. The option replay stores results.'
+      : 'The body is no longer stored.';
     return { kind: 'nothing', text, about };
   }
   if (body.kind === 'result') return { kind: 'done', text: html`<b>Result</b><pre>${JSON.stringify(body.value, null, 2)}</pre>`, about };

@@ -51,4 +51,9 @@ function rowOf(view: View, entry: EntryRow, diagnosis: Diagnosis, nowMs: number)
   return { id: `entry ${body}`, isProblem: diagnosis.level === 'problem', cells };
 }
 
-export const outbox: Section = { path: 'outbox', title: 'Outbox', page, badge: ({ unpublished: count }) => ({ count, tone: 'bad', what: 'overdue' }) };
+export const outbox: Section = {
+  path: 'outbox',
+  title: 'Outbox',
+  page,
+  badge: ({ unpublished: count }) => ({ count, tone: 'bad', what: 'overdue' }),
+};

@@ -20,7 +20,7 @@ type Finding = { readonly id: string; readonly title: string; readonly amount: s
 type NotChecked = ProblemsAnswer['notChecked'];
 
 const page: Page = async (view, query) => {
-  const { registry } = await view.read(readRegistered);
+  const { registry, whyUnread } = await view.read(readRegistered);
   const [overview, problems, topics] = await Promise.all([
     view.read(readSubscriptions, query.get('after') ?? undefined),
     view.read(readProblems),
@@ -31,9 +31,10 @@ const page: Page = async (view, query) => {
     ...problems.groups.map((group) => groupOf(group, problems.nowMs)),
     deadLetters(overview, topics),
   ].filter((finding) => finding !== undefined);
-  const notChecked = [...problems.notChecked, ...gapsOf(registry, overview, topics)];
+  const notChecked = [...problems.notChecked, ...gapsOf(registry, whyUnread, overview, topics)];
   const panels = findings.map(
-    ({ id, title, amount, tone = 'bad', panel }) => html`<section class="why ${tone}" id="${id}"><p><b>${title}</b> <span class="badge ${tone}">${amount}</span></p>${panel}</section>`,
+    ({ id, title, amount, tone = 'bad', panel }) =>
+      html`<section class="why ${tone}" id="${id}"><p><b>${title}</b> <span class="badge ${tone}">${amount}</span></p>${panel}</section>`,
   );
   return html`
 <h1>Overview</h1>
@@ -51,7 +52,10 @@ function summary(findings: readonly Finding[], notChecked: NotChecked): Html {
   const gaps = notChecked.length > 0 && html`<a href="#not-checked">${plural(notChecked.length, 'check')} could not be made.</a>`;
   if (findings.length === 0)
     return html`<section class="why ${gaps ? 'wait' : 'good'}" id="summary"><p>No problems found in what was checked. ${gaps}</p></section>`;
-  const links = findings.map(({ id, title, amount, tone }) => html`<a href="#${id}">${stateBadge(tone === 'wait' ? 'retrying' : 'blocked', { label: `${title}: ${amount}` })}</a>`);
+  const links = findings.map(
+    ({ id, title, amount, tone }) =>
+      html`<a href="#${id}">${stateBadge(tone === 'wait' ? 'retrying' : 'blocked', { label: `${title}: ${amount}` })}</a>`,
+  );
   return html`<p class="line" id="summary">${links}${gaps}</p>`;
 }
 
@@ -88,22 +92,33 @@ function stoppedServices({ subscriptions }: Registry, nowMs: number): Finding | 
   return { id: 'services', title: 'Subscriptions without a service', amount: String(down.length), panel };
 }
 
-function deadLetters({ totals: { deadLetters: stored = { count: 0, isMore: false } } }: Overview, topics: readonly TopicCheck[]): Finding | undefined {
+function deadLetters(
+  { totals: { deadLetters: stored = { count: 0, isMore: false } } }: Overview,
+  topics: readonly TopicCheck[],
+): Finding | undefined {
   const waiting = topics.filter((topic) => topic.kind === 'waiting');
   if (stored.count === 0 && waiting.length === 0) return undefined;
-  const onTopics = waiting.map(({ subscription, atLeast }) => html` Subscription ${named(subscription)} holds at least ${plural(atLeast, 'dead letter')} to import.`);
+  const onTopics = waiting.map(
+    ({ subscription, atLeast }) => html` Subscription ${named(subscription)} holds at least ${plural(atLeast, 'dead letter')} to import.`,
+  );
   const panel = html`<span class="hint">${stored.count > 0 && `Stored: ${count(stored)}.`}${onTopics} They are not retried automatically.
 ${linkTo('dead-letters', {}, 'Retry or discard them')}</span>`;
   const all = { count: waiting.reduce((sum, { atLeast }) => sum + atLeast, stored.count), isMore: stored.isMore || waiting.length > 0 };
   return { id: 'dead', title: titles['dead-letter'], amount: shortCount(all), panel };
 }
 
-function gapsOf(registry: Registry, { totals, rows }: Overview, topics: readonly TopicCheck[]): NotChecked {
+function gapsOf(registry: Registry, whyUnread: string | undefined, { totals, rows }: Overview, topics: readonly TopicCheck[]): NotChecked {
   const isUnregistered = registry.subscriptions.length === 0 || rows.some(({ registered }) => !registered);
   const which = registry.subscriptions.length === 0 ? 'no subscription is registered' : 'some consumers are not registered';
   return [
-    isUnregistered && { what: 'whether services are running', why: `${which}; services of version 0.2.0 and earlier do not register` },
-    (registry.isMore || registry.unreadable > 0) && { what: 'some services', why: 'their registrations were not read; pubsub-toolkit status reads more' },
+    isUnregistered && {
+      what: 'whether services are running',
+      why: whyUnread ?? `${which}; services of version 0.2.0 and earlier do not register`,
+    },
+    (registry.isMore || registry.unreadable > 0) && {
+      what: 'some services',
+      why: 'their registrations were not read; pubsub-toolkit status reads more',
+    },
     totals.deadLetters === undefined && { what: 'stored dead letters', why: 'their index is missing or still being built' },
     ...topics.map((topic) => topic.kind === 'not-checked' && { what: `dead letters on ${topic.subscription || 'topics'}`, why: topic.why }),
   ].filter((gap) => gap !== false);

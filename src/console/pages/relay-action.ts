@@ -10,7 +10,10 @@ const relayOnce: Action = async ({ runtime, environment }) => {
     failed > 0 && `${plural(failed, 'request')} failed and will be retried.`,
     dead > 0 && `${plural(dead, 'message')} can never be published: the topic refused them.`,
   ];
-  const text = published + failed + dead === 0 ? 'Nothing was published: no message was due, or another relay is publishing them.' : sentences.filter(Boolean).join(' ');
+  const text =
+    published + failed + dead === 0
+      ? 'Nothing was published: no message was due, or another relay is publishing them.'
+      : sentences.filter(Boolean).join(' ');
   return { kind: published + failed + dead === 0 ? 'nothing' : 'done', text, about: { after: pass } };
 };
 

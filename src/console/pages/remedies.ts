@@ -6,7 +6,11 @@ import { askedButton, button, count, type Deed } from '../view/parts.ts';
 import type { View } from '../view/view.ts';
 
 /** What a diagnosis is about. `stream` is set if it is the diagnosis of that stream, as it was read. */
-export type Target = { readonly consumer?: string | undefined; readonly key?: string | undefined; readonly stream?: StreamAnswer | undefined };
+export type Target = {
+  readonly consumer?: string | undefined;
+  readonly key?: string | undefined;
+  readonly stream?: StreamAnswer | undefined;
+};
 
 /** A button for each action of a diagnosis, the recommended one first. An action that the console cannot do gets the reason instead. */
 export const remedies = (view: View, diagnosis: Diagnosis, target: Target, kind = 'main'): readonly (Html | undefined)[] => [

@@ -74,7 +74,8 @@ const plans: Readonly<Record<string, Plan>> = {
   'fifo.replay': {
     standing: ({ cursor: { epoch, round } }, shown) => (epoch !== shown.epoch ? 'moved' : round > shown.round ? 'over' : 'as shown'),
     run: (commands, { stream, number }) => commands.replay(stream, number),
-    told: ({ number }) => `Messages from sequence number ${number} on run again when they are redelivered. Now seek the subscription to a time before them.`,
+    told: ({ number }) =>
+      `Messages from sequence number ${number} on run again when they are redelivered. Now seek the subscription to a time before them.`,
   },
 };
 
@@ -165,7 +166,9 @@ const placeOf = ({ epoch, last, blocked }: Pick<Cursor, 'epoch' | 'last' | 'bloc
 
 function placeText({ cursor: { last, blocked }, isRunning }: Now): string {
   if (isRunning) return `Sequence number ${last + 1} is running.`;
-  return blocked && blocked.lane === undefined ? `The stream is blocked at sequence number ${blocked.seq}.` : `The stream is done up to sequence number ${last}.`;
+  return blocked && blocked.lane === undefined
+    ? `The stream is blocked at sequence number ${blocked.seq}.`
+    : `The stream is done up to sequence number ${last}.`;
 }
 
 /**

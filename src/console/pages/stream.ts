@@ -1,12 +1,27 @@
+import { shortName } from '../../runtime/resources.ts';
 import type { Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
 import { readStream, type Square, type StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
 import type { Registry } from '../../shared/services/registry.ts';
-import { shortName } from '../../runtime/resources.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { readConsumers } from '../reads/streams.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { askedButton, count, cutNote, distance, empty, facts, keyLink, linkTo, lookButton, named, plural, table, tabs, topicName } from '../view/parts.ts';
+import {
+  askedButton,
+  count,
+  cutNote,
+  distance,
+  empty,
+  facts,
+  keyLink,
+  linkTo,
+  lookButton,
+  named,
+  plural,
+  table,
+  tabs,
+  topicName,
+} from '../view/parts.ts';
 import { meanings, type ShownState } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
 import { errorButton } from './message-actions.ts';
@@ -54,7 +69,13 @@ function sequence(view: View, { squares, parked, nowMs, diagnosis }: StreamAnswe
     .filter((square) => square.state === 'parked')
     .map(({ seq, key, reason, parkedAtMs, body }) => ({
       id: `parked ${seq}`,
-      cells: [seq, key && keyLink(key), parkReasons[reason] ?? reason, distance(parkedAtMs, nowMs), html`<div class="buttons">${lookButton(view, body)}</div>`],
+      cells: [
+        seq,
+        key && keyLink(key),
+        parkReasons[reason] ?? reason,
+        distance(parkedAtMs, nowMs),
+        html`<div class="buttons">${lookButton(view, body)}</div>`,
+      ],
     }));
   const states = [...new Set(squares.map((square) => stateOf(square, diagnosis)))];
   const list = html`${table(['Sequence', 'Key', 'Reason', 'Parked', ''], rows)}${cutNote({ rows, isMore: parked.count > rows.length })}`;
@@ -92,7 +113,8 @@ function replay(view: View, answer: StreamAnswer): Html | undefined {
   if (!at || at.last < at.start) return undefined;
   const deed = { action: 'fifo.replay', label: 'Replay', fields: shownFields(answer) };
   const before = `Messages up to sequence number ${at.last} are done, and are acked without running if they are redelivered.`;
-  const after = 'From the sequence number below on, they run again despite deduplication. Then seek the subscription to a time before them.';
+  const after =
+    'From the sequence number below on, they run again despite deduplication. Then seek the subscription to a time before them.';
   const input = html`<label>From <input type="number" name="number" value="${at.last}" min="${at.start}" max="${at.last}" required></label> `;
   return askedButton(view, { ...deed, id: 'replay', before, after, input }, 'quiet');
 }

@@ -1,7 +1,20 @@
 import type { ParkReason } from '../../shared/fifo/store.ts';
 import { type Progress, readBlocked, readConsumers, readStreams, readWaiting, type StreamRow } from '../reads/streams.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { cutNote, distance, empty, grouped, linkTo, numberColumn, pager, type Row, streamLink, table, tabs, topicName } from '../view/parts.ts';
+import {
+  cutNote,
+  distance,
+  empty,
+  grouped,
+  linkTo,
+  numberColumn,
+  pager,
+  type Row,
+  streamLink,
+  table,
+  tabs,
+  topicName,
+} from '../view/parts.ts';
 import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
@@ -50,7 +63,10 @@ async function all(view: View, query: URLSearchParams, consumers: readonly strin
   const options = consumers.map((name) => html`<option value="${name}"${name === consumer && html` selected`}>${name}</option>`);
   const list =
     rows.length > 0
-      ? table(['Stream', 'Topic', numberColumn('Last sequence', 'The last sequence number that was assigned'), 'Consumers'], rows.map(rowOf))
+      ? table(
+          ['Stream', 'Topic', numberColumn('Last sequence', 'The last sequence number that was assigned'), 'Consumers'],
+          rows.map(rowOf),
+        )
       : empty(prefix === '' ? 'No streams yet.' : 'No stream name starts with this prefix.');
   return html`
 <form class="line" role="search"><label>Name starts with <input type="search" name="prefix" value="${prefix}"></label>
@@ -67,7 +83,9 @@ const rowOf = ({ stream, next, progress, topic }: StreamRow): Row => ({
     streamLink(stream, (progress.find(isStopped) ?? progress[0])?.consumer),
     topic !== undefined && topicName(topic),
     grouped(next - 1),
-    progress.map((of) => html`<span class="progress">${linkTo('stream', { stream, consumer: of.consumer }, of.consumer)} ${backlogOf(of)}</span>`),
+    progress.map(
+      (of) => html`<span class="progress">${linkTo('stream', { stream, consumer: of.consumer }, of.consumer)} ${backlogOf(of)}</span>`,
+    ),
   ],
 });
 
@@ -78,4 +96,9 @@ function backlogOf(progress: Progress): Html {
   return stateBadge('pending', { label: behind === undefined ? 'other epoch' : `backlog ${grouped(behind)}` });
 }
 
-export const streams: Section = { path: 'streams', title: 'Streams', page, badge: ({ blocked: count }) => ({ count, tone: 'bad', what: 'blocked' }) };
+export const streams: Section = {
+  path: 'streams',
+  title: 'Streams',
+  page,
+  badge: ({ blocked: count }) => ({ count, tone: 'bad', what: 'blocked' }),
+};

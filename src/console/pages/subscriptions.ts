@@ -33,7 +33,11 @@ function rowOf(row: OverviewRow, groups: readonly ProblemGroup[], nowMs: number)
     (registered?.status === 'down' && stateBadge('blocked', { label: 'no service' })) ||
     (worst && diagnosisBadge(worst.diagnosis)) ||
     (Boolean(row.deadLetters?.count) && stateBadge('dead', { label: 'dead letters', isProblem: true }));
-  const details = [registered?.topic && html`topic ${topicName(registered.topic)}`, registered?.delivery, name !== consumer && html`consumer ${named(consumer)}`];
+  const details = [
+    registered?.topic && html`topic ${topicName(registered.topic)}`,
+    registered?.delivery,
+    name !== consumer && html`consumer ${named(consumer)}`,
+  ];
   const cells = [
     html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
     problem,

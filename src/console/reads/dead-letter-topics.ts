@@ -10,7 +10,8 @@ const checks = new WeakMap<object, { readonly untilMs: number; readonly answer: 
 
 /** Whether dead letters wait on a topic and are not imported. All viewers share the answer. It never rejects. */
 export function readTopicChecks({ runtime, emulator, system, place }: Checking, registry?: Registry): Promise<readonly TopicCheck[]> {
-  if (emulator) return checkDeadLetterTopics(runtime, (name) => emulator.pubsub.messages(name).map(({ message }) => message.attributes), registry);
+  if (emulator)
+    return checkDeadLetterTopics(runtime, (name) => emulator.pubsub.messages(name).map(({ message }) => message.attributes), registry);
   const [known, nowMs] = [checks.get(runtime), system.clock.monotonicMs()];
   if (known && known.untilMs > nowMs) return known.answer;
   const answer = checkDeadLetterTopics(runtime, undefined, registry);

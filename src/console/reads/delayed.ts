@@ -3,8 +3,8 @@ import { countOf, hourOf, merged, quantileMs } from '../../shared/delay/status.t
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import type { Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
 import { beginReading } from '../../shared/diagnosis/reading.ts';
-import type { Count, DelayRow } from '../../shared/store/inspection.ts';
 import { type Answer, mostCounted, type Page, type Sources } from '../../shared/diagnosis/sources.ts';
+import type { Count, DelayRow } from '../../shared/store/inspection.ts';
 
 export type DiagnosedDelay = DelayRow & { readonly diagnosis: Diagnosis };
 

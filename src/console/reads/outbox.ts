@@ -1,5 +1,5 @@
-import type { EntryRow } from '../../shared/store/inspection.ts';
 import type { Page, Sources } from '../../shared/diagnosis/sources.ts';
+import type { EntryRow } from '../../shared/store/inspection.ts';
 
 /** `pending`: not published yet. `dead`: its topic refused it. */
 export type OutboxList = 'pending' | 'dead';

@@ -1,25 +1,34 @@
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { resolveSettings } from '../../runtime/resolve-settings.ts';
 import { sourcesOf } from '../../runtime/sources.ts';
+import { textOf } from '../../shared/core/errors.ts';
 import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
-import type { Registry } from '../../shared/services/registry.ts';
+import { type Registry, readRegistry } from '../../shared/services/registry.ts';
 
 /** What a page reads from, with the registry as it was a moment ago. */
-export type PageSources = Sources & { readonly registry: Registry };
+export type PageSources = Sources & Registered;
+
+/** `whyUnread`: the registry could not be read, and stands here as an empty one. */
+type Registered = { readonly registry: Registry; readonly whyUnread: string | undefined };
 
 /** Every page pays for these. */
 const mostRegistrations = 50;
 
-/** Services register while the console is open, so the sources are made anew. @throws STORE_UNAVAILABLE */
+/** Services register while the console is open, so the sources are made anew. The pages also work for an account that may not read the registry. */
 export async function readSources(runtime: OpenRuntime): Promise<Answer & { readonly sources: PageSources }> {
-  const registry = await runtime.registry(mostRegistrations);
+  let whyUnread: string | undefined;
+  const registry = await runtime.registry(mostRegistrations).catch((error: unknown) => {
+    whyUnread = textOf(error);
+    return readRegistry({ services: { list: async () => [] } });
+  });
   const sources = await sourcesOf({ ...runtime, resolvedSettings: async () => resolveSettings(runtime.config, registry) });
-  return { sources: { ...sources, registry }, reads: registry.reads, nowMs: sources.clock.nowMs(), lacksIndex: false };
+  return { sources: { ...sources, registry, whyUnread }, reads: registry.reads, nowMs: sources.clock.nowMs(), lacksIndex: false };
 }
 
 /** The registry, which is already paid for. */
-export const readRegistered = async ({ registry, clock }: PageSources): Promise<Answer & { readonly registry: Registry }> => ({
+export const readRegistered = async ({ registry, whyUnread, clock }: PageSources): Promise<Answer & Registered> => ({
   registry,
+  whyUnread,
   reads: 0,
   nowMs: clock.nowMs(),
   lacksIndex: false,

@@ -8,9 +8,9 @@ import type { RetryingRow, Some } from '../../shared/store/inspection.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;
-export type Retrying = Problem & Pick<RetryingRow, 'consumer' | 'key' | 'attempts' | 'failure' | 'canRetryNow'>;
+export type Retrying = Problem & Pick<RetryingRow, 'consumer' | 'key' | 'attempts' | 'failure'>;
 
-const [mostRetrying, mostRunning] = [50, 20];
+const [mostRetrying, mostRunning] = [40, 20];
 
 const idOf = ({ consumer, key }: Run): string => recordIdOf(consumerScope(consumer), hash(key), 0);
 
@@ -25,9 +25,9 @@ export async function readRetrying(sources: Sources, consumer?: string): Promise
   const distinct = [...new Map(own.map((row) => [idOf(row), row])).values()];
   const shown = distinct.slice(0, mostRetrying);
   const problems = await diagnosed(reading, shown);
-  const rows = shown.flatMap(({ consumer, key, attempts, failure, canRetryNow }, index) => {
+  const rows = shown.flatMap(({ consumer, key, attempts, failure }, index) => {
     const problem = problems[index];
-    return problem ? [{ ...problem, consumer, key, attempts, failure, canRetryNow }] : [];
+    return problem ? [{ ...problem, consumer, key, attempts, failure }] : [];
   });
   return { rows, isMore: listed.isMore || distinct.length > mostRetrying, ...reading.summary() };
 }

@@ -1,14 +1,14 @@
 import type { Stored } from '../../shared/core/ports.ts';
-import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
+import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { readHead, unlessUnreadable } from '../../shared/diagnosis/read-head.ts';
-import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import { lowestParked } from '../../shared/diagnosis/read-parked.ts';
+import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
+import type { Answer, Page, Sources } from '../../shared/diagnosis/sources.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { heldMs } from '../../shared/fifo/decide.ts';
 import type { ConsumerStream, CounterRow, ParkedRow, Some } from '../../shared/store/inspection.ts';
-import type { Answer, Page, Sources } from '../../shared/diagnosis/sources.ts';
 
 /** Where a consumer stands in a stream of a list. */
 export type Progress = {
@@ -37,7 +37,10 @@ const streamsInPage = 50;
  */
 export async function readStreams({ store }: Sources, prefix = '', after?: string, of: string | number = 3): Promise<StreamsPage> {
   const queries = store.inspect.begin();
-  const [page, consumers] = await Promise.all([queries.counters(prefix, streamsInPage, after), typeof of === 'string' ? [of] : queries.cursorConsumers(of + 1)]);
+  const [page, consumers] = await Promise.all([
+    queries.counters(prefix, streamsInPage, after),
+    typeof of === 'string' ? [of] : queries.cursorConsumers(of + 1),
+  ]);
   const shown = typeof of === 'string' ? consumers : consumers.slice(0, of);
   const cursors = await queries.progress(page.rows.flatMap(({ stream }) => shown.map((consumer) => ({ consumer, stream }))));
   const rows = page.rows.map((row, index) => ({

@@ -7,7 +7,9 @@ import { diagnosisBadge } from './states.ts';
 /** Streams, messages or queues with their diagnoses. Each links to the page that has its buttons. */
 export function problemTable(problems: readonly Problem[], nowMs: number): Html {
   const where = problems.some(({ consumer }) => consumer !== undefined) ? 'Consumer' : problems[0]?.topic === undefined ? '' : 'Topic';
-  const kinds = [...new Set(problems.map(({ stream, key }) => (stream !== undefined ? 'stream' : key !== undefined ? 'message' : 'queue')))];
+  const kinds = [
+    ...new Set(problems.map(({ stream, key }) => (stream !== undefined ? 'stream' : key !== undefined ? 'message' : 'queue'))),
+  ];
   const subject = kinds.length > 1 ? 'Stream or message' : (kinds[0] ?? '').replace(/^./, (first) => first.toUpperCase());
   const rows = problems.map((problem) => rowOf(problem, nowMs));
   return table(['State', subject, where, 'Diagnosis', 'Since'], rows, 'problems');

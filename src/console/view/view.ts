@@ -6,12 +6,12 @@ import type { Settings } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { CheckedDelays } from '../../shared/delay/client.ts';
-import type { Database } from '../../shared/store/database.ts';
-import type { Body } from '../reads/body.ts';
 import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
-import type { Badges } from '../reads/badges.ts';
-import type { PageSources } from '../reads/registered.ts';
+import type { Database } from '../../shared/store/database.ts';
 import type { Count } from '../../shared/store/inspection.ts';
+import type { Badges } from '../reads/badges.ts';
+import type { Body } from '../reads/body.ts';
+import type { PageSources } from '../reads/registered.ts';
 import type { ErrorDetails } from './failure.ts';
 import type { Html } from './html.ts';
 
@@ -99,7 +99,11 @@ export type Section = {
   readonly title: string;
   readonly page: Page;
   /** Its count in the menu, which is left out while it is 0. `what` says what is counted. */
-  readonly badge?: (badges: Badges) => { readonly count: Count | undefined; readonly tone: 'bad' | 'wait' | 'plain'; readonly what: string };
+  readonly badge?: (badges: Badges) => {
+    readonly count: Count | undefined;
+    readonly tone: 'bad' | 'wait' | 'plain';
+    readonly what: string;
+  };
   /** The page shows the outcome of an action itself, below its heading. */
   readonly showsOutcome?: true;
   /** By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the address that it is on. */
