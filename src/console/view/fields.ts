@@ -15,7 +15,7 @@ export const hiddenFields = (fields: Fields): readonly Html[] =>
 
 /** A posted form with the values that `hiddenFields` was given. A field that is not valid JSON keeps its suffix, so no action reads it. */
 export const decodedFields = (form: URLSearchParams): URLSearchParams =>
-  new URLSearchParams([...form].map(([name, value]) => (name.endsWith(suffix) ? decoded(name, value) : [name, value])));
+  new URLSearchParams([...form].map(([name, value]): [string, string] => (name.endsWith(suffix) ? decoded(name, value) : [name, value])));
 
 function decoded(name: string, value: string): [string, string] {
   try {
