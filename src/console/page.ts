@@ -1,5 +1,6 @@
 import { errorCodeOf, failureOf, textOf } from '../shared/core/errors.ts';
 import { framed } from './layout.ts';
+import { readBadges } from './reads/badges.ts';
 import { sections } from './sections.ts';
 import { type Html, html, link } from './view/html.ts';
 import type { Cost, Outcome, Section, View } from './view/view.ts';
@@ -26,15 +27,25 @@ export type AskedPage = {
 export async function pageReply({ view, path, query, outcome, cost }: AskedPage): Promise<Reply> {
   const isThere = ({ needsEmulator }: Section) => !needsEmulator || view.emulator !== undefined;
   const section = sections.find((known) => known.path === path && isThere(known));
-  const reply = (status: number, main: Html, hasOutcome = false): Reply => {
+  if (outcome?.location !== undefined) return { status: 303, headers: { location: outcome.location } };
+  // A page that does not need the store works without it.
+  const badges = view.read(readBadges).catch(() => undefined);
+  const reply = async (status: number, main: Html, hasOutcome = false): Promise<Reply> => {
     const about = query.get('stream') ?? query.get('key');
     const title = [about, section?.title ?? 'Not found'].filter(Boolean).join(' – ');
     const menu = sections.filter((known) => known.under === undefined && isThere(known));
-    const frame = { view, title, current: section?.under ?? path, menu, outcome: hasOutcome ? undefined : outcome, cost };
+    const frame = {
+      view,
+      title,
+      current: section?.under ?? path,
+      menu,
+      badges: await badges,
+      outcome: hasOutcome ? undefined : outcome,
+      cost,
+    };
     return { status, type: 'text/html', body: framed(frame, main).toString() };
   };
   if (!section) return reply(404, notice('Page not found.'));
-  if (outcome?.location !== undefined) return { status: 303, headers: { location: outcome.location } };
   if (outcome?.isPage) return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back</a></p>`);
   if (outcome?.kind === 'question')
     return reply(200, html`<p><a href="${link(path, Object.fromEntries(query))}">Go back without changes</a></p>`);

@@ -4,19 +4,19 @@ import { type Shell, toolkitCommand } from '../diagnosis/commands.ts';
 import { decideAttention } from '../diagnosis/decide.ts';
 import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';
-import { merged } from './facts.ts';
-import type {
-  Client,
-  Outcome,
-  Facts,
-  Finding,
-  FoundSubscription,
-  Index,
-  Place,
-  Reach,
-  ServiceName,
-  Told,
-  Unchecked,
+import {
+  type Client,
+  type Facts,
+  type Finding,
+  type FoundSubscription,
+  type Index,
+  merged,
+  type Outcome,
+  type Place,
+  type Reach,
+  type ServiceName,
+  type Told,
+  type Unchecked,
 } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
@@ -261,7 +261,9 @@ export const isLocal = ({ emulators }: Place): boolean => Object.keys(emulators)
 export const shellOf = ({ projectId, emulators }: Place): Shell => ({ projectId, tasksEmulator: emulators.tasks });
 
 function attentionOf({ attention, without, topics, place }: Facts): Part {
-  const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(([what, why]) => (why ? [{ what, why }] : []));
+  const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(([what, why]) =>
+    why ? [{ what, why }] : [],
+  );
   const unread = (whats: readonly string[], why: string) =>
     whats.filter((what) => !absent.some((one) => one.what === what)).map((what) => ({ what, why }));
   if ('unchecked' in attention) {

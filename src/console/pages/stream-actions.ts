@@ -63,7 +63,7 @@ const plans: Readonly<Record<string, Plan>> = {
     standing: (now, shown) => (isPast(now, shown) ? 'over' : unlessMoved(now)),
     // A consumer whose first message is missing has no cursor yet.
     run: (commands, { stream, number, version }) =>
-      version === '' ? commands.reset(stream, { to: number }) : commands.skip(stream, number),
+      version === '' ? commands.reset(stream, { to: number, isFirst: true }) : commands.skip(stream, number),
     told: ({ number }) => `Sequence number ${number} was skipped.`,
   },
   'fifo.reset': {
@@ -74,7 +74,8 @@ const plans: Readonly<Record<string, Plan>> = {
   'fifo.replay': {
     standing: ({ cursor: { epoch, round } }, shown) => (epoch !== shown.epoch ? 'moved' : round > shown.round ? 'over' : 'as shown'),
     run: (commands, { stream, number }) => commands.replay(stream, number),
-    told: ({ number }) => `Messages from sequence number ${number} on run again when they are redelivered. Now seek the subscription to a time before them.`,
+    told: ({ number }) =>
+      `Messages from sequence number ${number} on run again when they are redelivered. Now seek the subscription to a time before them.`,
   },
 };
 
@@ -165,7 +166,9 @@ const placeOf = ({ epoch, last, blocked }: Pick<Cursor, 'epoch' | 'last' | 'bloc
 
 function placeText({ cursor: { last, blocked }, isRunning }: Now): string {
   if (isRunning) return `Sequence number ${last + 1} is running.`;
-  return blocked && blocked.lane === undefined ? `The stream is blocked at sequence number ${blocked.seq}.` : `The stream is done up to sequence number ${last}.`;
+  return blocked && blocked.lane === undefined
+    ? `The stream is blocked at sequence number ${blocked.seq}.`
+    : `The stream is done up to sequence number ${last}.`;
 }
 
 /**

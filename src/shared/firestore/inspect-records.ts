@@ -74,6 +74,10 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
     recordConsumers: (limit, after) => consumers('ptk-dedup', limit, after),
     failedRuns: (limit) => some(byError, limit, by(failedRowOf)),
     retryingRuns,
+    async retryingRunsOf(consumer, limit) {
+      const own = selected.where('retrying.consumer', '==', consumer);
+      return some(retryingIn(own, Object.values(retryingShards).flat(), await fetchNowMs()), limit, by(retryingRowOf));
+    },
     async longRuns(limit) {
       const claims = await some(renewedAfter('running', 0), limit, by(runningRowOf));
       if (claims.isMore) return claims;

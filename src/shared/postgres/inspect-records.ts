@@ -1,5 +1,6 @@
 import type { RecordQueries } from '../store/inspection.ts';
 import { failedRowOf, retryingRowOf, runningRowOf, withOpenRuns } from '../store/run-rows.ts';
+import { storedName } from './decide.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { instant, raw, sql } from './sql.ts';
 import { hasId, storedOf } from './table.ts';
@@ -22,9 +23,14 @@ export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Rea
         ORDER BY t.retrying_kind, t.retrying_until`;
       return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
     },
+    async retryingRunsOf(consumer, limit) {
+      const rest = sql`t.retrying_consumer = ${storedName(consumer)} AND t.retrying_until > ${instant(await fetchNowMs())}
+        ORDER BY t.retrying_until`;
+      return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
+    },
     async longRuns(limit) {
       // The note of a transaction expires with its lease.
-      const rest = sql`t.renewed_at IS NOT NULL AND t.expires_at > ${instant(await fetchNowMs())} ORDER BY t.renewed_at`;
+      const rest = sql`t.renewed_at IS NOT NULL AND coalesce(t.expires_at, 'infinity') > ${instant(await fetchNowMs())} ORDER BY t.renewed_at`;
       return some(dedup, rest, limit, (found) => runningRowOf(found.id, found));
     },
     duplicates: (afterMs, limit) =>
