@@ -89,6 +89,6 @@ test.each([
 test('the causes of an error are kept as codes, also if they form a circle', () => {
   const cause: { code: string; cause?: object } = { code: 'ELOOP' };
   cause.cause = cause;
-  expect(keptFailureOf(new Error('x', { cause })).causes).toEqual(['ELOOP', 'ELOOP', 'ELOOP']);
+  expect(keptFailureOf(new Error('x', { cause })).causes).toEqual(['ELOOP']);
   expect(keptFailureOf(new Error('x', { cause: { code: 'card 4111 1111' } }))).not.toHaveProperty('causes');
 });

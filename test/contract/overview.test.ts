@@ -1,0 +1,135 @@
+import { expect, test } from 'vitest';
+import { hash, shardOf } from '../../src/shared/core/message.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
+import { parkedId } from '../../src/shared/fifo/store.ts';
+import type { OverviewRow } from '../../src/shared/overview/overview.ts';
+import { readOverview, readTotals } from '../../src/shared/overview/read.ts';
+import type { SubscriptionFacts } from '../../src/shared/services/store.ts';
+import { onFirestore } from '../support/database-under-test.ts';
+import { consoleWorlds, minute, shippedIndexes } from '../support/emulator-console.ts';
+import { documentsOf, type Planted } from '../support/full-console.ts';
+
+const { open, time } = await consoleWorlds();
+const at = (minutes: number) => new Date(time.nowMs() + minutes * minute);
+const exactly = (count: number) => ({ count, isMore: false });
+const times = (count: number, plant: (n: number) => Planted) => Array.from({ length: count }, (_, n) => plant(n));
+
+function service(name: string, facts: Partial<SubscriptionFacts> = {}): Planted {
+  const topic = `projects/shop-1/topics/${name}-topic`;
+  const subscription = { consumer: name, name, topic, delivery: 'pull', policyTopic: '', keys: 'database', storesDeadLetters: true, ...facts };
+  const about = { program: 'connect', name: '', revision: '', version: '9.9.9', project: 'shop-1', queues: [], deadLetterTopic: '' };
+  return [`ptk-services/${name}`, { v: 1, rev: 1, runId: '', service: about, subscription }];
+}
+
+/** As version 0.2.0 wrote it, unless `more` says otherwise. */
+function failed(consumer: string, key: string, minutesAgo: number, more: object = {}, code = ''): Planted {
+  const failure = { name: 'Error', code, place: '', failedAt: at(-minutesAgo) };
+  const head = { v: 1, rev: 1, runId: 'r', fingerprint: 'f', leaseMs: minute, ttlMs: 1e9, seqRef: null };
+  return [`ptk-dedup/${consumer}~${hash(key)}`, { ...head, state: 'failed', key, attempts: 2, firstSeenAt: at(-90), failure, ...more }];
+}
+const retrying = (consumer: string, key: string, shard = 3) => failed(consumer, key, 1, { retrying: { consumer, shard, untilAt: at(14) } });
+const givenUp = (consumer: string, key: string) => failed(consumer, key, 0, { retrying: null, givenUp: true });
+const running = (consumer: string, key: string) => failed(consumer, key, 200, { state: 'running', renewedAt: at(0), firstSeenAt: at(-5) });
+
+function parked(consumer: string, seq: number): Planted {
+  const place = { consumer, stream: 's', epoch: 1, seq };
+  return [`ptk-parked/${parkedId(place)}`, { v: 1, ...place, reason: 'early', parkedAt: at(seq - 120), dueAt: at(seq - 119) }];
+}
+const delayed = (id: string, target: string, state = 'pending', minutes = 5): Planted => [
+  `ptk-delays/${hash(id)}`,
+  { v: 1, id, key: id, target, state, generation: 1, queue: 'q', shard: shardOf(id), dueAt: at(minutes) },
+];
+const letter = (consumer: string, id: string, more: object = {}): Planted => [
+  `ptk-dead-letters/${hash(id)}`,
+  { v: 1, state: 'dead', consumer, subscription: consumer, key: id, stream: '', reason: 'attempts', ...more },
+];
+
+test('retrying messages are found behind any number of dead letters, old failures and requested waits', async () => {
+  const { plant, store } = open();
+  await plant([
+    ...times(40, (n) => givenUp('a', `dead-${n}`)),
+    ...times(40, (n) => failed('a', `old-${n}`, 60, { retrying: { consumer: 'a', shard: 1, untilAt: at(-45) } })),
+    ...times(40, (n) => failed('a', `waits-${n}`, 200, { retrying: { consumer: 'a', shard: 8, untilAt: at(1) } })),
+    retrying('a', 'fails'),
+  ]);
+  const queries = store.inspect.begin();
+  const { rows, isMore } = await queries.retryingRuns(5);
+  expect([rows.length, rows[0]?.key, isMore]).toEqual([5, 'fails', true]);
+  expect(queries.summary().reads).toBeLessThanOrEqual(5 + 5);
+});
+
+test('a message that fails under version 0.2.0 is found behind its dead letters, which are left out', async () => {
+  const { plant, store } = open();
+  await plant([...times(40, (n) => failed('a', `junk-${n}`, 0, {}, 'MALFORMED_MESSAGE')), failed('a', 'fails', 1, { renewedAt: at(-1) }, 'Z')]);
+  expect(await store.inspect.begin().retryingRuns(5)).toMatchObject({ rows: [{ key: 'fails', canRetryNow: false }], isMore: false });
+});
+
+test('delayed messages whose release has begun are listed and counted with the pending ones, by due time', async () => {
+  const { plant, store } = open();
+  await plant(['pending', 'releasing', 'fired', 'releasing', 'pending', 'cancelled'].map((state, n) => delayed(`d${n}`, 't', state, n)));
+  const queries = store.inspect.begin();
+  const first = await queries.pendingDelays(3);
+  const second = await queries.pendingDelays(3, { after: first.next });
+  expect([first, second].map(({ rows, isMore }) => `${rows.map(({ id }) => id)} ${isMore}`)).toEqual(['d0,d1,d3 true', 'd4 false']);
+  const counts = await Promise.all([4, 3].map((limit) => queries.countDelays(0, Number.POSITIVE_INFINITY, limit)));
+  expect(counts).toEqual([exactly(4), { count: 3, isMore: true }]);
+});
+
+const countsOf = ({ name, running, retrying, parked, delayed, deadLetters }: OverviewRow) => [
+  name,
+  ...[running, retrying, parked, delayed, deadLetters].map((one) => one && `${one.count}${one.isMore ? '+' : ''}`),
+];
+
+test('each subscription has its counts, and what cannot be counted is not 0', async () => {
+  const { plant, read } = open();
+  await plant([
+    ...[service('billing'), service('idle'), service('cached', { keys: 'redis', storesDeadLetters: false })],
+    ...[service('eu', { consumer: 'mail' }), service('us', { consumer: 'mail' })],
+    ...[running('billing', 'slow'), givenUp('billing', 'dead'), ...times(30, (n) => retrying('billing', `k${n}`, n % 7))],
+    ...[retrying('mail', 'm'), parked('billing', 2), parked('billing', 3), parked('old', 4), failed('old', 'long ago', 60)],
+    ...[delayed('a', 'billing-topic'), delayed('b', 'projects/shop-1/topics/billing-topic', 'releasing'), delayed('c', 'billing-topic', 'fired')],
+    ...[letter('billing', 'l1'), letter('billing', 'l2', { state: 'closed' }), letter('mail', 'l3', { subscription: 'us' }), letter('', 'l4')],
+  ]);
+  const { rows, totals, isMore } = await read(readOverview);
+  expect(rows.map(countsOf)).toEqual([
+    ['billing', '1', '30', '2', '2', '1'],
+    ['cached', undefined, undefined, '0', '0', undefined],
+    ['eu', '0', '1', '0', '0', '0'],
+    ['idle', '0', '0', '0', '0', '0'],
+    ['old', '0', '0', '1', undefined, undefined],
+    ['us', '0', '1', '0', '0', '1'],
+  ]);
+  expect(rows[0]).toMatchObject({ oldestAtMs: at(-118).getTime(), registered: { version: '9.9.9', lastSeenAtMs: time.nowMs() } });
+  expect([rows[3]?.oldestAtMs, rows[4]?.registered, isMore]).toEqual([undefined, undefined, false]);
+  const badges = { retrying: exactly(31), parked: exactly(3), delayed: exactly(2), deadLetters: exactly(3) };
+  expect(totals).toEqual({ ...badges, running: exactly(1) });
+  expect(await read(readTotals)).toMatchObject(badges);
+});
+
+test('with 50 busy subscriptions each page stays within 300 reads, problems included, and the pages hold each row once', async () => {
+  const { plant, read } = open();
+  const names = Array.from({ length: 50 }, (_, n) => `service-${n}`);
+  await plant(documentsOf({ streams: 200, parked: 200, delayed: 200, many: 40 }, time.nowMs()));
+  await plant(names.flatMap((name) => [service(name), retrying(name, 'k'), parked(name, 2), delayed(name, `${name}-topic`), letter(name, name)]));
+  const problems = await read(readProblems);
+  const seen: string[] = [];
+  for (let after: string | undefined, isMore = true; isMore; ) {
+    const page = await read(readOverview, { after });
+    expect(page.reads).toBeLessThanOrEqual(Math.min(140, 300 - problems.reads));
+    seen.push(...page.rows.map(({ name }) => name));
+    ({ next: after, isMore } = page);
+  }
+  expect(seen.sort()).toEqual(['billing', ...names].sort());
+  await expect(read(readOverview, { after: 'nothing' })).rejects.toMatchObject({ code: 'MALFORMED_MESSAGE' });
+});
+
+// On Postgres a migration creates every index.
+if (onFirestore)
+  test('without the new indexes those counts are unknown, and the list still has a failing message', async () => {
+    const isOld = ({ fields }: { fields: readonly { fieldPath: string }[] }) => !fields.some(({ fieldPath }) => /^(retrying|target)/.test(fieldPath));
+    const { plant, sources } = (await consoleWorlds({ ...shippedIndexes, indexes: shippedIndexes.indexes?.filter(isOld) ?? [] })).open();
+    await plant([service('billing'), retrying('billing', 'k'), delayed('a', 'billing-topic')]);
+    const { rows, lacksIndex } = await readOverview(sources);
+    expect([rows.map(countsOf), lacksIndex]).toEqual([[['billing', '0', undefined, '0', undefined, '0']], true]);
+    expect((await sources.store.inspect.begin().retryingRuns(5)).rows).toMatchObject([{ key: 'k' }]);
+  });
