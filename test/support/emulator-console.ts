@@ -8,8 +8,10 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { calendar } from '../../src/shared/calendar.ts';
 import type { Handler } from '../../src/shared/core/delivery.ts';
 import type { Message, OutgoingMessage } from '../../src/shared/core/message.ts';
+import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { createDedup, type DedupParts } from '../../src/shared/dedup/dedup.ts';
 import { createDelays, type Delays } from '../../src/shared/delay/client.ts';
+import { diagnoseStream } from '../../src/shared/diagnosis/read-stream.ts';
 import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { createFifoCommands } from '../../src/shared/fifo/commands.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
@@ -37,7 +39,7 @@ export const noon = Date.parse('2026-01-01T12:00:00Z');
 
 /** What the console reads of a Redis without a key prefix. */
 export const redisSources = (client: RedisClient) => ({
-  records: redisRecordStore(client, 'ptk:dedup:'),
+  records: redisRecordStore<DedupRecord>(client, 'ptk:dedup:'),
   duplicatesIn: duplicatesInRedis(client, '').read,
 });
 
@@ -106,7 +108,14 @@ export async function consoleWorlds(indexes = shippedIndexes) {
         };
         return { deliver, sweep: inOrder.sweep };
       },
-      commands: (consumer: string) => createFifoCommands({ ...shared, consumer, store: store.cursors, deadLetters }),
+      commands: (consumer: string) =>
+        createFifoCommands({
+          ...shared,
+          consumer,
+          store: store.cursors,
+          deadLetters,
+          diagnose: (stream) => diagnoseStream(sources, consumer, stream),
+        }),
       /** Messages under ids; their tasks are made nowhere. */
       delays: (): Delays =>
         createDelays({
