@@ -60,9 +60,9 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
   /** A registration loads no client, and asks no database, that the program would not use anyway. */
   const registryStore = async () => {
     if (keyStore !== 'redis' && !preset.hasTimers && !store.current()) return (await keys()).services;
-    const isThere =
-      (config.hasDatabase && preset.hasTimers) || ((await store.opened()) && (!preset.hasTimers || (await storeSetup.exists())));
-    return isThere ? (await store()).services : undefined;
+    const opened = await store.opened();
+    const mayBeAbsent = preset.hasTimers && !config.hasDatabase;
+    return opened && (!mayBeAbsent || (await storeSetup.exists())) ? opened.services : undefined;
   };
   const registration = createRegistration(config, { store: registryStore, system, log });
   onStoreOpened = registration.touch;
