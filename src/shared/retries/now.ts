@@ -59,7 +59,7 @@ async function requestCopy(parts: WaitParts, ref: PayloadRef): Promise<boolean> 
 /** @returns false if a process holds the stored retry */
 async function makeDue(parts: WaitParts, id: string, first: Stored<RetryRecord>): Promise<boolean> {
   for (let current: Stored<RetryRecord> | undefined = first; current; ) {
-    const { record, version } = current;
+    const { record, version }: Stored<RetryRecord> = current;
     refuseUnreadable(record, `the retry ${id}`);
     if (isHeld(current)) return false;
     const nowMs = Math.floor(current.nowMs);
