@@ -107,6 +107,8 @@ const commandLeaseMs = 10_000;
 /** What a command writes, once the stream is claimed; what it adds to `unpark` leaves the park in the same commit. */
 type Next = (claimed: Cursor, writeId: string, unpark: Place[]) => Cursor | Promise<Cursor>;
 
+const isRunnable = (diagnosis: Diagnosis | undefined): boolean => diagnosis?.action === 'retry' && !diagnosis.deadLetter;
+
 const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason });
 
 /**
@@ -149,7 +151,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     if (!lowest) return;
     await store.postpone(lowest, clock.nowMs());
     const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), lowest);
-    const isNext = cursor?.record.epoch === lowest.epoch && cursor.record.last + 1 === lowest.seq;
+    const isNext = !cursor || (cursor.record.epoch === lowest.epoch && cursor.record.last + 1 === lowest.seq);
     if (parked && isNext)
       await parts.bring?.(parked).catch((error: unknown) => log.warn({ stream, reason: textOf(error) }, 'left to the next sweep'));
   };
@@ -266,12 +268,19 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
 
     async resume(stream, { force } = {}) {
       let inLane: InLane | undefined;
+      let hasCursor = true;
       const outcome = await change(stream, force, (cursor) => {
+        hasCursor = cursor !== undefined;
         if (!cursor) return `stream ${stream} has no cursor of consumer ${consumer}`;
         const { blocked, last } = cursor;
         if (blocked?.lane !== undefined && blocked.seq <= last) inLane = { topic: blocked.lane, from: blocked.seq, to: last };
         return resumed;
       });
+      // The first message of a stream can be parked before there is a cursor.
+      if (!hasCursor && isRunnable(await parts.diagnose?.(stream))) {
+        await wake(stream);
+        return { kind: 'done', status: await statusNow(stream) };
+      }
       return outcome.kind === 'done' && inLane ? { ...outcome, inLane } : outcome;
     },
 
