@@ -84,8 +84,6 @@ export async function loadConnect(replace?: (own: Handling) => Handling, needsFi
     };
     const { meter, redis, database } = options;
     const log = options.log ?? ownLog(config);
-    if (database && config.settings.COLLECTION_PREFIX !== '')
-      log.warn({}, 'COLLECTION_PREFIX has no effect on Postgres; give postgres the option schema');
     const tracing = options.trace === false ? undefined : otelTracing(config.projectId);
     const runtime = openRuntime(config, { log, meter, tracing, emulator, pubsub, firestore, database, redis });
     runtime.joinSettling();

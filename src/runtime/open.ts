@@ -64,8 +64,11 @@ export function openRuntime(config: Config, given: Given) {
   /** Opened once, also if its schema has to be checked again. */
   const otherStore = lazy(async () => {
     const database = given.database ?? (config.postgres && (await postgresOf(config.postgres)));
-    if (config.postgres && prefix !== '' && !settings.REDIS_URL)
-      log.warn({}, 'COLLECTION_PREFIX has no effect on Postgres; set DATABASE_SCHEMA');
+    if (database && prefix !== '' && !settings.REDIS_URL && !given.redis)
+      log.warn(
+        {},
+        `COLLECTION_PREFIX has no effect on Postgres; ${given.database ? 'give postgres the option schema' : 'set DATABASE_SCHEMA'}`,
+      );
     const opened = database?.openStore({
       system,
       log,
@@ -138,9 +141,9 @@ export function openRuntime(config: Config, given: Given) {
 export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<unknown>> => postgresAt(url, { schema });
 
 /** A command or the console leaves no record: it may look at a developer's database without an emulator. */
-function brokerOf({ emulators, relays, projectId }: Config, { pubsub }: Given): DatabaseParts['broker'] {
+function brokerOf({ emulators, registers, projectId }: Config, { pubsub }: Given): DatabaseParts['broker'] {
   if (emulators.pubsub || pubsub?.isEmulator) return 'emulator';
-  return relays ? { cloudProject: projectId } : undefined;
+  return registers ? { cloudProject: projectId } : undefined;
 }
 
 /** An emulator on real time differs by more only after its clock was advanced. */

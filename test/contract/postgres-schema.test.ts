@@ -3,11 +3,14 @@ import pg from 'pg';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import type { ConnectOptions } from '../../src/connect/api.ts';
 import { postgres } from '../../src/entry/postgres.ts';
+import { configOf } from '../../src/runtime/config.ts';
+import { openRuntime } from '../../src/runtime/open.ts';
 import { serverFault } from '../../src/shared/postgres/decide.ts';
 import { expiryBatch } from '../../src/shared/postgres/expiry.ts';
 import { latestVersion, migrationScript } from '../../src/shared/postgres/migrations.ts';
 import { readRegistry } from '../../src/shared/services/registry.ts';
 import { dedupRecordOf } from '../../src/testing/contracts/record-store.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { patientSystem } from '../support/patient-system.ts';
 import { begun, postgresConnections } from '../support/postgres-connections.ts';
@@ -45,15 +48,20 @@ describe('the schema', () => {
     await expect(on(schema, { create })).rejects.toThrow(/has version \d+, which a newer "pubsub-toolkit migrate".*npm install/);
   });
 
-  test('that has served a project on Google Cloud refuses an emulator, which would swallow its outbox', async () => {
-    const { schema } = await emptyStore();
-    const parts = { system: patientSystem, log: console, broker: { cloudProject: 'shop' } };
-    const inCloud = postgres(testPool(), { schema }).openStore(parts);
-    await inCloud.checkSchema?.().finally(inCloud.close);
-    await expect(on(schema)).rejects.toThrow(`serves the project shop on Google Cloud`);
-    await rows(`DELETE FROM ${schema}.cloud_projects`);
-    await expect(on(schema)).resolves.toHaveProperty('publish');
-  });
+  test.each(['connect', 'dedup'] as const)(
+    'that %s has used on Google Cloud refuses an emulator, which would swallow its outbox',
+    async (program) => {
+      const { schema } = await emptyStore();
+      const database = postgres(testPool(), { schema });
+      const environment = { GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'billing', SINK: 'log', DEAD_LETTER_TOPIC: 'dead' };
+      // Opening the store loads no client of Google's.
+      const inCloud = openRuntime(configOf(program, environment, { database, relay: false }), { log: silentLog, database });
+      await inCloud.store().finally(inCloud.close);
+      await expect(on(schema)).rejects.toThrow(`serves the project shop on Google Cloud`);
+      await rows(`DELETE FROM ${schema}.cloud_projects`);
+      await expect(on(schema)).resolves.toHaveProperty('publish');
+    },
+  );
 
   test('needs a role that may create it, and then only the privileges to read and write', async () => {
     const [schema, url] = [newSchema(), new URL(inject('postgresUrl'))];
