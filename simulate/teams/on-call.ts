@@ -25,8 +25,8 @@ export async function startOnCall(world: World): Promise<never> {
     limitsOf: () => ({ gapTimeoutMs }),
   };
   for (;;) {
-    await time.pause(dice.below(minute / 2));
-    const looks = await (dice.isBelow(0.6) ? lookAtStream : dice.isBelow(0.5) ? lookAtMessage : lookAtProblems)(world, sources, dice);
+    await time.pause(dice.below(world.isTroubled() ? minute / 6 : minute / 2));
+    const looks = await (dice.isBelow(0.4) ? lookAtStream : dice.isBelow(0.3) ? lookAtMessage : lookAtProblems)(world, sources, dice);
     world.seen.looks.push(...looks);
     for (const look of looks)
       world.tell(() => `the diagnosis of ${look.id ?? look.stream} in ${look.subscriber.name}: ${look.diagnosis.summary}`);
@@ -38,7 +38,7 @@ type Looking = (world: World, sources: Sources, dice: Dice) => Promise<Look[]>;
 
 const anyOf = <T>(all: readonly T[], dice: Dice): T | undefined => all[dice.below(all.length)];
 
-function lookOf({ seen, sinceMs }: World, subscriber: Subscriber, about: Pick<Look, 'stream' | 'id'>, diagnosis: Diagnosis): Look {
+function lookOf({ seen, sinceMs }: World, subscriber: Subscriber, about: Pick<Look, 'stream' | 'id' | 'key'>, diagnosis: Diagnosis): Look {
   const runs = seen.runs.filter((run) => run.subscriber === subscriber && (about.id ? run.id === about.id : run.stream === about.stream));
   return { ...about, subscriber, diagnosis, atMs: sinceMs(), runs: runs.map((run) => ({ ...run, isStopped: run.signal.aborted })) };
 }
@@ -56,23 +56,38 @@ const lookAtMessage: Looking = async (world, sources, dice) => {
   const { outgoing } = anyOf(world.broker.log, dice) ?? {};
   const item = outgoing && world.items.get(Buffer.from(outgoing.data).toString());
   if (!outgoing || !item) return [];
-  const { lives } = await readMessage(sources, outgoing.attributes[attribute.key] ?? '');
+  const key = outgoing.attributes[attribute.key] ?? '';
+  const { lives } = await readMessage(sources, key);
   return subscribersOf(world, item.topic).flatMap((subscriber) => {
     const life = lives.find(({ consumer }) => consumer === subscriber.consumer);
-    return life ? [lookOf(world, subscriber, { id: item.id, stream: item.stream }, life.diagnosis)] : [];
+    return life ? [lookOf(world, subscriber, { id: item.id, key, stream: item.stream }, life.diagnosis)] : [];
   });
 };
 
 const lookAtProblems: Looking = async (world, sources) =>
   (await readProblems(sources, thorough)).groups.flatMap(({ problems }) =>
-    problems.flatMap(({ consumer, stream, diagnosis }) => {
-      const subscriber = world.plan.setup.subscribers.find((one) => one.consumer === consumer && stream?.startsWith(one.topic));
-      return subscriber ? [lookOf(world, subscriber, { stream }, diagnosis)] : [];
+    problems.flatMap(({ consumer, stream, key, diagnosis }) => {
+      const { outgoing } = world.broker.log.find((one) => one.outgoing.attributes[attribute.key] === key) ?? {};
+      const item = stream === undefined && outgoing ? world.items.get(Buffer.from(outgoing.data).toString()) : undefined;
+      const subscriber = world.plan.setup.subscribers.find(
+        (one) => one.consumer === consumer && (item ? item.topic === one.topic : stream?.startsWith(one.topic)),
+      );
+      return subscriber ? [lookOf(world, subscriber, item ? { id: item.id, key } : { stream }, diagnosis)] : [];
     }),
   );
 
+async function retryNow(world: World, { subscriber, id, key = '', diagnosis }: Look, dice: Dice): Promise<void> {
+  await world.time.pause(dice.below(1_000));
+  world.tell(() => `the operator on call retries ${id} in ${subscriber.name} now`);
+  const request = { consumer: subscriber.consumer, key, attempts: diagnosis.attempts };
+  const result = await anyOf(world.openApps(subscriber.service), dice)?.toolkit.retryNow(request);
+  if (result?.outcome === 'requested') world.seen.retriesNow.push(`${id} in ${subscriber.name}`);
+}
+
 /** A missing message is always skipped; other advice is followed now and then. The advice may be out of date by then. */
-async function follow(world: World, { subscriber, stream, diagnosis }: Look, dice: Dice): Promise<void> {
+async function follow(world: World, look: Look, dice: Dice): Promise<void> {
+  const { subscriber, stream, diagnosis } = look;
+  if (stream === undefined && diagnosis.action === 'retry' && !diagnosis.deadLetter) return retryNow(world, look, dice);
   const { state, sequence: seq, deadLetter } = diagnosis;
   const action = anyOf([diagnosis.action, ...diagnosis.otherActions], dice);
   if (stream === undefined || seq === undefined || deadLetter || (state !== 'missing' && !dice.isBelow(0.2))) return;

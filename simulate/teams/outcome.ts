@@ -82,6 +82,7 @@ export type Look = {
   readonly subscriber: Subscriber;
   readonly stream?: string | undefined;
   readonly id?: string;
+  readonly key?: string | undefined;
   readonly diagnosis: Diagnosis;
   readonly atMs: number;
   readonly runs: readonly (Run & { readonly isStopped: boolean })[];
@@ -102,6 +103,8 @@ export type Seen = {
   readonly letters: Letter[];
   readonly unblockings: Unblocking[];
   readonly looks: Look[];
+  /** The messages for which `retryNow` was accepted. */
+  readonly retriesNow: string[];
   /** By subscription, when the last `subscribe` resolved that may have created it; else the first one. */
   readonly subscribedAtMs: Map<string, number>;
   /** Calls that an account was not allowed to make. */
@@ -115,7 +118,7 @@ export type Seen = {
 
 export const nothingSeen = (): Seen => ({
   ...{ accepted: new Map(), done: [], reuses: [], runs: [], effects: [], finishes: [], closed: [], letters: [], unblockings: [] },
-  ...{ subscribedAtMs: new Map(), denials: [], backedOff: new Set(), machines: [], serviceOf: new Map(), looks: [] },
+  ...{ subscribedAtMs: new Map(), denials: [], backedOff: new Set(), machines: [], serviceOf: new Map(), looks: [], retriesNow: [] },
 });
 
 /** What is left of a run once nothing was wrong any more, and everything had time to end. */

@@ -69,6 +69,7 @@ export {
   type LatenessParts,
   type LatenessStore,
 } from '../shared/delay/status.ts';
+export type { Diagnosis } from '../shared/diagnosis/diagnosis.ts';
 export {
   type CommandOutcome,
   createFifoCommands,
