@@ -44,6 +44,7 @@ describe('a stream whose handler does not end', () => {
     const ptk = await connectedAnew();
     let runs = 0;
     const run = Promise.withResolvers<void>();
+    onTestFinished(() => run.resolve());
     const handle = async () => {
       runs += 1;
       await run.promise;
@@ -51,6 +52,8 @@ describe('a stream whose handler does not end', () => {
     await ptk.subscribe('billing', handle, { topic: 'orders', ...atOnce, fifo: { holdMs: 0, gapTimeoutMs: 1_000 } });
     await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
     await expect.poll(() => runs).toBe(1);
+    await ptk.publish('orders', { stream: 'order-17', key: '2', text: '2' });
+    await expect.poll(() => storeOf(ptk).records('ptk-parked')).toHaveLength(1);
     const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
     await time.advance(2_000);
 
@@ -69,7 +72,7 @@ describe('a stream whose handler does not end', () => {
 
     run.resolve();
     await pageSaying(`${url}stream${query}`, 'Every message of the stream is done.');
-    expect(runs).toBe(1);
+    expect(runs).toBe(2);
   });
 });
 

@@ -77,9 +77,21 @@ describe('a delayed message, from its page', () => {
     else await client.purgeQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
     await client.close();
     expect(emulator().tasks.pending()).toEqual([]);
+    // Until then its task may still be on its way.
+    await advance(60_000);
     expect(await pages.press(page, 'Recreate task')).toMatchObject({ kind: 'done' });
     await advance(2 * hourMs);
     await until(1);
+  });
+
+  test('is on the overview with the error while its release fails', async () => {
+    const ptk = await connectedAnew();
+    await ptk.publish('calls', { key: 'call-17', id: 'call-17', delayMs: 1_000, text: 'call back' });
+    await ptk.pubsub.topic('calls').delete();
+    await ptk.pubsub.createTopic('other');
+    const pages = consolePages(`http://${emulator().tasks.address}/console/`);
+    await expect.poll(() => advance(1_000).then(() => pages.text(''))).toMatch(/release failed\ncall-17\ncalls\n.*\n.*NOT_FOUND/);
+    expect(await pages.text('delayed')).toContain('publishing it failed');
   });
 
   test('is cancelled after a question, and once', async () => {

@@ -122,7 +122,9 @@ describe('the console on an emulator', () => {
   });
 
   test('empties the emulator after a question', async () => {
-    const { pages } = await shop();
+    const { ptk, pages } = await shop();
+    // A running subscriber would create its topic again.
+    await ptk.close();
     expect(await pages.press('emulator', 'Reset the emulator')).toMatchObject({ kind: 'done' });
     expect([emulator().pubsub.topics(), emulator().firestore.documentCount()]).toEqual([[], 0]);
   });

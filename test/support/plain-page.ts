@@ -33,7 +33,9 @@ const elementsIn = (markup: string, tag: string) =>
 
 function formIn(markup: string) {
   const inputs = [...markup.matchAll(/<input [^>]*>/g)].map(([input]) => [attributeOf(input, 'name'), attributeOf(input, 'value')]);
-  return { label: textOf(elementsIn(markup, 'button')[0]?.inner ?? ''), fields: Object.fromEntries(inputs) };
+  const [{ attributes = '', inner = '' } = {}] = elementsIn(markup, 'button');
+  const pressed = attributeOf(attributes, 'name') === '' ? [] : [[attributeOf(attributes, 'name'), attributeOf(attributes, 'value')]];
+  return { label: textOf(inner), fields: Object.fromEntries([...inputs, ...pressed]) };
 }
 
 export async function fetchPage(url: string, headers: Fields = {}, form?: Fields): Promise<PlainPage> {
