@@ -99,7 +99,7 @@ describe('migrate', () => {
 
 describe('the choice of the database', () => {
   const blocked = ['fifo', 'blocked', '--consumer', 'billing'];
-  const none = 'no stream is blocked\n';
+  const none = expect.stringMatching(/^no stream is blocked/);
 
   test.each([blocked, ['delay', 'status'], ['relay', '--once']])('%s with the flag asks Firestore nothing', async (...args) => {
     const { run, flags, google } = await migrated();

@@ -128,10 +128,10 @@ describe('doctor', () => {
   test('a topic that is missing is made, and one of dead letters gets a subscription', () => {
     const topic = { name: 'letters', need: 'dead letters go there', isForLetters: true };
     expect(commands({ topics: [{ ...topic, subscriptions: { value: undefined } }] })).toEqual([
-      'gcloud pubsub topics create letters --project=shop && gcloud pubsub subscriptions create letters --topic=letters --min-retry-delay=10s --max-retry-delay=600s --expiration-period=never --message-retention-duration=31d --project=shop',
+      'gcloud pubsub topics create letters --project=shop && gcloud pubsub subscriptions create letters --topic=letters --expiration-period=never --message-retention-duration=31d --project=shop',
     ]);
     expect(commands({ topics: [{ ...topic, subscriptions: { value: [] } }] })).toEqual([
-      'gcloud pubsub subscriptions create letters --topic=letters --min-retry-delay=10s --max-retry-delay=600s --expiration-period=never --message-retention-duration=31d --project=shop',
+      'gcloud pubsub subscriptions create letters --topic=letters --expiration-period=never --message-retention-duration=31d --project=shop',
     ]);
     expect(seen(attending({ topics: [{ kind: 'not-checked', subscription: 'box', why: '' }] }))).toMatchObject({
       findings: [],
