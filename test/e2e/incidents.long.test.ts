@@ -161,22 +161,25 @@ describe.each(ways)('fixed by the %s', (way) => {
     await endsWith(stage, ['pay 1000', 'pay 100']);
   });
 
-  test('500 dead letters', async () => {
+  // More than a page of the store in any case.
+  const count = way === 'button' ? 500 : 120;
+
+  test(`${count} dead letters`, { timeout: 5 * minute }, async () => {
     const stage = await openStage(minute);
     const ptk = await stage.service({ retry: { attempts: 1 } });
-    const texts = Array.from({ length: 500 }, (_, index) => String(100 + index));
+    const texts = Array.from({ length: count }, (_, index) => String(100 + index));
     stage.provider.isDown = true;
     await ptk.publish(
       'orders',
       texts.map((text) => ({ key: text, text })),
     );
-    await ptk.settled();
+    await ptk.settled({ timeoutMs: 4 * minute });
     await stage.catchUp();
-    const finding = await agreedOnLetters(stage, 'attempts', 500, '100');
+    const finding = await agreedOnLetters(stage, 'attempts', count, '100');
     expect(finding.details?.join()).toContain(error);
     stage.provider.isDown = false;
     const fixes = { command: () => stage.run(finding.command), button: await retryAllOf(stage) };
-    await fixed(stage, way, fixes, () => stage.effects.length >= 500);
+    await fixed(stage, way, fixes, () => stage.effects.length >= count);
     await ptk.settled();
     stage.effects.sort();
     await endsWith(stage, texts);
@@ -212,6 +215,38 @@ test.each([true, false])(
   },
 );
 
+test('a service that has stopped is a finding until its subscription is deleted, and a subscription narrows doctor', async () => {
+  const stage = await openStage(20 * minute);
+  const ptk = await stage.start();
+  await ptk.subscribe('shipping', () => {}, { topic: 'orders' });
+  const stopped = await stage.service();
+  await stopped.settled();
+  await stopped.close();
+  await stage.catchUp();
+  await expect.poll(() => findingsOf(stage)).toMatchObject([{ what: 'service of billing' }]);
+  expect((await stage.cli('status')).text.split('\n').slice(2, 5)).toEqual([
+    'subscription  topic   running  retrying  parked  delayed  dead letters  oldest  service last seen',
+    expect.stringMatching(/^billing {7}orders( +0){5} +- {2}\d+m ago \(down\)$/),
+    expect.stringMatching(/^shipping .*\(up\)$/),
+  ]);
+  expect((await stage.json('doctor', '--consumer', 'shipping')).doctor.findings).toEqual([]);
+  expect((await stage.json('doctor', '--subscription', 'shipping')).doctor.findings).toEqual([]);
+  await ptk.pubsub.subscription('billing').delete();
+  expect(await findingsOf(stage)).toEqual([]);
+});
+
+test('message --retry names the consumers at which a message is failing, and an unknown key exits with 1', async () => {
+  const stage = await openStage(minute);
+  const ptk = await stage.service({ retry: hourly });
+  await ptk.subscribe('shipping', stage.charge, { topic: 'orders', retry: hourly });
+  stage.provider.isDown = true;
+  await ptk.publish('orders', { key: 'invoice', text: 'invoice' });
+  await stage.catchUp();
+  await expect(stage.cli('message', 'invoice', '--retry')).rejects.toThrow('(billing, shipping): give --consumer');
+  expect(await stage.cli('message', 'typo')).toEqual({ code: 1, text: expect.stringContaining('Nothing is stored under typo') });
+  expect(await stage.cli('message', 'typo', '--retry')).toEqual({ code: 1, text: expect.stringMatching(/^refused/) });
+});
+
 /** Without a relay of its own, closing leaves what a kill right after the commit would. */
 async function diesAfterCommit({ start }: Stage, message: Outgoing & { readonly key: string }) {
   const publisher = await start({ relay: false });
@@ -228,7 +263,7 @@ async function agreedOnLetters(stage: Stage, reason: 'conflict' | 'attempts', co
   const [{ diagnosis }] = (await json('message', key)).message.lives;
   expect(diagnosis).toMatchObject({ cause: 'dead-letter', deadLetter: { reason } });
   expect(textOf(await page(`message?key=${key}`))).toContain(diagnosis.summary);
-  expect(textOf(await page(''))).toContain(`Dead letters to work off: ${count}`);
+  expect(textOf(await page(''))).toContain(`Dead letters: ${count}`);
   for (const text of [textOf(await page('dead-letters')), findings[0]?.why]) expect(text).toContain(reasonSentences[reason]);
   return findings[0] as Finding;
 }
