@@ -99,7 +99,10 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
   release: { ...release, variables: [...release.variables, 'DRAINING_RELEASE_URL'] },
   // On Postgres it releases delayed messages too.
   relay: { preset: release.preset, variables: command },
-  redrive: { preset: { ...presets.function, recordsDeadLetters: true }, variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY', 'DEAD_LETTER_TOPIC', 'FINAL_TOPIC'] },
+  redrive: {
+    preset: { ...presets.function, recordsDeadLetters: true },
+    variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY', 'DEAD_LETTER_TOPIC', 'FINAL_TOPIC'],
+  },
   delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
   // An operator's skip must not lose the message.
   fifoCommand: {

@@ -222,7 +222,8 @@ function markingLastDeliveries<Transaction>(
   const marks = keyingDeadLetters(markingRecords(context, name, false, { async publish() {} }), keys?.keyOf);
   return async (message, given) => {
     const verdict = await handle(message, given);
-    if (isFailure(verdict) && (message.deliveryAttempt ?? 0) >= most) await marks.publish(message, failedDeadLetter('attempts', '', undefined));
+    if (isFailure(verdict) && (message.deliveryAttempt ?? 0) >= most)
+      await marks.publish(message, failedDeadLetter('attempts', '', undefined));
     return verdict;
   };
 }

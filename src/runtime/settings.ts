@@ -4,10 +4,23 @@ import { bare, type Environment } from '../shared/core/options.ts';
 
 export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine' | 'release';
 /** A reader of these settings: a deployable, a CLI command, or the library's `connect`. */
-export type Program = Deployable | 'redrive' | 'relay' | 'fifoCommand' | 'statusCommand' | 'delayCommand' | 'doctor' | 'console' | 'connect';
+export type Program =
+  | Deployable
+  | 'redrive'
+  | 'relay'
+  | 'fifoCommand'
+  | 'statusCommand'
+  | 'delayCommand'
+  | 'doctor'
+  | 'console'
+  | 'connect';
 
 /** As an error names a program, where that differs from its key. */
-const programNames: Partial<Record<Program, string>> = { statusCommand: 'this command', fifoCommand: 'the fifo command', delayCommand: 'the delay command' };
+const programNames: Partial<Record<Program, string>> = {
+  statusCommand: 'this command',
+  fifoCommand: 'the fifo command',
+  delayCommand: 'the delay command',
+};
 
 type Setting = {
   readonly about: string;
@@ -35,7 +48,19 @@ const origin = /^(https:\/\/[A-Za-z0-9.-]+|http:\/\/(localhost|127\.0\.0\.1|\[::
 export const settings = {
   GOOGLE_CLOUD_PROJECT: {
     about: 'Project of every resource.',
-    requiredBy: ['dedup', 'delay', 'fifo', 'appengine', 'release', 'redrive', 'relay', 'fifoCommand', 'statusCommand', 'delayCommand', 'connect'],
+    requiredBy: [
+      'dedup',
+      'delay',
+      'fifo',
+      'appengine',
+      'release',
+      'redrive',
+      'relay',
+      'fifoCommand',
+      'statusCommand',
+      'delayCommand',
+      'connect',
+    ],
   },
   FIRESTORE_DATABASE: { about: 'Firestore database.', default: '(default)' },
   COLLECTION_PREFIX: { about: "Put in front of every collection's name.", default: '', pattern: /^[\w-]{0,64}$/ },

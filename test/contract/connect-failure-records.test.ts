@@ -54,7 +54,8 @@ test.each(inEachPlace)('with %s a message is retrying, then given up, and a retr
   isMended = true;
   await ptk.deadLetters.retry({});
   await ptk.settled();
-  expect(await record()).toMatchObject({ state: 'done', givenUp: null });
+  const { state, givenUp } = (await record()) ?? {};
+  expect([state, Boolean(givenUp)]).toEqual(['done', false]);
 });
 
 const fail = () => Promise.reject(new Error('down'));
@@ -93,29 +94,42 @@ test.each(modes.slice(0, 2))('with %s the head of a blocked stream is neither re
   await ptk.subscribe('crm', fail, { ...(options as object), retry: twice.retry });
   await ptk.publish('crm', { key: 'k', text: 'a', stream: 's' });
   await time.advance(2_000);
-  expect([(await ptk.streams.blocked()).length, (await queries().retryingRuns(5)).rows, (await record())?.givenUp]).toEqual([1, [], undefined]);
+  expect([(await ptk.streams.blocked()).length, (await queries().retryingRuns(5)).rows, (await record())?.givenUp]).toEqual([
+    1,
+    [],
+    undefined,
+  ]);
   await ptk.streams.skip('crm', 's', 1);
   expect((await record())?.givenUp).toBe(true);
 });
 
-test.each([
-  ...inEachPlace.map((one) => [...one, 'outbox'] as const),
-  ...numberings.slice(1).map((numbering) => ['a compact stream', {}, { stream: 's' }, numbering] as const),
-])('with %s a handler that hangs is listed with its process', async (_, options, place, numbering) => {
+test.each(numberings)('in every mode a handler that hangs is listed with its process (numbering: %s)', async (numbering) => {
   const ptk = await connectedAnew({ numbering });
-  const { queries, record } = inspecting(ptk);
+  const { queries } = inspecting(ptk);
   const hang = Promise.withResolvers<void>();
   onTestFinished(() => hang.resolve());
-  await ptk.subscribe('crm', () => hang.promise, { ...(options as object), dedup: { leaseMs: 600 } });
-  await ptk.publish('crm', { key: 'k', text: 'a', ...place });
-  const listed = async () => (await queries().longRuns(5)).rows.map((row) => row.record);
-  const run = { key: 'k', attempts: 1, process: `${hostname()} pid ${process.pid}` };
-  await expect.poll(listed).toMatchObject([{ ...run, ...place, consumer: 'crm', startedAtMs: expect.closeTo(time.nowMs(), -2) }]);
-  expect(await record()).toMatchObject({ ...run, state: 'running' });
+  const consumers = modes.map((_, index) => `mode-${index}`);
+  // The shortest lease that a subscription allows.
+  for (const [index, [, options]] of modes.entries())
+    await ptk.subscribe(`mode-${index}`, () => hang.promise, { ...(options as object), topic: 'crm', dedup: { leaseMs: 10_000 } });
+  await ptk.publish('crm', [
+    { key: 'a', text: 'a' },
+    { key: 'b', text: 'b', stream: 's' },
+  ]);
+  const runs = consumers.flatMap((consumer) => [
+    { consumer, key: 'a', stream: undefined },
+    { consumer, key: 'b', stream: 's' },
+  ]);
+  const listed = async () =>
+    (await queries().longRuns(20)).rows.map((row) => row.record).sort((x, y) => (x.consumer + x.key).localeCompare(y.consumer + y.key));
+  const records = async () => (await queries().records(runs.map((run) => dedupIdOf({ ...run, round: 0 })))).map((found) => found?.record);
+  const named = { attempts: 1, process: `${hostname()} pid ${process.pid}` };
+  await expect.poll(listed).toMatchObject(runs.map((run) => ({ ...run, ...named, startedAtMs: expect.closeTo(time.nowMs(), -2) })));
+  expect(await records()).toMatchObject(runs.map(() => ({ ...named, state: 'running' })));
   hang.resolve();
   await expect.poll(listed).toEqual([]);
   await ptk.settled();
-  expect((await record())?.state).toBe('done');
+  expect((await records()).map((record) => record?.state)).toEqual(runs.map(() => 'done'));
 });
 
 test('a later attempt says when it began, and a message that succeeds at once has none of these fields', async () => {
@@ -160,5 +174,7 @@ test.each([
   expect(failures).toMatchObject(Array(3).fill({ name: 'TypeError', causes: ['ECONNREFUSED'], ...details }));
   expect(JSON.stringify(failures).includes('s3cret')).toBe(isStored);
   const [topic] = await ptk.pubsub.getTopics().then(([all]) => all.filter(({ name }) => name.endsWith('/dead-letters')));
-  expect(JSON.stringify(emulator().pubsub.messages(String(topic?.name).replace('/topics/', '/subscriptions/')))).toMatch(/^(?!.*s3cret).*ptk-dead/);
+  expect(JSON.stringify(emulator().pubsub.messages(String(topic?.name).replace('/topics/', '/subscriptions/')))).toMatch(
+    /^(?!.*s3cret).*ptk-dead/,
+  );
 });

@@ -24,7 +24,8 @@ function broken() {
   const state = { isMended: false, failures: 0, done: [] as string[] };
   const handle = (given: object) => {
     if (!state.isMended) throw new Error(`failure ${++state.failures}`);
-    for (const { data, attributes } of [given].flat() as { data: Buffer; attributes: { a: string } }[]) state.done.push(`${data} ${attributes.a}`);
+    for (const { data, attributes } of [given].flat() as { data: Buffer; attributes: { a: string } }[])
+      state.done.push(`${data} ${attributes.a}`);
   };
   return { state, handle };
 }

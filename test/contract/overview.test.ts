@@ -16,7 +16,16 @@ const times = (count: number, plant: (n: number) => Planted) => Array.from({ len
 
 function service(name: string, facts: Partial<SubscriptionFacts> = {}): Planted {
   const topic = `projects/shop-1/topics/${name}-topic`;
-  const subscription = { consumer: name, name, topic, delivery: 'pull', policyTopic: '', keys: 'database', storesDeadLetters: true, ...facts };
+  const subscription = {
+    consumer: name,
+    name,
+    topic,
+    delivery: 'pull',
+    policyTopic: '',
+    keys: 'database',
+    storesDeadLetters: true,
+    ...facts,
+  };
   const about = { program: 'connect', name: '', revision: '', version: '9.9.9', project: 'shop-1', queues: [], deadLetterTopic: '' };
   return [`ptk-services/${name}`, { v: 1, rev: 1, runId: '', service: about, subscription }];
 }
@@ -60,7 +69,10 @@ test('retrying messages are found behind any number of dead letters, old failure
 
 test('a message that fails under version 0.2.0 is found behind its dead letters, which are left out', async () => {
   const { plant, store } = open();
-  await plant([...times(40, (n) => failed('a', `junk-${n}`, 0, {}, 'MALFORMED_MESSAGE')), failed('a', 'fails', 1, { renewedAt: at(-1) }, 'Z')]);
+  await plant([
+    ...times(40, (n) => failed('a', `junk-${n}`, 0, {}, 'MALFORMED_MESSAGE')),
+    failed('a', 'fails', 1, { renewedAt: at(-1) }, 'Z'),
+  ]);
   expect(await store.inspect.begin().retryingRuns(5)).toMatchObject({ rows: [{ key: 'fails', canRetryNow: false }], isMore: false });
 });
 
@@ -87,8 +99,17 @@ test('each subscription has its counts, and what cannot be counted is not 0', as
     ...[service('eu', { consumer: 'mail' }), service('us', { consumer: 'mail' })],
     ...[running('billing', 'slow'), givenUp('billing', 'dead'), ...times(30, (n) => retrying('billing', `k${n}`, n % 7))],
     ...[retrying('mail', 'm'), parked('billing', 2), parked('billing', 3), parked('old', 4), failed('old', 'long ago', 60)],
-    ...[delayed('a', 'billing-topic'), delayed('b', 'projects/shop-1/topics/billing-topic', 'releasing'), delayed('c', 'billing-topic', 'fired')],
-    ...[letter('billing', 'l1'), letter('billing', 'l2', { state: 'closed' }), letter('mail', 'l3', { subscription: 'us' }), letter('', 'l4')],
+    ...[
+      delayed('a', 'billing-topic'),
+      delayed('b', 'projects/shop-1/topics/billing-topic', 'releasing'),
+      delayed('c', 'billing-topic', 'fired'),
+    ],
+    ...[
+      letter('billing', 'l1'),
+      letter('billing', 'l2', { state: 'closed' }),
+      letter('mail', 'l3', { subscription: 'us' }),
+      letter('', 'l4'),
+    ],
   ]);
   const { rows, totals, isMore } = await read(readOverview);
   expect(rows.map(countsOf)).toEqual([
@@ -110,7 +131,9 @@ test('with 50 busy subscriptions each page stays within 300 reads, problems incl
   const { plant, read } = open();
   const names = Array.from({ length: 50 }, (_, n) => `service-${n}`);
   await plant(documentsOf({ streams: 200, parked: 200, delayed: 200, many: 40 }, time.nowMs()));
-  await plant(names.flatMap((name) => [service(name), retrying(name, 'k'), parked(name, 2), delayed(name, `${name}-topic`), letter(name, name)]));
+  await plant(
+    names.flatMap((name) => [service(name), retrying(name, 'k'), parked(name, 2), delayed(name, `${name}-topic`), letter(name, name)]),
+  );
   const problems = await read(readProblems);
   const seen: string[] = [];
   for (let after: string | undefined, isMore = true; isMore; ) {
@@ -126,7 +149,8 @@ test('with 50 busy subscriptions each page stays within 300 reads, problems incl
 // On Postgres a migration creates every index.
 if (onFirestore)
   test('without the new indexes those counts are unknown, and the list still has a failing message', async () => {
-    const isOld = ({ fields }: { fields: readonly { fieldPath: string }[] }) => !fields.some(({ fieldPath }) => /^(retrying|target)/.test(fieldPath));
+    const isOld = ({ fields }: { fields: readonly { fieldPath: string }[] }) =>
+      !fields.some(({ fieldPath }) => /^(retrying|target)/.test(fieldPath));
     const { plant, sources } = (await consoleWorlds({ ...shippedIndexes, indexes: shippedIndexes.indexes?.filter(isOld) ?? [] })).open();
     await plant([service('billing'), retrying('billing', 'k'), delayed('a', 'billing-topic')]);
     const { rows, lacksIndex } = await readOverview(sources);

@@ -94,7 +94,7 @@ function inPostgres({ projectId, system, time }: Parts): StoreUnderTest {
   const server = serverOf(driver, settings, parts);
   const tables = Object.values(createTables(server)) as unknown as Table<Fields>[];
   const tableOf = (collection: string) => {
-    const table = tables.find(({ tableName }) => `ptk-${tableName}` === collection);
+    const table = tables.find(({ tableName }) => `ptk-${tableName.replace('_', '-')}` === collection);
     if (!table) throw new Error(`no table is named after ${collection}`);
     return table;
   };

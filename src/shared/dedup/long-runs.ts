@@ -1,4 +1,5 @@
 import type { Clock, RecordStore } from '../core/ports.ts';
+import { firstRev } from '../core/records.ts';
 import type { DedupRecord } from './decide.ts';
 
 /** `renewedAtMs`: when the lease of a long run was last renewed, by the worker's clock; 0 once its message is given up. */
@@ -11,7 +12,9 @@ const longRunFraction = 1 / 4;
 export function markIfLong(record: DedupRecord, nowMs: number, process: string): LongRun {
   if (record.state !== 'running') return record;
   if (record.leaseMs === 0) return { ...record, renewedAtMs: 0 };
-  const isLong = record.startedAtMs !== undefined || nowMs - record.firstSeenAtMs >= record.leaseMs * longRunFraction;
+  // The revision tells a renewal also where the clock has stood still or gone back.
+  const isRenewed = record.rev > firstRev(record.firstSeenAtMs);
+  const isLong = record.startedAtMs !== undefined || isRenewed || nowMs - record.firstSeenAtMs >= record.leaseMs * longRunFraction;
   return isLong ? { ...record, renewedAtMs: nowMs, process } : record;
 }
 

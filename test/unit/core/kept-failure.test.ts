@@ -66,7 +66,12 @@ test('the codes inside an AggregateError are causes, each once, also in a copy',
 test('details are bounded and well-formed, and a long message leaves room for the calls', () => {
   const error = new Error(`\0\u001b[2J\udc00\n${'😀'.repeat(5_000)}`);
   const { message = '', stack = '' } = keptFailureOf(asHandlerFailure(withDetails(error)));
-  expect([message.slice(0, 7), message.length, message.isWellFormed(), stack.isWellFormed()]).toEqual(['\uFFFD\uFFFD[2J\uFFFD\n', 1_000, true, true]);
+  expect([message.slice(0, 7), message.length, message.isWellFormed(), stack.isWellFormed()]).toEqual([
+    '\uFFFD\uFFFD[2J\uFFFD\n',
+    1_000,
+    true,
+    true,
+  ]);
   expect(stack).toContain('kept-failure.test.ts');
   expect(keptFailureOf(error)).not.toHaveProperty('message');
 });
