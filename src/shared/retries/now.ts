@@ -59,13 +59,13 @@ async function requestCopy(parts: WaitParts, ref: PayloadRef): Promise<boolean> 
 /** @returns false if a process holds the stored retry */
 async function makeDue(parts: WaitParts, id: string, first: Stored<RetryRecord>): Promise<boolean> {
   for (let current: Stored<RetryRecord> | undefined = first; current; ) {
-    const { record, version } = current;
+    const record: RetryRecord = current.record;
     refuseUnreadable(record, `the retry ${id}`);
     if (isHeld(current)) return false;
     const nowMs = Math.floor(current.nowMs);
     const times = { dueAtMs: nowMs, waitsUntilMs: nowMs, agedFromMs: Math.min(record.agedFromMs, nowMs) };
     const due: RetryRecord = { ...record, ...times, rev: record.rev + 1, runId: '', opId: parts.system.randomId() };
-    const put: Settled<RetryRecord> = await settledPut(parts, id, due, version, 'forever');
+    const put: Settled<RetryRecord> = await settledPut(parts, id, due, current.version, 'forever');
     // After a lost response a process may have taken the retry already, which is what was asked for.
     if (put.kind === 'applied' || put.current?.record.waitsUntilMs !== record.waitsUntilMs) break;
     ({ current } = put);

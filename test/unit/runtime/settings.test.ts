@@ -71,6 +71,7 @@ describe('readSettings', () => {
       TARGET_TOPICS: '',
       FINAL_TOPIC: '',
       PROBE_TIMEOUT_MS: '5000',
+      ERROR_DETAILS: 'off',
       LOG_LEVEL: 'info',
     });
   });
