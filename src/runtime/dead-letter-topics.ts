@@ -123,7 +123,7 @@ export type Peek = (subscription: string) => readonly Message['attributes'][];
 const peekedAtOnce = 100;
 
 /**
- * Looks for dead letters that exist only on a topic. It reads the registry unless that is given, and takes about a second: it pulls one batch and nacks it, but only where that
+ * Looks for dead letters that exist only on a topic. It reads the registry unless that is given, and takes up to 1.5 s: it pulls one batch and nacks it, but only where that
  * neither hides a letter nor uses up a delivery attempt. It never rejects; if the subscriptions cannot be listed, `subscription` is empty.
  */
 export async function checkDeadLetterTopics(runtime: OpenRuntime, peek?: Peek, registry?: Registered): Promise<readonly TopicCheck[]> {

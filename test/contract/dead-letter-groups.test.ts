@@ -61,7 +61,11 @@ describe('groups', () => {
     expect([first.isMore, second.isMore, new Set([...first.groups, ...second.groups].map(({ id }) => id)).size]).toEqual([true, false, 6]);
     for (const subscription of ['a', 'b']) {
       const own = await readDeadLetterGroups({ store }, { mostGroups: 3, subscription });
-      expect([own.total.count, own.isMore, own.groups.map((group) => group.subscription).join('')]).toEqual([3, false, subscription.repeat(3)]);
+      expect([own.total.count, own.isMore, own.groups.map((group) => group.subscription).join('')]).toEqual([
+        3,
+        false,
+        subscription.repeat(3),
+      ]);
     }
   });
 });
@@ -92,7 +96,9 @@ describe('an import', () => {
     expect(await ptk.deadLetters.discard({ key: 'a', reason: 'deliveries' })).toBe(1);
     expect(await run()).toMatchObject({ imported: 0, known: 2, left: 0 });
     const listed = await Array.fromAsync(ptk.deadLetters.list());
-    expect(listed.map(({ key, subscription, attempts, message }) => [key, subscription, attempts, message.text()])).toEqual([['b', 'test', 5, 'b']]);
+    expect(listed.map(({ key, subscription, attempts, message }) => [key, subscription, attempts, message.text()])).toEqual([
+      ['b', 'test', 5, 'b'],
+    ]);
     expect([letters.kept(), Object.keys(listed[0]?.message.attributes ?? {}).filter((name) => name.startsWith('Cloud'))]).toEqual([[], []]);
   });
 });

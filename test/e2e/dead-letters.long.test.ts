@@ -42,7 +42,10 @@ async function afterOutage(keys: readonly string[], options: object = {}) {
   };
   const subscribed = await ptk.subscribe('billing', bill, { topic: 'orders', dedup: { maxAttempts: 1 }, ...options });
   const fail = async (...more: readonly string[]) => {
-    await ptk.publish('orders', more.map((key) => ({ key, text: `s3cret ${key}` })));
+    await ptk.publish(
+      'orders',
+      more.map((key) => ({ key, text: `s3cret ${key}` })),
+    );
     await expect.poll(() => backlog('billing')).toBe(0);
   };
   await fail(...keys);
@@ -111,9 +114,16 @@ describe('the console', () => {
     const old = await fetchPage(`${url}?key=a`);
     const discard = (await old.submit(old.formOf('Discard'))).formOf('Confirm: Discard');
     const answer = await old.submit(old.formOf('Retry'));
-    expect([answer.outcome, answer.markup.indexOf('<h1') < answer.markup.indexOf('class="outcome')]).toEqual([expect.stringContaining('will be retried'), true]);
+    expect([answer.outcome, answer.markup.indexOf('<h1') < answer.markup.indexOf('class="outcome')]).toEqual([
+      expect.stringContaining('will be retried'),
+      true,
+    ]);
     await expect.poll(() => Array.fromAsync(ptk.deadLetters.list())).toMatchObject([{ attempts: 2 }]);
-    expect([(await old.submit(old.formOf('Retry'))).status, (await old.submit(discard)).status, await keysOf(ptk)]).toEqual([409, 409, ['a']]);
+    expect([(await old.submit(old.formOf('Retry'))).status, (await old.submit(discard)).status, await keysOf(ptk)]).toEqual([
+      409,
+      409,
+      ['a'],
+    ]);
     await confirmed(await fetchPage(`${url}?key=a`), 'Discard');
     expect(await keysOf(ptk)).toEqual([]);
   });
@@ -138,13 +148,19 @@ describe('the console', () => {
     await giveUp(ptk, 'billing', 'b');
     const { url } = await consoleOf(ptk, { access: () => ({ access: 'read' }) });
     const overview = await fetchPage(url);
-    expect(overview.texts('section', 'offer')).toEqual([expect.stringContaining('At least 1 dead letter on the subscription dead-letters is not imported')]);
+    expect(overview.texts('section', 'offer')).toEqual([
+      expect.stringContaining('At least 1 dead letter on the subscription dead-letters is not imported'),
+    ]);
     const page = await fetchPage(linkOf(await fetchPage(`${url}?key=a`), 'a'));
     expect([page.markup.match(/s3cret|4111/), page.forms.map(({ label }) => label)]).toEqual([null, ['Show body', 'Show error']]);
     expect((await page.submit(page.formOf('Show error'))).outcome).toContain('card 4111');
     for (const action of ['retry', 'discard', 'retryAll', 'discardAll', 'import'])
       expect((await page.submit({ action: `letters.${action}`, subscription: 'dead-letters' })).status).toBe(403);
-    expect(emulator().pubsub.messages(`projects/${ptk.projectId}/subscriptions/dead-letters`).map((one) => one.deliveryAttempts)).toEqual([0, 0]);
+    expect(
+      emulator()
+        .pubsub.messages(`projects/${ptk.projectId}/subscriptions/dead-letters`)
+        .map((one) => one.deliveryAttempts),
+    ).toEqual([0, 0]);
     const hiding = await consoleOf(ptk, { payloads: false });
     for (const { fields } of page.forms) expect((await fetchPage(hiding.url, {}, fields)).markup).not.toMatch(/s3cret|4111/);
   });
@@ -161,7 +177,8 @@ describe('the console', () => {
     const page = await pageSaying(`${url}?import=dead-letters`, 'has finished: 3 imported, 1 known already.');
     expect(backlog('dead-letters')).toBe(0);
     mend();
-    for (const { fields } of page.forms.filter(({ label }) => label === 'Retry all')) await page.submit((await page.submit(fields)).formOf('Confirm: Retry all'));
+    for (const { fields } of page.forms.filter(({ label }) => label === 'Retry all'))
+      await page.submit((await page.submit(fields)).formOf('Confirm: Retry all'));
     await expect.poll(() => got.toSorted()).toEqual(['first', 's3cret stored', 'without a key']);
     await expect.poll(() => ptk.streams.status('billing', 's')).toMatchObject({ last: 1 });
     await expect.poll(() => keysOf(ptk)).toEqual([]);
@@ -176,7 +193,9 @@ describe('the commands', () => {
     const { groups, total, topics } = (await command('dead-letters groups --json')).last().deadLetters;
     expect([total.count, topics]).toEqual([3, [{ subscription: 'dead-letters', kind: 'waiting', atLeast: 1 }]]);
     const [{ id } = { id: '' }] = await Array.fromAsync(ptk.deadLetters.list({ key: 'a' }));
-    expect((await command(`dead-letters list --group ${groups[0].id} --limit 2`)).text).toMatch(/TypeError.*\n2 dead letters; there are more$/);
+    expect((await command(`dead-letters list --group ${groups[0].id} --limit 2`)).text).toMatch(
+      /TypeError.*\n2 dead letters; there are more$/,
+    );
     expect((await command(`dead-letters show ${id}`)).text).not.toContain('s3cret');
     expect((await command(`dead-letters show ${id} --body`)).text).toContain('s3cret a');
     await expect(command('dead-letters retry')).rejects.toThrow('needs an id, --group, a filter or --all');
@@ -184,7 +203,10 @@ describe('the commands', () => {
     expect((await command('dead-letters retry --all --dry-run --json')).last()).toEqual({ deadLetters: { selected: 3 } });
     expect([(await command(`dead-letters discard ${id}`)).code, (await command(`dead-letters discard ${id}`)).code]).toEqual([0, 1]);
     mend();
-    expect((await command(`dead-letters retry --group ${groups[0].id} --json`)).last().deadLetters).toMatchObject({ requested: 2, left: 0 });
+    expect((await command(`dead-letters retry --group ${groups[0].id} --json`)).last().deadLetters).toMatchObject({
+      requested: 2,
+      left: 0,
+    });
     await expect.poll(() => got.toSorted()).toEqual(['s3cret b', 's3cret c']);
   });
 
@@ -222,7 +244,9 @@ describe('the commands', () => {
     const ptk = await connectedAnew();
     await ptk.pubsub.createTopic('dead-letters');
     const hidden = { seconds: 600 };
-    await ptk.pubsub.createSubscription('dead-letters', 'dead-letters', { retryPolicy: { minimumBackoff: hidden, maximumBackoff: hidden } });
+    await ptk.pubsub.createSubscription('dead-letters', 'dead-letters', {
+      retryPolicy: { minimumBackoff: hidden, maximumBackoff: hidden },
+    });
     await giveUp(ptk, 'billing', 'a');
     expect((await command('dead-letters groups')).text).toContain('Not checked: dead-letters: it has a retry policy');
     expect((await command('redrive --list --limit 1')).last()).toEqual({ redrive: { accepted: 0, kept: 0, left: 1 } });

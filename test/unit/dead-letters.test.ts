@@ -5,12 +5,12 @@ import { copyMarkOf, recordIdOfCopy } from '../../src/shared/dead-letters/copies
 import {
   afterRetry,
   closed,
-  isRunByService,
   deadLetterIdOf,
   decideRecord,
   decideStart,
   isAvailable,
   isNearExpiry,
+  isRunByService,
   mostStarts,
 } from '../../src/shared/dead-letters/decide.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
@@ -67,7 +67,11 @@ describe('a message that becomes a dead letter again', () => {
   const again = recordOf({ deadAtMs: 9_000, attempts: 0 });
 
   test('replaces the record that a command holds to publish it, which that command then cannot close', () => {
-    expect(decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again)).toMatchObject({ state: 'dead', runId: '', batch: '' });
+    expect(decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again)).toMatchObject({
+      state: 'dead',
+      runId: '',
+      batch: '',
+    });
   });
 
   test('keeps its first time and its attempts', () => {

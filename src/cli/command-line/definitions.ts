@@ -138,7 +138,6 @@ const deadLetterFilterFlags = {
 
 const deadLetterFlags = {
   ...deadLetterFilterFlags,
-  id: { type: 'string', value: 'ID', about: 'one dead letter; the same as the operand' },
   all: { type: 'boolean', about: 'selects every dead letter; needed without an id or a filter' },
   limit: { type: 'string', value: 'N', about: 'at most this many' },
   'dry-run': { type: 'boolean', about: 'prints how many are selected, and changes nothing' },
@@ -460,7 +459,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       retry: {
         ...deadLetterVerb(
           'runs dead letters again',
-          ['id', ...deadLetterFilters, 'all', 'limit', 'dry-run'],
+          [...deadLetterFilters, 'all', 'limit', 'dry-run'],
           [['pubsub-toolkit dead-letters retry --group 9c1e5b7d4086', 'one group']],
           'A service that stores dead letters runs them itself; for any other the message is published to its topic again. Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not retried.',
         ),
@@ -469,7 +468,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
       discard: {
         ...deadLetterVerb(
           'deletes dead letters without handling them',
-          ['id', ...deadLetterFilters, 'all', 'limit', 'dry-run', 'yes'],
+          [...deadLetterFilters, 'all', 'limit', 'dry-run', 'yes'],
           [['pubsub-toolkit dead-letters discard --subscription billing --reason malformed --yes', 'what the handler cannot read']],
           'Letters that fail after the command has started are not selected. Exit code 1: a selected letter was not discarded.',
         ),

@@ -13,9 +13,7 @@ export function checkedId(id: string): string {
 }
 
 /** @throws UsageError for flags that contradict each other, and for a change without any selection */
-export function choiceOf({ verb, operands: [operand], flags }: Invocation<'dead-letters'>): Choice {
-  if (operand !== undefined && flags.id !== undefined) throw new UsageError('give one id, as the operand or with --id');
-  const id = operand ?? flags.id;
+export function choiceOf({ verb, operands: [id], flags }: Invocation<'dead-letters'>): Choice {
   const { subscription, consumer, key, stream, group } = flags;
   const reason = flags.reason === undefined ? undefined : checkedReason(flags.reason);
   const given = { id: id === undefined ? id : checkedId(id), subscription, consumer, key, stream, reason };

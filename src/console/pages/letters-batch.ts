@@ -15,6 +15,7 @@ import {
   consequenceOfRetry,
   factsOfGroup,
   heading,
+  isRiskyToRetry,
   letters,
   path,
   sourceOf,
@@ -51,7 +52,11 @@ function batchIn(fields: URLSearchParams): Batch {
 }
 
 const batchButton = (view: View, verb: Verb, batch: Batch, label = labels[verb]) =>
-  confirmButton(view, { action: `letters.${verb}All`, label, fields: fieldsOf(batch) }, verb === 'retry' ? 'main' : 'quiet');
+  confirmButton(
+    view,
+    { action: `letters.${verb}All`, label, fields: fieldsOf(batch) },
+    verb === 'retry' && !isRiskyToRetry(batch.group.reason) ? 'main' : 'quiet',
+  );
 
 export const groupButtons = (view: View, shown: ShownGroup): Html =>
   html`<div class="buttons">${(['retry', 'discard'] as const).map((verb) => batchButton(view, verb, { ...shown, id: view.system.randomId() }))}</div>`;

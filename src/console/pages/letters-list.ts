@@ -5,8 +5,9 @@ import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/dead-letters/store.ts';
 import { letterBodyName } from '../reads/body.ts';
 import { type LetterList, readLetters } from '../reads/dead-letters.ts';
-import { type Html, html } from '../view/html.ts';
-import { distance, empty, linkTo, lookButton, named, numberColumn, pager, streamLink, table } from '../view/parts.ts';
+import { hiddenFields } from '../view/fields.ts';
+import { type Html, html, link } from '../view/html.ts';
+import { distance, empty, linkTo, named, numberColumn, pager, streamLink, table } from '../view/parts.ts';
 import type { Outcome, View } from '../view/view.ts';
 import { groupButtons } from './letters-batch.ts';
 import { letterButtons } from './letters-one.ts';
@@ -49,6 +50,10 @@ ${rowsOf(view, query, list, true)}
 </div>`;
 }
 
+/** It posts to the letter's own page, so the body appears beside its key and error. */
+const bodyButton = (id: string): Html =>
+  html`<form method="post" action="${link(path, { id })}">${hiddenFields({ action: 'message.body', body: letterBodyName(id) })}<button class="quiet">Show body</button></form>`;
+
 function rowsOf(view: View, query: URLSearchParams, { rows, next, nowMs, lacksIndex }: LetterList, isMixed: boolean): Html {
   if (rows.length === 0) return empty(lacksIndex ? 'This list cannot be read without its index.' : 'No dead letters here.');
   const hasStreams = rows.some(({ stream }) => stream !== '');
@@ -59,7 +64,7 @@ function rowsOf(view: View, query: URLSearchParams, { rows, next, nowMs, lacksIn
     causeOf(letter),
     letter.attempts,
     distance(letter.deadAtMs, nowMs),
-    html`<div class="buttons">${lookButton(view, letterBodyName(letter.id))}${letterButtons(view, letter, nowMs, 'quiet')}</div>`,
+    html`<div class="buttons">${view.showsPayloads && bodyButton(letter.id)}${letterButtons(view, letter, nowMs, 'quiet')}</div>`,
   ];
   const head = [
     'Key',

@@ -43,7 +43,8 @@ export function letterButtons(view: View, letter: DeadLetterRow, nowMs: number, 
   const { id, rev, state, reason } = letter;
   if (heldMs({ record: letter, writtenAtMs: letter.writtenAtMs, nowMs }) > 0) return stateBadge('running', { label: 'being retried' });
   const deedOf = (verb: Verb) => ({ action: `letters.${verb}`, label: labels[verb], fields: { id, rev } });
-  const retry = state === 'dead' && (isRiskyToRetry(reason) ? confirmButton : button)(view, deedOf('retry'), kind);
+  const retry =
+    state === 'dead' && (isRiskyToRetry(reason) ? confirmButton(view, deedOf('retry'), 'quiet') : button(view, deedOf('retry'), kind));
   return html`${retry}${confirmButton(view, deedOf('discard'), 'quiet')}`;
 }
 

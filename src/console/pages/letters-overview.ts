@@ -3,6 +3,7 @@ import { decodeGroup, encodeGroup, shortIdOf } from '../../shared/dead-letters/g
 import type { DeadLetterGroup, DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
 import { readGroups } from '../reads/dead-letters.ts';
+import { readRegistered } from '../reads/registered.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { countCell, distance, empty, linkTo, named, pager, shortCount } from '../view/parts.ts';
 import type { Outcome, View } from '../view/view.ts';
@@ -15,10 +16,11 @@ import { allGroups, causeOf, heading, path, reasonBadge, sourceOf } from './lett
 export async function overviewPage(view: View, query: URLSearchParams, outcome: Outcome | undefined): Promise<Html> {
   const [subscription, after] = [query.get('subscription') || undefined, query.get('after')];
   const importing = importStatus(view, query.get('import') ?? '');
+  const { registry } = await view.read(readRegistered);
   const [found, checks] = await Promise.all([
     view.read(readGroups, subscription, after === null ? undefined : decodeGroup(after)),
     // An import would see the letters that a check holds too late.
-    importing?.isRunning ? [] : readTopicChecks(view),
+    importing?.isRunning ? [] : readTopicChecks(view, registry),
   ]);
   const { total, retrying, groups, next, isMore } = found;
   const listOf = (state: string) => link(path, { state, subscription });

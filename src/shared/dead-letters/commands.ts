@@ -139,7 +139,11 @@ export function createDeadLetterCommands(parts: CommandParts) {
       given.onResult?.(seen, result);
       if (result.kind === 'left') return;
       count += 1;
-      log.info({ id: seen.id, consumer, key }, verb === 'retry' ? 'retry requested by an operator' : 'message discarded by an operator');
+      // Whoever starts a batch reports it once.
+      log[given.batch ? 'debug' : 'info'](
+        { id: seen.id, consumer, key },
+        verb === 'retry' ? 'retry requested by an operator' : 'message discarded by an operator',
+      );
     };
     const placeOf = ({ record: { stream, epoch, seq } }: ListedDeadLetter) =>
       verb === 'retry' && stream !== '' ? { stream, epoch, sequence: seq } : undefined;

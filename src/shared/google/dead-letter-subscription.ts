@@ -13,7 +13,8 @@ const deadlineExceeded = 4;
 const leastEmptyPulls = 2;
 const emptyPauseMs = 100;
 const lookupTimeoutMs = 10_000;
-const peekTimeoutMs = 1_000;
+/** A page waits for a peek, so it ends after this time, or after this many empty answers. */
+const [peekMs, mostPeeks] = [1_500, 8];
 
 type Seconds = { readonly seconds?: string | number | null; readonly nanos?: number | null } | null;
 
@@ -104,10 +105,14 @@ export function deadLetterSubscription(
 /** The attributes of one batch, which is nacked at once. @param returnImmediately only an emulator returns its backlog then */
 export async function peekAt(pubsub: PubSub, subscription: string, maxMessages: number, returnImmediately: boolean) {
   const pull = { subscription, maxMessages, returnImmediately };
-  const timeoutMs = returnImmediately ? lookupTimeoutMs : peekTimeoutMs;
-  const pulls = await Promise.all(Array.from({ length: leastEmptyPulls }, () => pullOnce(pubsub, pull, timeoutMs)));
-  await deadLetterSubscription(pubsub, subscription).release(pulls.flat());
-  return pulls.flat().map(({ message }) => message.attributes);
+  const { clock } = system;
+  const untilMs = clock.monotonicMs() + (returnImmediately ? lookupTimeoutMs : peekMs);
+  for (let pulls = 0; pulls < mostPeeks && clock.monotonicMs() < untilMs; pulls++) {
+    const letters = await pullOnce(pubsub, pull, Math.max(Math.ceil(untilMs - clock.monotonicMs()), 1));
+    await deadLetterSubscription(pubsub, subscription).release(letters);
+    if (letters.length > 0) return letters.map(({ message }) => message.attributes);
+  }
+  return [];
 }
 
 function setupOf({ name, topic, deadLetterPolicy: policy, retryPolicy, ...delivery }: SubscriptionResponse): SubscriptionSetup {

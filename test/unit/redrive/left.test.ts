@@ -135,7 +135,7 @@ describe('redrive', () => {
     };
     expect(await ask('keep-old', { deadLetters: again })).toEqual({ accepted: 0, kept: 1, left: 1 });
     const strayFate = 'left: nothing is stored in its place; --as accept-new sends it again';
-    expect([told, acked, released, pulls]).toEqual([['dropped', strayFate], ['letter-1', 'letter-1 again'], ['letter-2 again'], 2]);
+    expect([told, acked, released, pulls]).toEqual([['dropped', strayFate], ['letter-1', 'letter-1 again'], ['letter-2 again'], 3]);
   });
 
   test.each([
