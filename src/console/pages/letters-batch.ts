@@ -141,7 +141,7 @@ export async function batchPage(view: View, query: URLSearchParams, outcome: Out
   return html`
 ${heading(html`${labels[verb]}: ${sourceOf(group)}, ${group.reason}`, outcome, allGroups)}
 ${(isRunning || retrying.count > 0) && reloading}
-<div id="batch" data-live>
+<article id="batch" data-live>
 <div class="outcome ${kind}" role="status">${text}</div>
 <section class="panel">
 <progress value="${finished}" max="${Math.max(finished + pending.count + retrying.count, 1)}" aria-label="Progress"></progress>
@@ -150,7 +150,7 @@ ${[...(job?.progress ?? [])].map(([why, count]) => html`<p class="left">${plural
 ${facts(factsOfGroup(group))}
 <div class="buttons">${isStopped && batchButton(view, verb, batch, 'Continue')}${linkTo(path, {}, 'Back to all dead letters')}</div>
 </section>
-</div>`;
+</article>`;
 }
 
 /** `isOver` is only part of the key under which viewers share the answer, so that the final counts are read anew. */

@@ -29,7 +29,7 @@ export async function overviewPage(view: View, query: URLSearchParams, outcome: 
   return html`
 ${subscription === undefined ? heading('Dead letters', outcome) : heading(html`Dead letters of ${named(subscription)}`, outcome, allGroups)}
 ${importing?.isRunning && reloading}
-<div id="groups" data-live>
+<article id="groups" data-live>
 ${importing?.status}
 ${topicNotices(view, checks)}
 <ul class="tiles panel">
@@ -41,7 +41,7 @@ ${groups.map((group) => card(view, group, found))}
 ${total.count === 0 && empty(none)}
 ${pager(path, query, next && encodeGroup(next))}
 ${isMore && !next && html`<p class="cut">Some dead letters are in none of these groups. <a href="${listOf('dead')}">List all</a></p>`}
-</div>
+</article>
 <form class="line"><label>Key <input name="key" type="search" required></label><button>Find dead letters</button></form>
 ${topicSection(view, checks, subscription)}`;
 }
