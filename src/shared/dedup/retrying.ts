@@ -48,7 +48,7 @@ export function retryingAfter({ key, scope, maxAttempts }: Claim, end: RunEnd, n
 /** When the next attempt is due, by the store's clock; `undefined` if Pub/Sub or a stream decides that. */
 export function retryAtOf({ record, writtenAtMs }: Stored<DedupRecord>): number | undefined {
   const { wait, rev, state, givenUp } = record;
-  return state === 'failed' && !givenUp && wait?.rev === rev ? endOfWait(wait, writtenAtMs) : undefined;
+  return state === 'failed' && !givenUp && wait && wait.rev === rev ? endOfWait(wait, writtenAtMs) : undefined;
 }
 
 /** The failure of the key's present life. On Firestore, that of an earlier life may still stand in the record. */
