@@ -115,7 +115,6 @@ test('what users write stays text on the pages of the emulator, delayed messages
   await isShown();
   await page.goto('dead-letters?subscription=dead-letters');
   await page.getByRole('button', { name: 'Fetch' }).click();
-  await page.getByText('Letters', { exact: true }).click();
   await isShown();
   expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
 });

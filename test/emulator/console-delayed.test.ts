@@ -7,7 +7,7 @@ import { schemaOf, testPool } from '../support/postgres-schemas.ts';
 import { consolePages } from './console-page.ts';
 
 const hourMs = 3_600_000;
-const { emulator, backlog, connectedAnew } = connections({ time: manualTime(Date.UTC(2026, 0, 1)) });
+const { emulator, backlog, connected, connectedAnew } = connections({ time: manualTime(Date.UTC(2026, 0, 1)) });
 afterEach(() => emulator().reset());
 // A line for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
@@ -85,7 +85,11 @@ describe('a delayed message, from its page', () => {
   });
 
   test('is on the overview with the error while its release fails', async () => {
-    const ptk = await connectedAnew();
+    const setup = await connectedAnew();
+    await setup.publish('calls', { key: 'other', delayMs: hourMs, text: 'creates the topic and the queue' });
+    await setup.close();
+    // Otherwise the release would create its topic again.
+    const ptk = await connected({ projectId: setup.projectId, create: false });
     await ptk.publish('calls', { key: 'call-17', id: 'call-17', delayMs: 1_000, text: 'call back' });
     await ptk.pubsub.topic('calls').delete();
     await ptk.pubsub.createTopic('other');
