@@ -18,7 +18,7 @@ export type Program = {
   readonly release: Releaser['answer'];
   /** Posts to a path of the fifo function, where one runs here. */
   readonly post?: (path: string) => Promise<unknown>;
-  /** How many timers its subscriptions keep while it is idle: one each for sweeps, stored retries and the retries of stored dead letters. */
+  /** How many timers its subscriptions keep while it is idle: one each for sweeps, stored retries and the retries of stored dead letters, and one for all registrations. */
   readonly subscriberTimers: number;
 };
 
@@ -45,7 +45,7 @@ export function startProgram({ host, services: { broker }, setup, isRelay, handl
   };
   if (billedBy === 'connect') {
     subscribeBilling(host, toolkit, setup, handle);
-    return { ...app, subscriberTimers: billingSubscriptions(setup).length * (setup.store === 'redis' ? 2 : 3) };
+    return { ...app, subscriberTimers: billingSubscriptions(setup).length * (setup.store === 'redis' ? 2 : 3) + 1 };
   }
   const fifo = fifoFunction(host, setup, handle);
   broker.attach(subscriptions.billing, pushEndpoint(host, fifo));
