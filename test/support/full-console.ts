@@ -14,6 +14,7 @@ import { readStream } from '../../src/shared/diagnosis/read-stream.ts';
 import type { Answer, Sources } from '../../src/shared/diagnosis/sources.ts';
 import { freshCursor } from '../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../src/shared/fifo/store.ts';
+import { readOverview } from '../../src/shared/overview/read.ts';
 
 /** Of each stream the consumer has done number 1; where more were given, number 2 has not come. */
 export type Size = { readonly streams: number; readonly parked: number; readonly delayed: number; readonly many?: number };
@@ -125,4 +126,5 @@ export const pages: Readonly<Record<string, (sources: Sources) => Promise<Answer
   Running: readRunning,
   Duplicates: readDuplicates,
   Badges: readBadges,
+  Overview: (sources) => readOverview(sources),
 };
