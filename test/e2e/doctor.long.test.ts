@@ -155,7 +155,9 @@ test('it tells people in short lines, and without a project that it could not ru
   expect([missing.code, missing.stdout.split('\n').slice(0, 3)]).toEqual([
     1,
     [
-      expect.stringMatching(/^project ptk-doctor \(emulator\), (Firestore database \(default\)|Postgres database postgres:.*, schema \w+)$/),
+      expect.stringMatching(
+        /^project ptk-doctor \(emulator\), (Firestore database \(default\)|Postgres database postgres:.*, schema \w+)$/,
+      ),
       'error  topic nowhere: it does not exist, but FINAL_TOPIC is where delayed messages go when they are due',
       `    node -e 'const { PubSub } = require("@google-cloud/pubsub"); new PubSub().createTopic("nowhere")'`,
     ],
@@ -234,7 +236,11 @@ if (onFirestore)
   test.each(['doctor', 'status'])('%s names a project that holds nothing of the toolkit, and exits with 2', async (command) => {
     const lines: string[] = [];
     const code = await runCli([command], { ...env, GOOGLE_CLOUD_PROJECT: 'mistyped', CONSUMER: '' }, (line) => void lines.push(line));
-    expect([code, lines[0], lines.at(-1)]).toEqual([2, expect.stringContaining('project mistyped'), expect.stringMatching(/^nothing could be checked/)]);
+    expect([code, lines[0], lines.at(-1)]).toEqual([
+      2,
+      expect.stringContaining('project mistyped'),
+      expect.stringMatching(/^nothing could be checked/),
+    ]);
   });
 
 /** An emulator that a line in a shell runs until the test is over: the variables that it prints. */

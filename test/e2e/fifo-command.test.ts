@@ -114,10 +114,13 @@ test('blocked lists a stream whose next number has been missing for FIFO_GAP_TIM
 describe('without a consumer', () => {
   const text = 'order\n\u001b[31m\u009b';
   const numbered = (stream: string, seq: number) =>
-    testMessage({ messageId: `m${seq}`, attributes: { 'ptk-stream': stream, 'ptk-seq': `${seq}`, 'ptk-epoch': '100', 'ptk-key': `k${seq}` } });
+    testMessage({
+      messageId: `m${seq}`,
+      attributes: { 'ptk-stream': stream, 'ptk-seq': `${seq}`, 'ptk-epoch': '100', 'ptk-key': `k${seq}` },
+    });
   const failing = (consumer: string, maxAttempts: number) =>
-    createFifo({ consumer, store: opened.store.cursors, system, log: silentLog, deadLetters: keptDeadLetters(), options: { maxAttempts } })(() =>
-      Promise.reject(new Error('down')),
+    createFifo({ consumer, store: opened.store.cursors, system, log: silentLog, deadLetters: keptDeadLetters(), options: { maxAttempts } })(
+      () => Promise.reject(new Error('down')),
     );
   const unnamed = (...args: string[]) => toldWith({ CONSUMER: '' }, args);
 
@@ -137,8 +140,14 @@ describe('without a consumer', () => {
   test('skip refuses a message that is retrying; with a consumer, as in older scripts, it warns', async () => {
     await failing('three', 10)(numbered('retrying', 1), context()).catch(() => {});
     const skip = ['skip', 'retrying', '--number', '1'];
-    expect(await unnamed(...skip)).toEqual([1, expect.stringMatching(/^refused: .*is being retried.*later messages run without it.*--force/)]);
-    expect(await unnamed(...skip, '--consumer', 'three')).toEqual([0, expect.stringMatching(/^warning: .*later messages run without it.*1 skipped/s)]);
+    expect(await unnamed(...skip)).toEqual([
+      1,
+      expect.stringMatching(/^refused: .*is being retried.*later messages run without it.*--force/),
+    ]);
+    expect(await unnamed(...skip, '--consumer', 'three')).toEqual([
+      0,
+      expect.stringMatching(/^warning: .*later messages run without it.*1 skipped/s),
+    ]);
   });
 
   test('skip passes a first sequence number that was never published, once', async () => {

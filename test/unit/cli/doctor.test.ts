@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.ts';
-import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
-import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
-import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
 import type { Attention } from '../../../src/cli/diagnosis/read-attention.ts';
+import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.ts';
 import { checkedIn } from '../../../src/cli/doctor/decide-checked.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
+import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
+import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
 import { problemLines } from '../../../src/cli/doctor/lines.ts';
+import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
 import { described, type Finding } from '../../../src/shared/diagnosis/describe.ts';
 import type { Subject } from '../../../src/shared/diagnosis/diagnosis.ts';
 import type { RegisteredSubscription } from '../../../src/shared/services/registry.ts';
@@ -45,7 +45,11 @@ function registered(name: string, more: Partial<RegisteredSubscription> = {}): R
   const own = { version: '0.3.0', lastSeenAtMs: nowMs, deadLetterTopic: '' };
   return {
     ...{ ...own, consumer: name, name, topic: '', delivery: 'pull', policyTopic: '', gapTimeoutMs: null, keys: 'database' },
-    ...{ storesDeadLetters: true, status: 'up', service: { ...own, program: 'connect', name: '', revision: '', project: 'shop', queues: [] } },
+    ...{
+      storesDeadLetters: true,
+      status: 'up',
+      service: { ...own, program: 'connect', name: '', revision: '', project: 'shop', queues: [] },
+    },
     ...more,
   };
 }
@@ -90,7 +94,17 @@ describe('doctor', () => {
     });
     expect(findings).toEqual([]);
     expect(notChecked.map(({ what }) => what)).toEqual([
-      ...['Pub/Sub', 'topic t', 'subscription s', 'index of c by a, b', 'outbox', 'streams', 'delayed messages', 'handlers', 'dead letters'],
+      ...[
+        'Pub/Sub',
+        'topic t',
+        'subscription s',
+        'index of c by a, b',
+        'outbox',
+        'streams',
+        'delayed messages',
+        'handlers',
+        'dead letters',
+      ],
     ]);
   });
 
@@ -144,12 +158,32 @@ describe('doctor', () => {
 
   test.each<readonly [Subject, Omit<Finding, 'level'>, string, string]>([
     [inStream, { cause: 'attempts-exhausted', action: 'retry' }, "stream 'order 17'", "fifo resume --consumer billing 'order 17'"],
-    [inStream, { cause: 'new-epoch', action: 'reset', epoch: 7 }, "stream 'order 17'", "fifo reset --epoch 7 --consumer billing 'order 17'"],
-    [inStream, { cause: 'never-published', action: 'skip', sequence: 4 }, "stream 'order 17'", "fifo skip --number 4 --consumer billing 'order 17'"],
-    [{ consumer: '-c', stream: '-s' }, { cause: 'never-published', action: 'reset', resetTo: 1 }, 'stream -s', 'fifo skip --number 1 --consumer=-c -- -s'],
+    [
+      inStream,
+      { cause: 'new-epoch', action: 'reset', epoch: 7 },
+      "stream 'order 17'",
+      "fifo reset --epoch 7 --consumer billing 'order 17'",
+    ],
+    [
+      inStream,
+      { cause: 'never-published', action: 'skip', sequence: 4 },
+      "stream 'order 17'",
+      "fifo skip --number 4 --consumer billing 'order 17'",
+    ],
+    [
+      { consumer: '-c', stream: '-s' },
+      { cause: 'never-published', action: 'reset', resetTo: 1 },
+      'stream -s',
+      'fifo skip --number 1 --consumer=-c -- -s',
+    ],
     [inStream, { cause: 'handler-hung', action: 'restart' }, "stream 'order 17'", "fifo status --consumer billing 'order 17'"],
     [inStream, { cause: 'not-delivered', sequence: 4 }, "stream 'order 17'", "fifo status --consumer billing 'order 17'"],
-    [inStream, { cause: 'dead-letter', action: 'retry', deadLetter: { id: 'ab', reason: 'attempts' } }, "stream 'order 17'", 'dead-letters retry ab'],
+    [
+      inStream,
+      { cause: 'dead-letter', action: 'retry', deadLetter: { id: 'ab', reason: 'attempts' } },
+      "stream 'order 17'",
+      'dead-letters retry ab',
+    ],
     [{ consumer: 'c', key: 'k' }, { cause: 'handler-failed', action: 'retry' }, 'message k', 'message --retry --consumer c k'],
     [{ key: 'k' }, { cause: 'unpublished', action: 'relay' }, 'relay', 'relay --once'],
     [{ key: 'k' }, { cause: 'queue-purged', action: 'repair' }, 'delayed messages', 'delay repair'],
@@ -179,7 +213,11 @@ describe('doctor', () => {
   });
 
   test('a pull service that has stopped is a finding, unless its subscription was deleted; an idle push service is none', () => {
-    const subscriptions = [registered('down', { status: 'down' }), registered('gone', { status: 'down' }), registered('push', { status: 'idle' })];
+    const subscriptions = [
+      registered('down', { status: 'down' }),
+      registered('gone', { status: 'down' }),
+      registered('push', { status: 'idle' }),
+    ];
     expect(seen(attending({ registry: { ...nothing.registry, subscriptions }, retired: ['gone'] }))).toMatchObject({
       findings: [{ what: 'service of down' }],
       notChecked: [{ what: 'service of gone' }],
@@ -195,7 +233,12 @@ describe('doctor', () => {
   test('names, errors and commands cannot drive the terminal', () => {
     const text = 'a\n\u001b[31m\u009b\u202e';
     const failure = { name: 'Error', code: '', place: text, message: text };
-    const blocked = withProblems([{ consumer: text, stream: text }], { cause: 'attempts-exhausted', action: 'retry', otherActions: ['skip'], failure });
+    const blocked = withProblems([{ consumer: text, stream: text }], {
+      cause: 'attempts-exhausted',
+      action: 'retry',
+      otherActions: ['skip'],
+      failure,
+    });
     expect(problemLines(seen({ ...attending(blocked), services: { pubsub: { unchecked: text } } })).join('')).not.toMatch(/\p{C}/u);
   });
 
