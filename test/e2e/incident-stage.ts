@@ -31,10 +31,11 @@ const shortestTimeoutMs = 5_000;
 export async function openStage(agoMs: number) {
   const time = manualTime(Date.now() - agoMs);
   const emulator = await startEmulator({ time });
+  let isPatient = true;
   // Lease renewals and signs of life follow manual time; timeouts expire only in a hang.
   const timers = vi
     .spyOn(system.clock, 'after')
-    .mockImplementation((ms, run) => (ms > minute ? time.after(ms, run) : realAfter(ms < shortestTimeoutMs ? ms : hangMs, run)));
+    .mockImplementation((ms, run) => (ms > minute ? time.after(ms, run) : realAfter(ms < shortestTimeoutMs || !isPatient ? ms : hangMs, run)));
   const projectId = newProjectId();
   const open: Toolkit[] = [];
   onTestFinished(async () => {
@@ -57,6 +58,7 @@ export async function openStage(agoMs: number) {
     if (provider.isDown) throw new TypeError('fetch failed', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) });
     effects.push(message.text());
   };
+  const catchUp = () => time.advance(Math.max(Date.now() - time.nowMs(), 0));
   const cli = async (...args: string[]) => {
     const lines: string[] = [];
     const code = await runCli(args, environment, (line) => void lines.push(line));
@@ -70,7 +72,12 @@ export async function openStage(agoMs: number) {
       await ptk.subscribe('billing', charge, { topic: 'orders', ...options });
       return ptk;
     },
-    catchUp: () => time.advance(Math.max(Date.now() - time.nowMs(), 0)),
+    catchUp,
+    /** On Postgres a fix makes work due by the real clock, and a service waits out its lead over manual time with a timer that must not be stretched. */
+    async beforeFix() {
+      await catchUp();
+      isPatient = false;
+    },
     json: async (...args: string[]) => JSON.parse((await cli(...args, '--json')).text),
     async page(path: string) {
       consoleUrl ??= await serve(consoleHandler({ environment, log: silentLog }));

@@ -46,6 +46,7 @@ async function agreed(stage: Stage, cause: Cause, key: string, { isInStream = fa
 
 /** Applies one fix, waits until it has worked, and then repeats it and the other one, both of which are out of date by then. */
 async function fixed(stage: Stage, way: Way, fixes: Record<Way, () => Promise<unknown>>, isDone: () => unknown) {
+  await stage.beforeFix();
   await fixes[way]();
   await until(stage, isDone);
   for (const again of ways) await fixes[again]();

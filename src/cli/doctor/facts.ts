@@ -71,7 +71,7 @@ export type Subscription = {
   readonly name: string;
   /** `undefined` where there is none of the name. */
   readonly found: Told<FoundSubscription | undefined>;
-  /** Set if only the registry names it. Its service checks it against its own settings, which doctor does not know. */
+  /** Set if a registered service checks it against its own settings, which doctor does not know. */
   readonly registeredTopic?: string;
 };
 

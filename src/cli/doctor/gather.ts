@@ -74,7 +74,7 @@ export async function gatherFacts({ sound, scope, subscriptions: named, postgres
       hasDatabase ? tasksReachOf(runtime, queues, place) : undefined,
     ]);
     const retired = 'value' in attention ? attention.value.retired : [];
-    const subscriptions = listed.filter(({ name, registeredTopic }) => registeredTopic === undefined || !retired.includes(name));
+    const subscriptions = listed.filter(({ name }) => named.length > 0 || !retired.includes(name));
     say('reading topics and TTL policies');
     const fields = isFirestore && (await fieldsOf(cloudAdmin(place), indexes, place, scope));
     const current = registered.filter(({ name }) => !retired.includes(name));
@@ -118,7 +118,12 @@ async function subscriptionsOf(
   isNarrowed: boolean,
   place: Asking,
 ): Promise<readonly Subscription[]> {
-  if (named.length > 0) return Promise.all(named.map((name) => readSubscription(pubsub, name, place)));
+  const readNamed = async (name: string): Promise<Subscription> => {
+    // `connect` takes its settings from its options, so the variables of this shell say nothing about them.
+    const own = registered.find((one) => one.name === shortName(name) && one.service.program === 'connect');
+    return { ...(await readSubscription(pubsub, name, place)), ...(own && { registeredTopic: nameIn(own.topic, place) }) };
+  };
+  if (named.length > 0) return Promise.all(named.map(readNamed));
   const topics = new Map(registered.flatMap(({ name, topic }) => (name === '' ? [] : [[name, nameIn(topic, place)] as const])));
   const all = async () => (await pubsub.getSubscriptions())[0].map(({ name }) => nameIn(name, place));
   const none = topics.size > 0 ? { value: [] } : { unchecked: 'none is registered, and neither --subscription nor SUBSCRIPTION names one' };
