@@ -73,7 +73,9 @@ export function* documentsOf({ streams, parked, delayed, many = 300 }: Size, now
       `ptk-outbox/${hash(stream)}~${hash(key)}`,
       { ...entry, state: n % 2 ? 'dead' : 'pending', nextAttemptAt: n % 2 ? null : at(n + 2) },
     ];
-    const record = { v: 1, state: 'failed', key, attempts: 3, failure: { name: 'TypeError', code: '', failedAt: at(1) } };
+    const failure = { name: 'TypeError', code: '', failedAt: at(1) };
+    const retrying = { consumer, shard: 0, untilAt: at(-14) };
+    const record = { v: 1, state: 'failed', key, attempts: 3, firstSeenAt: at(2), failure, retrying };
     yield [`ptk-dedup/${consumer}~${hash(key)}`, record];
     yield [`ptk-duplicates/${n}`, { v: 1, hourAt: at(n), counts: { [`${consumer}~hop`]: 1 } }];
     yield [`ptk-lateness/${n}`, { v: 1, hourAt: at(0), counts: { 20: 1 } }];

@@ -5,9 +5,13 @@ import type { View } from './view.ts';
 
 /** Parts that several pages share. See also `states.ts`, `failure.ts`, `confirm.ts` and `fields.ts`. */
 
+/** A record that was edited by hand must not fail its page. */
+const unknownTime = html`unknown`;
+
 /** A timestamp: in UTC without the script, otherwise in the zone that the viewer chose. */
 export function instant(atMs: number): Html {
-  const iso = new Date(atMs).toISOString();
+  const iso = new Date(atMs).toJSON();
+  if (!iso) return unknownTime;
   const text = `${iso.slice(0, 19).replace('T', ' ')} UTC`;
   return html`<time datetime="${iso}" title="${text}">${text}</time>`;
 }
@@ -32,7 +36,8 @@ export function lengthOf(ms: number): string {
 
 /** How long ago, or in how long; the instant itself is in its title. `nowMs` is when the answer was read, by the store's clock. */
 export function distance(atMs: number, nowMs: number): Html {
-  const iso = new Date(atMs).toISOString();
+  const iso = new Date(atMs).toJSON();
+  if (!iso) return unknownTime;
   const [length, isNear] = [lengthOf(nowMs - atMs), Math.abs(nowMs - atMs) < 1_000];
   return html`<time datetime="${iso}" title="${iso}" data-near>${isNear ? 'just now' : atMs > nowMs ? `in ${length}` : `${length} ago`}</time>`;
 }
