@@ -126,7 +126,7 @@ test('redrive gives back at once what it leaves', async () => {
 });
 
 test.each<[string[], RegExp]>([
-  [['--as', 'keep-old'], /^--subscription is missing; it names the subscription of the dead letters$/],
+  [['--subscription=', '--as', 'keep-old'], /^--subscription is empty; name the subscription of the dead letters, or leave the flag out$/],
   [['--subscription', 'x'], /^--as is missing; it must be accept-new or keep-old$/],
   [['--subscription', 'x', '--as', 'new'], /^--as is "new"; it must be accept-new or keep-old$/],
   [['--subscription', 'x', '--as', 'keep-old', '--limit', '0'], /^--limit is "0"; it must be a whole number from 1 to 999999999$/],
