@@ -80,7 +80,9 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
 
   /** Counts how late this process has published messages, for `delay status`. */
   const lateness = lazy(async () => createLateness({ store: (await services()).lateness, system, log }, 'debug'));
-  const ownCalls = lazy(async () => taskCalls({ onPublished: (await lateness()).add }));
+  // The probes of `doctor --live` must leave nothing behind.
+  const countsLateness = config.registers || config.service.program === 'relay';
+  const ownCalls = lazy(async () => taskCalls(countsLateness ? { onPublished: (await lateness()).add } : {}));
 
   /** On an emulator this process stands in for App Engine. Tasks for a URL go to where the program has mounted `release`. */
   const serve = async (standby: boolean): Promise<ReleaseServer | undefined> => {
