@@ -7,7 +7,7 @@ import { schemaOf, testPool } from '../support/postgres-schemas.ts';
 import { consolePages } from './console-page.ts';
 
 const hourMs = 3_600_000;
-const { emulator, backlog, connectedAnew } = connections({ time: manualTime(Date.UTC(2026, 0, 1)) });
+const { emulator, backlog, connected, connectedAnew } = connections({ time: manualTime(Date.UTC(2026, 0, 1)) });
 afterEach(() => emulator().reset());
 // A line for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
@@ -77,9 +77,25 @@ describe('a delayed message, from its page', () => {
     else await client.purgeQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
     await client.close();
     expect(emulator().tasks.pending()).toEqual([]);
+    // Until then its task may still be on its way.
+    await advance(60_000);
     expect(await pages.press(page, 'Recreate task')).toMatchObject({ kind: 'done' });
     await advance(2 * hourMs);
     await until(1);
+  });
+
+  test('is on the overview with the error while its release fails', async () => {
+    const setup = await connectedAnew();
+    await setup.publish('calls', { key: 'other', delayMs: hourMs, text: 'creates the topic and the queue' });
+    await setup.close();
+    // Otherwise the release would create its topic again.
+    const ptk = await connected({ projectId: setup.projectId, create: false });
+    await ptk.publish('calls', { key: 'call-17', id: 'call-17', delayMs: 1_000, text: 'call back' });
+    await ptk.pubsub.topic('calls').delete();
+    await ptk.pubsub.createTopic('other');
+    const pages = consolePages(`http://${emulator().tasks.address}/console/`);
+    await expect.poll(() => advance(1_000).then(() => pages.text(''))).toMatch(/release failed\ncall-17\ncalls\n.*\n.*NOT_FOUND/);
+    expect(await pages.text('delayed')).toContain('publishing it failed');
   });
 
   test('is cancelled after a question, and once', async () => {

@@ -5,12 +5,12 @@ import { copyMarkOf, recordIdOfCopy } from '../../src/shared/dead-letters/copies
 import {
   afterRetry,
   closed,
-  isRunByService,
   deadLetterIdOf,
   decideRecord,
   decideStart,
   isAvailable,
   isNearExpiry,
+  isRunByService,
   mostStarts,
 } from '../../src/shared/dead-letters/decide.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
@@ -67,7 +67,11 @@ describe('a message that becomes a dead letter again', () => {
   const again = recordOf({ deadAtMs: 9_000, attempts: 0 });
 
   test('replaces the record that a command holds to publish it, which that command then cannot close', () => {
-    expect(decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again)).toMatchObject({ state: 'dead', runId: '', batch: '' });
+    expect(decideRecord(stored({ runId: 'command', leaseMs: 1_000, batch: 'b' }), again)).toMatchObject({
+      state: 'dead',
+      runId: '',
+      batch: '',
+    });
   });
 
   test('keeps its first time and its attempts', () => {
@@ -119,6 +123,6 @@ test.each([
 test('the causes of an error are kept as codes, also if they form a circle', () => {
   const cause: { code: string; cause?: object } = { code: 'ELOOP' };
   cause.cause = cause;
-  expect(keptFailureOf(new Error('x', { cause })).causes).toEqual(['ELOOP', 'ELOOP', 'ELOOP']);
+  expect(keptFailureOf(new Error('x', { cause })).causes).toEqual(['ELOOP']);
   expect(keptFailureOf(new Error('x', { cause: { code: 'card 4111 1111' } }))).not.toHaveProperty('causes');
 });
