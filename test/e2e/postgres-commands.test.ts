@@ -10,6 +10,7 @@ import { connect } from '../../src/connect/connect.ts';
 import { consoleHandler } from '../../src/console/console.ts';
 import { type Emulator, startEmulator } from '../../src/entry/emulator.ts';
 import { postgres } from '../../src/entry/postgres.ts';
+import { latestVersion } from '../../src/shared/postgres/migrations.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { runCommand } from '../support/command.ts';
 import { openNetwork } from '../support/network.ts';
@@ -74,9 +75,9 @@ describe('migrate', () => {
     const { run, flags, schema } = project();
     const first = await Promise.all([1, 2, 3].map(() => run(['migrate', ...flags], {})));
     expect(first.map(([code]) => code)).toEqual([0, 0, 0]);
-    expect(first).toContainEqual([0, `the schema ${schema} was created, at version 1`]);
+    expect(first).toContainEqual([0, `the schema ${schema} was created, at version ${latestVersion}`]);
     const again = await run(['migrate', '--json'], { DATABASE_URL: url, DATABASE_SCHEMA: schema, FIRESTORE_DATABASE: 'x' });
-    expect(again).toEqual([0, JSON.stringify({ migrate: { schema, version: 1, previousVersion: 1 } })]);
+    expect(again).toEqual([0, JSON.stringify({ migrate: { schema, version: latestVersion, previousVersion: latestVersion } })]);
   });
 
   test('--print needs nothing, and its SQL may run twice, also inside a transaction', async () => {
@@ -194,7 +195,8 @@ describe('delayed messages without a queue', () => {
     const page = await fetchPage(`http://127.0.0.1:${(server.address() as AddressInfo).port}/delayed?id=a`);
     expect(page.texts('p', 'place')).toEqual([`Emulator ${projectId} / Postgres ${env.DATABASE_SCHEMA}`]);
     expect(page.markup).not.toMatch(/Firestore|documents? read|postgres:/);
-    expect((await page.submit(page.formOf('Due now'))).outcome).toContain('is due at');
+    const question = await page.submit(page.formOf('Due now'));
+    await question.submit(question.formOf('Confirm: Due now'));
     await expect.poll(backlog).toBe(1);
   });
 });
