@@ -139,7 +139,10 @@ const planted: Readonly<Record<string, Planted>> = {
     plant: ({ pubsub }) => pubsub.subscription('billing').setMetadata({ expirationPolicy: { ttl: { seconds: 31 * 86_400 } } }),
     fails: ['subscriptions', /^subscription billing.*it expires/],
   },
-  'a missing subscription': { plant: ({ pubsub }) => pubsub.subscription('billing').delete(), fails: ['subscriptions', /it does not exist/] },
+  'a missing subscription': {
+    plant: ({ pubsub }) => pubsub.subscription('billing').delete(),
+    fails: ['subscriptions', /it does not exist/],
+  },
   'a dead-letter topic without a subscription': {
     plant: ({ pubsub }) => pubsub.subscription('letters').delete(),
     fails: ['topics', /^topic letters.*each dead letter is lost/],

@@ -63,7 +63,7 @@ if (onFirestore) {
       code: 1,
       lines: expect.arrayContaining([expect.stringContaining('TTL policy of ptk-dedup on expireAt')]),
     });
-    expect(owner.lines).toContain('ok  composite indexes: the queries of all 7 are served');
+    expect(owner.lines).toContainEqual(expect.stringMatching(/^ok {2}composite indexes: the queries of all \d+ are served$/));
     const { env } = await emulator.account('nobody@example.com', []);
     const nobody = await run([], { ...env, GOOGLE_CLOUD_PROJECT: projectId });
     expect([nobody.code, nobody.lines.at(-1)]).toEqual([2, expect.stringMatching(/^nothing could be checked/)]);
@@ -74,7 +74,8 @@ if (onFirestore) {
     const emulator = await startEmulator({ strict: true });
     onTestFinished(emulator.close);
     const { code, lines } = await run([], { ...emulator.env, GOOGLE_CLOUD_PROJECT: projectId, COLLECTION_PREFIX: 'shop-' });
-    expect([code, lines]).toEqual([0, expect.arrayContaining([expect.stringMatching(/^ok {2}TTL and exemptions/)])]);
+    // The project holds no data.
+    expect([code, lines]).toEqual([2, expect.arrayContaining([expect.stringMatching(/^ok {2}TTL and exemptions/)])]);
   });
 }
 

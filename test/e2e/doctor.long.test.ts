@@ -143,7 +143,8 @@ if (onFirestore)
     ]);
     const again = await emulatorBy(findings[1]?.command ?? '');
     expect(again.env).toEqual(strict.env);
-    expect(await shell(`${findings[0]?.command}; ${built} doctor --json`, more)).toMatchObject({ code: 0 });
+    const after = await shell(`${findings[0]?.command}; ${built} doctor --json`, more);
+    expect(JSON.parse(after.stdout).doctor.findings).toEqual([]);
     rmSync(folder, { recursive: true });
   });
 

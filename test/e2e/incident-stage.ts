@@ -35,7 +35,9 @@ export async function openStage(agoMs: number) {
   // Lease renewals and signs of life follow manual time; timeouts expire only in a hang.
   const timers = vi
     .spyOn(system.clock, 'after')
-    .mockImplementation((ms, run) => (ms > minute ? time.after(ms, run) : realAfter(ms < shortestTimeoutMs || !isPatient ? ms : hangMs, run)));
+    .mockImplementation((ms, run) =>
+      ms > minute ? time.after(ms, run) : realAfter(ms < shortestTimeoutMs || !isPatient ? ms : hangMs, run),
+    );
   const projectId = newProjectId();
   const open: Toolkit[] = [];
   onTestFinished(async () => {

@@ -13,7 +13,7 @@ import { printable } from '../command-line/printable.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
 import { diagnose, isLocal } from './decide.ts';
-import { checkedIn } from './decide-checked.ts';
+import { checkedIn, hasFoundNothing } from './decide-checked.ts';
 import { scopeOf } from './decide-scope.ts';
 import { gatherFacts } from './gather.ts';
 import { checkedLines, exitCodeOf, locatedOutcome, placeLine, problemLines, summaryLines, whereOf } from './lines.ts';
@@ -80,13 +80,14 @@ export async function runDoctor(
     );
   const diagnosis = locatedOutcome(diagnose(facts), location);
   const outcome = { ...diagnosis, checked: checkedIn(facts, diagnosis.findings) };
+  const judged = hasFoundNothing(facts) ? { ...outcome, checked: [] } : outcome;
   const place = whereOf(configOf('doctor', sound.environment, { postgres: postgres?.address }));
   const lines = () => [
     placeLine(place),
     ...problemLines(outcome),
     ...checkedLines(outcome),
-    ...summaryLines(outcome, isLocal(facts.place), 'value' in facts.attention),
+    ...summaryLines(judged, isLocal(facts.place), 'value' in facts.attention),
   ];
   for (const line of json ? [printable(JSON.stringify({ doctor: { ...outcome, place } }))] : lines()) print(line);
-  return exitCodeOf(outcome);
+  return exitCodeOf(judged);
 }

@@ -4,11 +4,23 @@ import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';
 import type { Checked, Facts, Finding } from './facts.ts';
 
-/** What was read and has no finding. It is empty if every call was refused, or if the project holds nothing of the toolkit. */
+/** What was read and has no finding. It is empty if every call was refused. */
 export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[] {
-  const { topics, subscriptions, fields, place, postgres, attention, without, unlimitedQueues = [] } = facts;
+  const { fields, place } = facts;
+  const read = [...resourcesIn(facts), ...checkedIndexes(facts), ...((fields && decideFields(fields, place).checked) ?? [])];
+  return read.filter(({ what }) => !findings.some((finding) => finding.what === what));
+}
+
+/** Whether the project, or the consumer that was named, is probably the wrong one. An emulator has the same indexes in any project, so they show nothing. */
+export function hasFoundNothing(facts: Facts): boolean {
+  const { attention, place } = facts;
+  return 'value' in attention && resourcesIn(facts).length === 0 && (isLocal(place) || attention.value.unknown.length > 0);
+}
+
+function resourcesIn(facts: Facts): Checked[] {
+  const { topics, subscriptions, place, postgres, attention, without, unlimitedQueues = [] } = facts;
   const applies = ({ what }: Checked) => !(what === 'relay' && without.outbox) && !(what === 'streams' && without.streams);
-  const own: Checked[] = [
+  return [
     ...((postgres && place.postgres && decidePostgres(postgres, place.postgres, isLocal(place)).checked) ?? []),
     ...topics.flatMap(({ name, subscriptions }) => ('value' in subscriptions ? [{ what: `topic ${name}`, found: 'it exists' }] : [])),
     ...subscriptions.flatMap(({ name, found, registeredTopic }) => {
@@ -19,10 +31,6 @@ export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[]
     ...('value' in attention ? decideAttention(attention.value, shellOf(place)).checked.filter(applies) : []),
     ...unlimitedQueues.map(soundQueue),
   ];
-  // An emulator serves the toolkit's queries in any project, so that does not show that this is the right one.
-  if (own.length === 0 && 'value' in attention) return [];
-  const read = [...own, ...checkedIndexes(facts), ...((fields && decideFields(fields, place).checked) ?? [])];
-  return read.filter(({ what }) => !findings.some((finding) => finding.what === what));
 }
 
 export const soundQueue = (queue: string): Checked => ({ what: `queue ${queue}`, found: 'it is running, with unlimited attempts' });

@@ -64,10 +64,9 @@ export function summaryLines({ findings, notChecked, checked }: Required<Outcome
       ...(isLocal ? [] : ['If Terraform manages a resource or a setting, change its inputs instead: the next apply undoes a manual fix.']),
     ];
   if (checked.length > 0) return [`nothing is wrong with what was checked${left}`];
-  const fix = isReadable
-    ? 'check the project, the database and the consumer, or start a service'
-    : 'this account needs roles/datastore.viewer and roles/pubsub.viewer';
-  return [`nothing could be checked: ${fix}`];
+  if (isReadable)
+    return ['nothing could be checked about messages: is this the right project, database and consumer, and has a service run?'];
+  return ['nothing could be checked: this account needs roles/datastore.viewer and roles/pubsub.viewer'];
 }
 
 /** 1 for a finding, and 2 if nothing could be checked. */

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Attention } from '../../../src/cli/diagnosis/read-attention.ts';
 import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.ts';
-import { checkedIn } from '../../../src/cli/doctor/decide-checked.ts';
+import { hasFoundNothing } from '../../../src/cli/doctor/decide-checked.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
 import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
 import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
@@ -224,10 +224,12 @@ describe('doctor', () => {
     });
   });
 
-  test('nothing counts as checked in a project without data, or for an unknown consumer', () => {
-    const checked = (change: Partial<Attention>) => checkedIn({ ...well, topics: [], subscriptions: [], ...attending(change) }, []);
-    expect(checked({}).map(({ what }) => what)).toContain('streams');
-    expect([checked({ isEmpty: true }), checked({ only: ['biling'], unknown: ['biling'] })]).toEqual([[], []]);
+  test('it has found nothing for an unknown consumer, or in an empty project unless Google Cloud has the indexes', () => {
+    const isNothing = (change: Partial<Attention>, place = cloud) =>
+      hasFoundNothing({ ...well, place, topics: [], subscriptions: [], ...attending(change) });
+    const local = { ...cloud, emulators: { firestore: '127.0.0.1:8080' } };
+    expect([isNothing({}, local), isNothing({ isEmpty: true })]).toEqual([false, false]);
+    expect([isNothing({ isEmpty: true }, local), isNothing({ only: ['biling'], unknown: ['biling'] })]).toEqual([true, true]);
   });
 
   test('names, errors and commands cannot drive the terminal', () => {
