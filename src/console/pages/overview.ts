@@ -9,7 +9,7 @@ import { readSubscriptions } from '../reads/overview.ts';
 import { readRegistered } from '../reads/registered.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
-import { count, cutNote, distance, linkTo, named, plural, shortCount } from '../view/parts.ts';
+import { count, distance, linkTo, named, plural, shortCount } from '../view/parts.ts';
 import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Page, Section } from '../view/view.ts';
@@ -79,7 +79,7 @@ function groupOf({ cause, problems, isMore }: ProblemGroup, nowMs: number): Find
   const { path, ...query } = lists[cause] ?? { path: 'streams' };
   const advice = [...new Set(problems.map(({ diagnosis }) => diagnosis.advice))];
   const panel = html`${advice.length === 1 && html`<span class="hint">${advice}</span>`}
-${problemTable(problems, nowMs)}${cutNote({ rows: problems, isMore }, linkTo(path, query, 'Open the list'))}`;
+${problemTable(problems, nowMs)}${isMore && html`<p class="cut">This list is cut, so there may be more. ${linkTo(path, query, 'Open the full list')}</p>`}`;
   const tone = problems[0] ? toneOf(problems[0].diagnosis) : 'bad';
   return { id: cause, tone, title: titles[cause], amount: shortCount({ count: problems.length, isMore }), panel };
 }

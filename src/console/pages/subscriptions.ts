@@ -6,7 +6,7 @@ import { diagnosisBadge, meanings, stateBadge } from '../view/states.ts';
 
 const columns = [
   'Subscription',
-  'Problem',
+  'State',
   numberColumn('Running', 'Handlers that have run for 20 s or longer, and retries under way'),
   numberColumn('Retrying', meanings.retrying),
   numberColumn('Parked', meanings.parked),
@@ -40,7 +40,8 @@ function rowOf(row: OverviewRow, groups: readonly ProblemGroup[], nowMs: number)
   ];
   const cells = [
     html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
-    problem,
+    // The problems are cut to a few rows, and the count is not.
+    problem || (Boolean(row.retrying?.count) && stateBadge('retrying')),
     countCell(row.running, { href: link('once', { list: 'running' }) }),
     countCell(row.retrying, { href: link('once', { consumer }), tone: 'wait' }),
     countCell(row.parked, { href: link('streams', { waiting: consumer }) }),

@@ -1,7 +1,8 @@
+import { shortName } from '../../runtime/resources.ts';
 import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
 import { failureLine } from './failure.ts';
 import { type Html, html } from './html.ts';
-import { distance, keyLink, named, type Row, streamLink, table, topicName } from './parts.ts';
+import { distance, keyLink, linkTo, named, type Row, streamLink, table, topicName } from './parts.ts';
 import { diagnosisBadge } from './states.ts';
 
 /** Streams, messages or queues with their diagnoses. Each links to the page that has its buttons. */
@@ -19,7 +20,7 @@ function rowOf({ consumer, stream, key, topic, queue, diagnosis }: Problem, nowM
   const { summary, failure, sinceMs } = diagnosis;
   const cells = [
     diagnosisBadge(diagnosis),
-    stream !== undefined ? streamLink(stream, consumer) : key !== undefined ? keyLink(key) : topicName(queue ?? ''),
+    stream !== undefined ? streamLink(stream, consumer) : key !== undefined ? keyLink(key) : linkTo('delayed', {}, shortName(queue ?? '')),
     consumer !== undefined ? named(consumer) : topic !== undefined && topicName(topic),
     html`${summary}${failure && html`<br>${failureLine(failure)}`}`,
     sinceMs !== undefined && distance(sinceMs, nowMs),
