@@ -7,7 +7,7 @@ import type { DeadLetters, Log } from '../shared/core/ports.ts';
 import { timed } from '../shared/core/time.ts';
 import { copyMarkOf } from '../shared/dead-letters/copies.ts';
 import { deadLetterIdOf } from '../shared/dead-letters/decide.ts';
-import type { DeadLetterParts } from '../shared/dead-letters/parts.ts';
+import type { DeadLetterParts, LetterStoreParts } from '../shared/dead-letters/parts.ts';
 import { dedupIdOf, recordDeadLetter } from '../shared/dead-letters/record.ts';
 import { markingGivenUp } from '../shared/dedup/given-up.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
@@ -125,15 +125,21 @@ async function createWithSubscription({ resources, log }: Pick<Context, 'resourc
 const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
 
 /** Opens the store. */
-export async function deadLetterPartsOf({ config, store, records, system, log, meter }: DeadLetterContext): Promise<DeadLetterParts> {
+export async function letterStorePartsOf({ config, store, system, log, meter }: DeadLetterContext): Promise<LetterStoreParts> {
   const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
   const { deadLetters, payloads, cursors } = await store();
   return {
     store: timed(deadLetters, system.clock, storeTimeoutMs),
     payloads: timedPayloads(payloads, system, storeTimeoutMs),
-    ...{ records: await records(), cursors, system, storeTimeoutMs, log, meter },
+    ...{ cursors, system, storeTimeoutMs, log, meter },
   };
 }
+
+/** Opens the dedup records too. */
+export const deadLetterPartsOf = async (context: DeadLetterContext): Promise<DeadLetterParts> => ({
+  ...(await letterStorePartsOf(context)),
+  records: await context.records(),
+});
 
 /** Transports log the dead letters that they are given; this logs those of streams and commands in the same way. */
 export const loggingDeadLetters = (deadLetters: DeadLetters, log: Log): DeadLetters => ({

@@ -7,7 +7,7 @@ import { type AcceptParts, type RedriveCounts, type RedriveParts, redrive } from
 import type { Selection } from '../shared/redrive/scan.ts';
 import { createSendNext, type SendNext } from '../shared/redrive/send-next.ts';
 import type { Context } from './context.ts';
-import { deadLetterPartsOf } from './dead-letters.ts';
+import { letterStorePartsOf } from './dead-letters.ts';
 
 export type RedriveRequest = Selection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
@@ -24,7 +24,7 @@ export async function runRedrive<Transaction>(context: Context<Transaction>, giv
   const { consumer, keyOf, deadLetterTopic: topic, ...request } = given;
   const parts = await redrivePartsOf(context, consumer, keyOf);
   if (!context.config.deadLetters.records) return redrive({ ...request, ...parts });
-  const deadLetters = withStoredLetters(await deadLetterPartsOf(context), request.deadLetters, { topic, isLooking: request.dryRun });
+  const deadLetters = withStoredLetters(await letterStorePartsOf(context), request.deadLetters, { topic, isLooking: request.dryRun });
   return redrive({ ...request, ...parts, deadLetters, stored: deadLetters.stored });
 }
 

@@ -4,7 +4,7 @@ import { openToolkit } from '../../src/connect/open.ts';
 import { consoleHandler } from '../../src/console/console.ts';
 import { sections } from '../../src/console/sections.ts';
 import { rolePermissions } from '../../src/emulator/iam/roles.ts';
-import { type Emulator, startEmulator } from '../../src/emulator/server.ts';
+import { startEmulator } from '../../src/emulator/server.ts';
 import { deadLetter, type Message } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { runCommand } from '../support/command.ts';
@@ -32,7 +32,7 @@ function rolesOf(who: string): readonly string[] {
   return [...new Set(row.replace('the task role', 'roles/iam.serviceAccountUser').match(/roles\/\w+\.\w+/g))];
 }
 
-/** A dead letter, two delayed messages that no test waits for, and a stream whose third message is parked behind the delayed second. */
+/** A stored dead letter and one on the topic alone, two delayed messages that no test waits for, and a stream whose third message is parked behind the delayed second. */
 async function populated() {
   const emulator = await startEmulator({ strict: true });
   onTestFinished(emulator.close);
@@ -45,6 +45,8 @@ async function populated() {
   await ptk.publish('orders', { key: 'second', id: 'second', stream: 'order-17', text: '2', delayMs: 3_600_000 });
   await ptk.publish('orders', { key: 'third', stream: 'order-17', text: '3' });
   await ptk.settled();
+  const attributes = { 'ptk-dead-reason': 'tooOld', 'ptk-dead-source': 'projects/shop/subscriptions/billing' };
+  await ptk.pubsub.topic('dead-letters').publishMessage({ data: Buffer.from('old'), attributes });
   await ptk.close();
   const [letter] = emulator.pubsub.messages(letters);
   if (!letter) throw new Error('there is no dead letter');
@@ -73,18 +75,18 @@ async function actInConsole(environment: Environment, { messageId }: Letter): Pr
   const redrive = { action: 'letters.redrive', form: 'one', as: 'accept-new', subscription: letters, ids: messageId };
   expect((await fetchPage(`${url}dead-letters`, {}, redrive)).markup).toContain('1 letter sent again');
   const delayed = await fetchPage(`${url}delayed?id=later`);
-  expect((await delayed.submit({ ...delayed.formOf('Due now'), at: '2099-01-01T00:00:00Z' })).status).toBe(200);
+  const { ask: _, ...dueNow } = delayed.formOf('Due now');
+  expect((await delayed.submit({ ...dueNow, at: '2099-01-01T00:00:00Z' })).status).toBe(200);
 }
 
-const rows: Readonly<Record<string, (env: Environment, letter: Letter, emulator: Emulator) => Promise<unknown>>> = {
+const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promise<unknown>>> = {
   '`doctor`, `status`': (env) => Promise.all([runCommand(['doctor', '--subscription=billing'], env), runCommand(['status'], env)]),
   '`dead-letters groups`, `list`, `show`': commands('dead-letters groups', 'dead-letters list'),
-  '`dead-letters import`, `retry`, `discard`': async (env, _, emulator) => {
-    const attributes = { 'ptk-dead-reason': 'tooOld', 'ptk-dead-source': 'projects/shop/subscriptions/billing' };
-    const body = JSON.stringify({ messages: [{ data: '', attributes }] });
-    await fetch(`http://${emulator.pubsub.address}/v1/projects/shop/topics/dead-letters:publish`, { method: 'POST', body });
-    await commands('dead-letters import', 'dead-letters retry --reason=tooOld', 'dead-letters discard --all --yes')(env);
-  },
+  '`dead-letters import`, `retry`, `discard`': commands(
+    'dead-letters import',
+    'dead-letters retry --reason=tooOld',
+    'dead-letters discard --all --yes',
+  ),
   '`redrive --list`': commands('redrive --subscription=dead-letters --list'),
   '`redrive --as`': commands('redrive --subscription=dead-letters --as=accept-new'),
   '`delay status`, `list`, `get`': commands('delay status', 'delay list', 'delay get later'),
@@ -106,7 +108,7 @@ test.each(Object.entries(rows))('%s needs the roles of its row in docs/deploy.md
     'operator@shop.iam.gserviceaccount.com',
     roles.map((role) => ({ role })),
   );
-  await use({ ...variables, ...env }, letter, emulator);
+  await use({ ...variables, ...env }, letter);
   expect(emulator.permissionsDenied()).toEqual([]);
   const used = emulator.permissionsUsed().filter(({ account }) => account === email);
   expect(roles.filter((role) => !used.some(({ permission }) => rolePermissions.get(role)?.has(permission)))).toEqual([]);

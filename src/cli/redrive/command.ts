@@ -1,5 +1,5 @@
 import { defaultDeadLetterSubscription, hasDeadLetterStore, readableSubscription } from '../../runtime/dead-letter-topics.ts';
-import { deadLetterPartsOf } from '../../runtime/dead-letters.ts';
+import { letterStorePartsOf } from '../../runtime/dead-letters.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
@@ -65,7 +65,7 @@ async function withStore(
 ): Promise<DeadLetterSubscription> {
   if (!hasDeadLetterStore(runtime)) return deadLetters;
   try {
-    return withStoredLetters(await deadLetterPartsOf(runtime), deadLetters, { topic, isLooking: true });
+    return withStoredLetters(await letterStorePartsOf(runtime), deadLetters, { topic, isLooking: true });
   } catch (error) {
     runtime.log.warn({ reason: textOf(error) }, 'the database was not read: imported letters are missing, and resolved ones may be listed');
     return deadLetters;

@@ -1,5 +1,5 @@
 import { hasDeadLetterStore, readableSubscription } from '../../runtime/dead-letter-topics.ts';
-import { deadLetterPartsOf } from '../../runtime/dead-letters.ts';
+import { letterStorePartsOf } from '../../runtime/dead-letters.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
 import { withStoredLetters } from '../../shared/dead-letters/redriven.ts';
@@ -59,7 +59,7 @@ export const fetchLetters: Action = async (view, form) => {
   const setup = await readableSubscription(runtime, subscription);
   const pulled = searched(deadLetterSubscription(view.pubsub, subscription, { waitMs }), 1);
   const rules = { topic: undefined, isLooking: true };
-  const deadLetters = hasDeadLetterStore(runtime) ? withStoredLetters(await deadLetterPartsOf(runtime), pulled, rules) : pulled;
+  const deadLetters = hasDeadLetterStore(runtime) ? withStoredLetters(await letterStorePartsOf(runtime), pulled, rules) : pulled;
   const found: DeadLetterInfo[] = [];
   await forEachDeadLetter({ deadLetters, messageIds: new Set(), limit: lettersAtOnce }, async ({ info }) => {
     found.push(info);

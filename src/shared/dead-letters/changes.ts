@@ -1,7 +1,7 @@
 import type { Stored } from '../core/ports.ts';
 import { type Settled, settledPut } from '../core/records.ts';
 import { closed, isAvailable, released } from './decide.ts';
-import type { DeadLetterParts } from './parts.ts';
+import type { LetterStoreParts } from './parts.ts';
 import type { DeadLetterRecord, ListedDeadLetter } from './store.ts';
 
 /** Why a command left a dead letter to somebody else. */
@@ -9,7 +9,7 @@ export const isTaken = 'another command or a retry is working on it, or has fini
 
 /** Changes a record unless another command or a run came first. @returns the record as written or as it is since, if the change was made */
 export async function change(
-  parts: DeadLetterParts,
+  parts: LetterStoreParts,
   seen: ListedDeadLetter,
   next: (current: Stored<DeadLetterRecord>) => DeadLetterRecord,
 ) {
@@ -36,7 +36,7 @@ export type EndHold = (isResolved: boolean) => Promise<void>;
  * is deduplicated by its key.
  * @returns `undefined` if another command or a run came first
  */
-export async function hold(parts: DeadLetterParts, seen: ListedDeadLetter, batch = ''): Promise<EndHold | undefined> {
+export async function hold(parts: LetterStoreParts, seen: ListedDeadLetter, batch = ''): Promise<EndHold | undefined> {
   const lease = { runId: parts.system.randomId(), leaseMs: holdMs, batch };
   const held = await change(parts, seen, ({ record }) => ({ ...record, ...lease, state: 'dead', retries: record.retries + 1 }));
   if (!held) return undefined;

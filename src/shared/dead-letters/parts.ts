@@ -15,3 +15,6 @@ export type DeadLetterParts = {
   readonly log: Log;
   readonly meter: Meter;
 };
+
+/** Enough to read and change dead letters. Opening the dedup records may need a write, which a viewer may not make. */
+export type LetterStoreParts = Omit<DeadLetterParts, 'records'>;

@@ -7,11 +7,11 @@ import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../re
 import { type EndHold, hold, isTaken } from './changes.ts';
 import { asTopicLetter, importIdOf, onceIdOf, recordIdOfCopy } from './copies.ts';
 import { loadMessage } from './messages.ts';
-import type { DeadLetterParts } from './parts.ts';
+import type { LetterStoreParts } from './parts.ts';
 import type { ListedDeadLetter } from './store.ts';
 
 /** The record of a letter on a topic, in any state: the one that it is a copy of, or the one that its import wrote. @throws STORE_UNAVAILABLE */
-export async function findRecord(parts: DeadLetterParts, letter: DeadLetterMessage): Promise<ListedDeadLetter | undefined> {
+export async function findRecord(parts: LetterStoreParts, letter: DeadLetterMessage): Promise<ListedDeadLetter | undefined> {
   for (const id of [recordIdOfCopy(letter.message.attributes) ?? [], importIdOf(letter)].flat()) {
     const found = await settledGet(parts, id);
     if (found) return { ...found, id };
@@ -24,7 +24,7 @@ const mostPerKey = 100;
 
 /** The dead record of a copy that had no room for `ptk-dead-record`, by its key and content. @throws STORE_UNAVAILABLE */
 export async function findUnmarked(
-  parts: DeadLetterParts,
+  parts: LetterStoreParts,
   { key, source, deadLetter }: DeadLetterInfo,
 ): Promise<ListedDeadLetter | undefined> {
   const subscription = isSubscription(source) ? { subscription: shortNameOf(source) } : { consumer: '' };
@@ -51,7 +51,7 @@ const pageSize = 100;
  * import has taken off the subscription. Call `release` at the end.
  */
 export function withStoredLetters(
-  parts: DeadLetterParts,
+  parts: LetterStoreParts,
   subscription: DeadLetterSubscription,
   { topic, isLooking }: StoreRules,
 ): DeadLetterSubscription & { readonly stored: StoredLetters } {
