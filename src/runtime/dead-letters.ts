@@ -3,12 +3,13 @@ import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { fullTopicName, keyOrIdOf, type Message, traceIdOf } from '../shared/core/message.ts';
 import { readOptions, storeTimeout } from '../shared/core/options.ts';
-import type { DeadLetters, Log } from '../shared/core/ports.ts';
+import type { DeadLetters, Log, RecordStore } from '../shared/core/ports.ts';
 import { timed } from '../shared/core/time.ts';
 import { copyMarkOf } from '../shared/dead-letters/copies.ts';
 import { deadLetterIdOf } from '../shared/dead-letters/decide.ts';
 import type { DeadLetterParts } from '../shared/dead-letters/parts.ts';
 import { dedupIdOf, recordDeadLetter } from '../shared/dead-letters/record.ts';
+import type { DedupRecord } from '../shared/dedup/decide.ts';
 import { markingGivenUp } from '../shared/dedup/given-up.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
 import { cursorKeyOf } from '../shared/fifo/cursor.ts';
@@ -95,6 +96,11 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
 /** Marks the dedup record of each dead letter. @param isTransactional a stream's transaction holds the record meanwhile, and marks it itself */
 export function markingRecords(context: DeadLetterContext, consumer: string, isTransactional: boolean, route: DeadLetters): DeadLetters {
   const { config, system, log } = context;
+  // Records that cannot be opened must not hold up a dead letter.
+  const store: RecordStore<DedupRecord> = {
+    get: async (id) => (await context.records()).get(id),
+    put: async (...write) => (await context.records()).put(...write),
+  };
   const roundOf = async (stream: string) => (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
   return {
     async publish(message, verdict) {
@@ -104,7 +110,7 @@ export function markingRecords(context: DeadLetterContext, consumer: string, isT
         const round = stream === undefined || !config.hasDatabase ? 0 : await roundOf(stream);
         return dedupIdOf({ consumer, key: verdict.key ?? keyOrIdOf(message), round });
       };
-      return markingGivenUp({ store: await context.records(), system, log }, idOf, () => route.publish(message, verdict));
+      return markingGivenUp({ store, system, log }, idOf, () => route.publish(message, verdict));
     },
   };
 }

@@ -131,7 +131,8 @@ function register<Transaction>({ config, registration }: Runtime<Transaction>, c
 
 function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consumer): PushService {
   const { system, log, isReady } = runtime;
-  const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
+  const { CONSUMER: consumer, DEDUP_MODE } = runtime.config.settings;
+  const deadLetters = deadLettersOf(runtime, { consumer, ...(DEDUP_MODE === 'off' && { mode: 'off' }) });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   const push = createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name });
   const expire = createRequestExpiry(runtime);

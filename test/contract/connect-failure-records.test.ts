@@ -129,7 +129,8 @@ test.each(numberings)('in every mode a handler that hangs is listed with its pro
   hang.resolve();
   await expect.poll(listed).toEqual([]);
   await ptk.settled();
-  expect((await records()).map((record) => record?.state)).toEqual(runs.map(() => 'done'));
+  // A compact stream leaves no record of a transaction.
+  expect((await records()).filter((record) => record && record.state !== 'done')).toEqual([]);
 });
 
 test('a later attempt says when it began, and a message that succeeds at once has none of these fields', async () => {

@@ -232,8 +232,8 @@ function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempt
   };
 }
 
-const carriedOver = ({ failure, givenUp, retrying }: Partial<DedupRecord>, { seenAtMs }: Claim): Partial<DedupRecord> => ({
-  startedAtMs: seenAtMs,
+const carriedOver = ({ runId, startedAtMs, failure, givenUp, retrying }: Partial<DedupRecord>, claim: Claim): Partial<DedupRecord> => ({
+  ...((runId !== claim.runId || startedAtMs !== undefined) && { startedAtMs: claim.seenAtMs }),
   ...(failure && { failure }),
   ...(givenUp && { givenUp: null }),
   ...(retrying !== undefined && { retrying }),
