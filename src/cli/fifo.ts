@@ -7,9 +7,9 @@ import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { quoted } from './command-line/quoted.ts';
-import { commandsOf, type Shell } from './diagnosis/commands.ts';
-import { detailsOf, fixLines } from './diagnosis/lines.ts';
-import { withShell } from './diagnosis/session.ts';
+import { commandsOf, type Shell } from './doctor/action-commands.ts';
+import { detailsOf, fixLines } from './doctor/diagnosis-lines.ts';
+import { withShell } from './doctor/session.ts';
 
 /** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
 export async function runFifo(invocation: Invocation<'fifo'>, environment: Environment, print: (line: string) => void): Promise<number> {

@@ -6,9 +6,9 @@ import { type Life, readMessage } from '../shared/diagnosis/read-message.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { quoted } from './command-line/quoted.ts';
-import { commandsOf, type Shell } from './diagnosis/commands.ts';
-import { detailsOf, fixLines, instant } from './diagnosis/lines.ts';
-import { withShell } from './diagnosis/session.ts';
+import { commandsOf, type Shell } from './doctor/action-commands.ts';
+import { detailsOf, fixLines, instant } from './doctor/diagnosis-lines.ts';
+import { withShell } from './doctor/session.ts';
 
 /**
  * Says why the message with a key is waiting, or runs its next attempt now.

@@ -5,9 +5,9 @@ import { readOverview } from '../shared/overview/read.ts';
 import type { Count } from '../shared/store/inspection.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { printable } from './command-line/printable.ts';
-import { decideAttention } from './diagnosis/decide.ts';
-import { readAttention } from './diagnosis/read-attention.ts';
-import { withShell } from './diagnosis/session.ts';
+import { decideAttention } from './doctor/decide-attention.ts';
+import { readAttention } from './doctor/read-attention.ts';
+import { withShell } from './doctor/session.ts';
 import { exitCodeOf, locatedOutcome, placeLine, problemLines, summaryLines, whereOf } from './doctor/lines.ts';
 import { ageText } from './redrive/table.ts';
 

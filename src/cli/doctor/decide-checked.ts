@@ -1,4 +1,4 @@
-import { decideAttention } from '../diagnosis/decide.ts';
+import { decideAttention } from './decide-attention.ts';
 import { isLocal, shellOf } from './decide.ts';
 import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';

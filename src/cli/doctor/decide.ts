@@ -1,7 +1,7 @@
 import { checkFifoSubscription, checkSubscription } from '../../shared/transports/subscription.ts';
 import { quoted } from '../command-line/quoted.ts';
-import { type Shell, toolkitCommand } from '../diagnosis/commands.ts';
-import { decideAttention } from '../diagnosis/decide.ts';
+import { type Shell, toolkitCommand } from './action-commands.ts';
+import { decideAttention } from './decide-attention.ts';
 import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';
 import {

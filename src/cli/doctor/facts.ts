@@ -2,8 +2,7 @@ import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
 import type { FieldSetting } from '../../shared/google/admin.ts';
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import type { FifoSubscriptionRules, SubscriptionFacts } from '../../shared/transports/subscription.ts';
-import type { Commands } from '../diagnosis/commands.ts';
-import type { Attention } from '../diagnosis/read-attention.ts';
+import type { Attention } from './read-attention.ts';
 import type { Scope } from './decide-scope.ts';
 
 /** What a service answered, or why that could not be found out. */
@@ -107,6 +106,12 @@ export type Facts = {
   /** The queues that never drop a task. */
   readonly unlimitedQueues?: readonly string[];
   readonly usesRedis: boolean;
+};
+
+export type Commands = {
+  /** Of the recommended action. */
+  readonly command: string | undefined;
+  readonly otherCommands: readonly { readonly action: string; readonly command: string }[];
 };
 
 /** One about messages also has their subject and diagnosis. */

@@ -10,7 +10,7 @@ import { attemptLimitOf, longestRetentionSeconds } from '../../shared/google/saf
 import type { RegisteredSubscription } from '../../shared/services/registry.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { quoted } from '../command-line/quoted.ts';
-import { readAttention } from '../diagnosis/read-attention.ts';
+import { readAttention } from './read-attention.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';
 import { isReadable } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';

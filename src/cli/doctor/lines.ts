@@ -3,7 +3,7 @@ import type { Config } from '../../runtime/config.ts';
 import { publicUrlOf } from '../../runtime/decide-database.ts';
 import { type Location, located } from '../command-line/location.ts';
 import { printable } from '../command-line/printable.ts';
-import { fixLines } from '../diagnosis/lines.ts';
+import { fixLines } from './diagnosis-lines.ts';
 import type { Finding, Outcome, Unchecked } from './facts.ts';
 
 const colours = { ok: 'green', error: 'red', failed: 'red', warning: 'yellow', 'not checked': 'gray' } as const;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Attention } from '../../../src/cli/diagnosis/read-attention.ts';
+import type { Attention } from '../../../src/cli/doctor/read-attention.ts';
 import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.ts';
 import { hasFoundNothing } from '../../../src/cli/doctor/decide-checked.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';

@@ -1,16 +1,11 @@
 import type { Problem, SafeAction } from '../../shared/diagnosis/diagnosis.ts';
 import { type Location, located } from '../command-line/location.ts';
 import { quoted } from '../command-line/quoted.ts';
-import { queueFixesFor } from '../doctor/fixes.ts';
+import type { Commands } from './facts.ts';
+import { queueFixesFor } from './fixes.ts';
 
 /** Where a printed command runs. */
 export type Shell = { readonly projectId: string; readonly tasksEmulator: string | undefined; readonly location?: Location };
-
-export type Commands = {
-  /** Of the recommended action. */
-  readonly command: string | undefined;
-  readonly otherCommands: readonly { readonly action: string; readonly command: string }[];
-};
 
 type FlagValues = Readonly<Record<string, string | number | true | undefined>>;
 

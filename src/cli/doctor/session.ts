@@ -4,7 +4,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import { type DatabaseFlagValues, databaseFlagsOf } from '../command-line/database-flags.ts';
 import { databaseWordsOf, type Location } from '../command-line/location.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
-import type { Shell } from './commands.ts';
+import type { Shell } from './action-commands.ts';
 
 type Flags = DatabaseFlagValues & { readonly consumer: string | undefined };
 

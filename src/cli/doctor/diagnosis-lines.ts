@@ -1,7 +1,7 @@
 import { failureLine } from '../../shared/core/errors.ts';
 import type { Problem, Subject } from '../../shared/diagnosis/diagnosis.ts';
 import { quoted } from '../command-line/quoted.ts';
-import type { Commands } from './commands.ts';
+import type { Commands } from './facts.ts';
 
 export const instant = (atMs: number): string => new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
