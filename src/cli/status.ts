@@ -6,9 +6,9 @@ import type { Count } from '../shared/store/inspection.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { printable } from './command-line/printable.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
+import { exitCodeOf, locatedOutcome, placeLine, problemLines, summaryLines, whereOf } from './doctor/lines.ts';
 import { readAttention } from './doctor/read-attention.ts';
 import { withShell } from './doctor/session.ts';
-import { exitCodeOf, locatedOutcome, placeLine, problemLines, summaryLines, whereOf } from './doctor/lines.ts';
 import { ageText } from './redrive/table.ts';
 
 /** The reads of one page of the overview. */

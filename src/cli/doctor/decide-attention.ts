@@ -6,9 +6,9 @@ import { titles } from '../../shared/diagnosis/titles.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText } from '../dead-letters/lines.ts';
-import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
 import { commandsOf, inspectionOf, type Shell, toolkitCommand } from './action-commands.ts';
 import { detailsOf, instant, subjectText } from './diagnosis-lines.ts';
+import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
 import type { Attention } from './read-attention.ts';
 
 /** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */

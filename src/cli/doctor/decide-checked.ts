@@ -1,5 +1,5 @@
-import { decideAttention } from './decide-attention.ts';
 import { isLocal, shellOf } from './decide.ts';
+import { decideAttention } from './decide-attention.ts';
 import { decideFields } from './decide-fields.ts';
 import { decidePostgres } from './decide-postgres.ts';
 import type { Checked, Facts, Finding } from './facts.ts';

@@ -2,8 +2,8 @@ import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
 import type { FieldSetting } from '../../shared/google/admin.ts';
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import type { FifoSubscriptionRules, SubscriptionFacts } from '../../shared/transports/subscription.ts';
-import type { Attention } from './read-attention.ts';
 import type { Scope } from './decide-scope.ts';
+import type { Attention } from './read-attention.ts';
 
 /** What a service answered, or why that could not be found out. */
 export type Told<T> = { readonly value: T } | { readonly unchecked: string };

@@ -10,11 +10,11 @@ import { attemptLimitOf, longestRetentionSeconds } from '../../shared/google/saf
 import type { RegisteredSubscription } from '../../shared/services/registry.ts';
 import { manifestIn, type ownPackage } from '../command-line/package-folder.ts';
 import { quoted } from '../command-line/quoted.ts';
-import { readAttention } from './read-attention.ts';
 import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';
 import { isReadable } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';
 import type { Facts, Place, Reach, Subscription, Told } from './facts.ts';
+import { readAttention } from './read-attention.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import { type PostgresTarget, readPostgres } from './read-postgres.ts';
 import { type Need, readSubscription, readTopic } from './read-pubsub.ts';

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import type { Attention } from '../../../src/cli/doctor/read-attention.ts';
 import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.ts';
 import { hasFoundNothing } from '../../../src/cli/doctor/decide-checked.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
 import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
 import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
 import { problemLines } from '../../../src/cli/doctor/lines.ts';
+import type { Attention } from '../../../src/cli/doctor/read-attention.ts';
 import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
 import { described, type Finding } from '../../../src/shared/diagnosis/describe.ts';
 import type { Subject } from '../../../src/shared/diagnosis/diagnosis.ts';
