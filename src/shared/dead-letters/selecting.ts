@@ -7,6 +7,8 @@ import type { DeadLetterParts } from './parts.ts';
 import type { ListedDeadLetter } from './store.ts';
 
 const pageSize = 100;
+/** The records of a page of a group are read at once, each within the store's timeout. */
+const groupPageSize = 25;
 
 /** Records of a later format are left to the version that wrote them. */
 export async function* selected(parts: DeadLetterParts, { id, query }: Selection): AsyncGenerator<ListedDeadLetter> {
@@ -27,7 +29,7 @@ export async function* selected(parts: DeadLetterParts, { id, query }: Selection
 export async function* ofGroup(parts: DeadLetterParts, inspect: Inspection, range: GroupRange): AsyncGenerator<ListedDeadLetter> {
   const queries = inspect.begin();
   for (let after: string | undefined; ; ) {
-    const { rows, next } = await queries.deadLettersOfGroup(range, pageSize, after);
+    const { rows, next } = await queries.deadLettersOfGroup(range, groupPageSize, after);
     const records = await Promise.all(rows.map(({ id }) => settledGet(parts, id)));
     yield* rows.flatMap(({ id, rev }, index) => (records[index]?.record.rev === rev ? { ...records[index], id } : []));
     if (next === undefined) return;
