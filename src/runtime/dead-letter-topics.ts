@@ -15,7 +15,7 @@ import {
 import type { SubscriptionSetup } from '../shared/redrive/subscription.ts';
 import type { Registry } from '../shared/services/registry.ts';
 import { registrationOf } from './dead-letter-commands.ts';
-import { deadLetterPartsOf } from './dead-letters.ts';
+import { deadLetterPartsOf, namedDeadLetterTopic } from './dead-letters.ts';
 import type { OpenRuntime } from './open.ts';
 import { defaultDeadLetterTopic } from './resources.ts';
 
@@ -30,7 +30,7 @@ const registryOf = async (runtime: OpenRuntime): Promise<Registered> =>
 
 /** `DEAD_LETTER_TOPIC` overrides the default, and not the topics of other services. */
 const knownTopicsOf = ({ config }: OpenRuntime, registry: Registered): string[] => [
-  fullTopicName(config.deadLetterTopic ?? defaultDeadLetterTopic, config.projectId),
+  fullTopicName(namedDeadLetterTopic(config) ?? defaultDeadLetterTopic, config.projectId),
   ...registry.deadLetterTopics,
 ];
 

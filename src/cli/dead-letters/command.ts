@@ -12,7 +12,6 @@ import type { Queries } from '../../shared/store/inspection.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
-import type { Progress } from '../progress.ts';
 import { withHeader } from '../redrive/command.ts';
 import { checkedLimit } from '../redrive/input.ts';
 import { type Choice, checkedId, choiceOf } from './input.ts';
@@ -30,7 +29,8 @@ import {
 } from './lines.ts';
 
 type Call = Invocation<'dead-letters'>;
-type Output = Pick<Progress, 'print' | 'say'>;
+/** `say` reports progress on a terminal. */
+type Output = Readonly<Record<'print' | 'say', (text: string) => void>>;
 /** Checks the command line, before anything is opened. Its result runs the verb, and resolves to the exit code. */
 type Runner = (call: Call, output: Output) => (runtime: OpenRuntime) => Promise<number>;
 

@@ -1,4 +1,4 @@
-import type { Count, Slice } from '../store/inspection.ts';
+import type { Count, Slice } from '../store/lists.ts';
 import type { DeadLetterQuery, DeadLetterRecord } from './store.ts';
 
 /** What the dead letters of a group have in common. `errorName` and `errorCode` are empty where no error is stored. */

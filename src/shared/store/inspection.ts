@@ -8,6 +8,7 @@ import type { Histogram } from '../delay/status.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import type { Parked, Place } from '../fifo/store.ts';
 import type { Entry } from '../outbox/decide.ts';
+import type { Count, Slice, Some } from './lists.ts';
 
 /** The read-only queries of the console and `doctor`. A store returns rows; its callers judge what they mean. */
 export interface Inspection {
@@ -66,12 +67,7 @@ export type Summary = {
   readonly lacksIndex: boolean;
 };
 
-/** The first rows of a list. */
-export type Some<Row> = { readonly rows: readonly Row[]; readonly isMore: boolean };
-/** `next` is the opaque `after` of the following page. Rows that are added meanwhile move no row from one page to another. */
-export type Slice<Row> = Some<Row> & { readonly next: string | undefined };
-/** A count that stops at its limit. */
-export type Count = { readonly count: number; readonly isMore: boolean };
+export type { Count, Slice, Some };
 /** By the store's clock. */
 export type Written = { readonly createdAtMs: number; readonly writtenAtMs: number };
 /** An opaque name for `Queries.message`. */
