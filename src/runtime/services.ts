@@ -56,14 +56,14 @@ export async function fifoService<Transaction>(runtime: Runtime<Transaction>, si
     onMissing: settings.FIFO_ON_GAP === 'skip' ? 'skip' : 'report',
   } satisfies FifoConfig;
   // Opens the store first: its probe has a time limit, and the checks of the subscription have none.
-  const relay = await runtime.relayOnce();
+  const pass = await runtime.relayOnce();
   const subscription = pushSubscriptionOf(runtime);
   if (subscription) await checkedFifoSubscription(subscription, { early: fifo.early, leaseMs: fifo.options.leaseMs, log });
   const consumer = await checkedConsumer(runtime, sink);
   const handle = await runtime.consumer({ ...consumer, fifo }, sink.handle);
   register(runtime, { ...consumer, fifo });
-  const relayAndRenew: typeof relay = (how) => relay(how).finally(runtime.registration.renewed);
-  return { ...pushService(runtime, handle), commands: { '/relay': relayAndRenew, ...(handle.sweep && { '/sweep': handle.sweep }) } };
+  const relay: typeof pass = (how) => pass(how).finally(runtime.registration.renewed);
+  return { ...pushService(runtime, handle), commands: { '/relay': relay, ...(handle.sweep && { '/sweep': handle.sweep }) } };
 }
 
 /** Turns messages with a due time into tasks. `/relay` creates the tasks that dead publishers left. */
