@@ -47,10 +47,20 @@ export async function stageIncident() {
     'mails',
     range(3, 1016).map((number) => ({ key: `receipt-${number}`, json: number })),
   );
-  await ptk.publish('events', [
+  const events = [
     ...range(120).map((number) => ({ key: `event-${number}`, json: number })),
     ...range(4).map((number) => ({ key: `legacy-${number}`, text: '<xml/>' })),
-  ]);
+  ];
+  const countLetters = async () => {
+    let letters = 0;
+    for await (const _ of ptk.deadLetters.list()) letters += 1;
+    return letters;
+  };
+  // A few at a time, because service and emulator share one thread.
+  for (let sent = 0; sent < events.length; sent += 8) {
+    await ptk.publish('events', events.slice(sent, sent + 8));
+    while ((await countLetters()) < Math.min(sent + 8, events.length)) await sleep(200);
+  }
   await ptk.publish(
     'reminders',
     range(24).map((n) => ({
@@ -60,11 +70,6 @@ export async function stageIncident() {
       delayMs: Math.round(5 * minute * 1.35 ** n),
     })),
   );
-  const isStaged = async () => {
-    let letters = 0;
-    for await (const _ of ptk.deadLetters.list()) letters += 1;
-    return letters === 124 && (await ptk.streams.blocked()).length === declined.length;
-  };
-  while (!(await isStaged())) await sleep(200);
+  while ((await ptk.streams.blocked()).length < declined.length) await sleep(200);
   return { emulator, ptk, url: `http://${emulator.pubsub.address}/console/@shop/` };
 }
