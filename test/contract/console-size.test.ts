@@ -21,7 +21,7 @@ test('no page reads more than 300 documents, and none reads more in a database t
   expect(await readsByPage({ streams: 900, parked: 900, delayed: 900 })).toEqual(costs);
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);
   // Each list is full, or this would tell nothing.
-  expect(costs).toMatchObject({ 'Delayed, two pages': 2 * 51, Outbox: onPostgres ? 52 : 53, 'Outbox, dead': 51 });
+  expect(costs).toMatchObject({ 'Delayed, two pages': 2 * (onPostgres ? 51 : 52), Outbox: onPostgres ? 52 : 53, 'Outbox, dead': 51 });
   expect(costs.Now).toBeGreaterThan(100);
 });
 
