@@ -1,8 +1,15 @@
+import type { Emulator } from '../../emulator/server.ts';
 import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import type { System } from '../../shared/core/ports.ts';
 import type { Registry } from '../../shared/services/registry.ts';
-import type { Connection } from '../view/view.ts';
 
-type Checking = Pick<Connection, 'runtime' | 'emulator' | 'system' | 'place'>;
+type Checking = {
+  readonly runtime: OpenRuntime;
+  readonly emulator: Emulator | undefined;
+  readonly system: System;
+  readonly place: { readonly kind: 'emulator' | 'project' };
+};
 
 /** On Google Cloud a check takes a second, and briefly holds the letters that it sees. */
 const sharedMs = 30_000;
@@ -20,4 +27,4 @@ export function readTopicChecks({ runtime, emulator, system, place }: Checking, 
 }
 
 /** After an import. */
-export const forgetTopicChecks = ({ runtime }: Pick<Connection, 'runtime'>): void => void checks.delete(runtime);
+export const forgetTopicChecks = ({ runtime }: Pick<Checking, 'runtime'>): void => void checks.delete(runtime);
