@@ -10,6 +10,7 @@ import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { invocationOf } from '../support/invocation.ts';
+import { listedLetters as listed } from '../support/listed-letters.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
 const time = manualTime();
@@ -17,12 +18,6 @@ const indexes = checkIndexes(JSON.parse(readFileSync(new URL('../../terraform/fi
 const { connectedAnew, connected, backlog, waitingKeys, emulator, environment } = connections({ time, firestore: { indexes } });
 const { retryAfterOutage } = await import(new URL('../../examples/dead-letters.mjs', import.meta.url).href);
 const day = 86_400_000;
-
-async function listed(ptk: Toolkit, filter?: DeadLetterFilter) {
-  const letters = [];
-  for await (const letter of ptk.deadLetters.list(filter)) letters.push(letter);
-  return letters;
-}
 
 const untilCount = (ptk: Toolkit, count: number, filter?: DeadLetterFilter) => expect.poll(() => ptk.deadLetters.count(filter)).toBe(count);
 const untilRetried = (ptk: Toolkit) => untilCount(ptk, 0, { state: 'retrying' });

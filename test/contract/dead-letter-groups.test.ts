@@ -12,6 +12,7 @@ import { silentLog } from '../../src/testing/doubles.ts';
 import { connections } from '../support/connected.ts';
 import { databaseOptions } from '../support/database-under-test.ts';
 import { givenUp } from '../support/given-up.ts';
+import { listedLetters } from '../support/listed-letters.ts';
 import { memoryLetters } from '../support/memory-letters.ts';
 import { storedIn } from '../support/stored-rows.ts';
 
@@ -95,7 +96,7 @@ describe('an import', () => {
     await expect(run({ ack: () => Promise.reject(new Error('killed')) })).rejects.toThrow('killed');
     expect(await ptk.deadLetters.discard({ key: 'a', reason: 'deliveries' })).toBe(1);
     expect(await run()).toMatchObject({ imported: 0, known: 2, left: 0 });
-    const listed = await Array.fromAsync(ptk.deadLetters.list());
+    const listed = await listedLetters(ptk);
     expect(listed.map(({ key, subscription, attempts, message }) => [key, subscription, attempts, message.text()])).toEqual([
       ['b', 'test', 5, 'b'],
     ]);

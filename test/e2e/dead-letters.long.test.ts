@@ -6,6 +6,7 @@ import type { Toolkit } from '../../src/connect/api.ts';
 import type { ConsoleOptions } from '../../src/console/console.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
+import { listedLetters } from '../support/listed-letters.ts';
 import { fetchPage, type PlainPage, pageSaying } from '../support/plain-page.ts';
 
 const { connectedAnew, environment, emulator, backlog, waitingKeys } = connections({ strict: true });
@@ -21,7 +22,7 @@ async function consoleOf(ptk: Toolkit, options: ConsoleOptions = {}) {
   return { ...started, url: `${started.url}dead-letters` };
 }
 
-const keysOf = async (ptk: Toolkit) => (await Array.fromAsync(ptk.deadLetters.list())).map(({ key }) => key).sort();
+const keysOf = async (ptk: Toolkit) => (await listedLetters(ptk)).map(({ key }) => key).sort();
 const linkOf = (page: PlainPage, text: string) => page.links.find((link) => link.text === text)?.url ?? `no link ${text}`;
 
 /** Presses a button, and its confirmation. */
@@ -87,7 +88,7 @@ describe('the console', () => {
     await overview.submit(fields);
     await fetchPage((await consoleOf(ptk)).url, {}, fields);
     expect(await ptk.deadLetters.count({ state: 'retrying' })).toBe(0);
-    expect(await Array.fromAsync(ptk.deadLetters.list({ key: 'hopeless' }))).toMatchObject([{ attempts: 2 }]);
+    expect(await listedLetters(ptk, { key: 'hopeless' })).toMatchObject([{ attempts: 2 }]);
     expect([got.toSorted(), await keysOf(ptk)]).toEqual([keys.map((key) => `s3cret ${key}`).sort(), ['hopeless', 'later']]);
   });
 
@@ -118,7 +119,7 @@ describe('the console', () => {
       expect.stringContaining('will be retried'),
       true,
     ]);
-    await expect.poll(() => Array.fromAsync(ptk.deadLetters.list())).toMatchObject([{ attempts: 2 }]);
+    await expect.poll(() => listedLetters(ptk)).toMatchObject([{ attempts: 2 }]);
     expect([(await old.submit(old.formOf('Retry'))).status, (await old.submit(discard)).status, await keysOf(ptk)]).toEqual([
       409,
       409,
@@ -192,7 +193,7 @@ describe('the commands', () => {
     await giveUp(ptk, 'billing', 'x');
     const { groups, total, topics } = (await command('dead-letters groups --json')).last().deadLetters;
     expect([total.count, topics]).toEqual([3, [{ subscription: 'dead-letters', kind: 'waiting', atLeast: 1 }]]);
-    const [{ id } = { id: '' }] = await Array.fromAsync(ptk.deadLetters.list({ key: 'a' }));
+    const [{ id } = { id: '' }] = await listedLetters(ptk, { key: 'a' });
     expect((await command(`dead-letters list --group ${groups[0].id} --limit 2`)).text).toMatch(
       /TypeError.*\n2 dead letters; there are more$/,
     );
