@@ -22,6 +22,10 @@ test('no page reads more than 300 documents, and none reads more in a database t
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);
   // Each list is full, or this would tell nothing.
   expect(costs).toMatchObject({ 'Delayed, two pages': 2 * (onPostgres ? 51 : 52), Outbox: onPostgres ? 52 : 53, 'Outbox, dead': 51 });
+<<<<<<< HEAD
+=======
+  expect(costs.Retrying).toBeGreaterThan(80);
+>>>>>>> registry
   expect(costs.Now).toBeGreaterThan(100);
 });
 
