@@ -90,7 +90,8 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
       if (!records) count();
     },
   };
-  return { ...(consumer === '' || mode === 'off' ? route : markingRecords(context, consumer, mode === 'inbox', route)), topic };
+  const hasRecords = consumer !== '' && (mode ?? config.settings.DEDUP_MODE) !== 'off';
+  return { ...(hasRecords ? markingRecords(context, consumer, mode === 'inbox', route) : route), topic };
 }
 
 /** Marks the dedup record of each dead letter. @param isTransactional a stream's transaction holds the record meanwhile, and marks it itself */
