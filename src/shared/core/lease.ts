@@ -200,7 +200,8 @@ export class Lease<R extends Leased> {
         return again.kind === 'applied' ? this.#written(next, again, 'recordLost') : 'lost';
       }
       if (current.record.runId !== this.#record.runId) return 'lost';
-      this.#record = current.record;
+      // A record that was marked as given up has no lease, and this run needs one again.
+      this.#record = { ...current.record, leaseMs: current.record.leaseMs || this.#record.leaseMs };
       this.#version = current.version;
     }
   }

@@ -3,6 +3,7 @@ import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDedup } from '../../../src/shared/dedup/dedup.ts';
+import { markedGivenUp } from '../../../src/shared/dedup/retrying.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { freezingClock } from '../../support/frozen-clock.ts';
@@ -71,4 +72,28 @@ test('a handler that was frozen finds its signal aborted before it goes on', asy
   expect(await other()).toEqual(ack('processed'));
   answer.open();
   expect([await thawed, charges]).toEqual([nack('failed'), ['other']]);
+});
+
+test('a run that goes on after its message became a dead letter holds its key again', async () => {
+  const { frozen, records, charges, worker, other } = setUp();
+  const leases: number[] = [];
+  const freezing: RecordStore<DedupRecord> = {
+    get: records.get,
+    async put(key, record, expected, keepMs) {
+      const answer = await records.put(key, record, expected, keepMs);
+      if ('version' in answer && record.state === 'running' && leases.push(record.leaseMs) === 1) {
+        frozen.freeze(300_000);
+        const current = (await records.get(key)) ?? expect.fail();
+        await records.put(key, markedGivenUp(current) ?? expect.fail(), current.version, keepMs);
+      }
+      if (leases.length > 5) throw new Error('the lease is renewed without a pause');
+      return answer;
+    },
+  };
+  const handle = async () => {
+    expect(await other()).toMatchObject({ kind: 'nack', reason: 'inProgress' });
+    charges.push('thawed');
+  };
+  const verdict = await worker(freezing, handle)(testMessage(), context());
+  expect([leases, verdict, charges]).toEqual([[3_000, 3_000], ack('processed'), ['thawed']]);
 });
