@@ -226,6 +226,13 @@ describe('the commands', () => {
     expect([await keysOf(ptk), backlog('dead-letters')]).toEqual([[], 0]);
   });
 
+  test('redrive on a subscription with a filter leaves the stored letters that the filter excludes', async () => {
+    const { ptk } = await afterOutage(['a']);
+    await ptk.pubsub.createSubscription('dead-letters', 'of-refunds', { filter: 'attributes.kind = "refund"' });
+    const { last } = await command('redrive --subscription of-refunds --as keep-old --reason attempts');
+    expect([last().redrive, await keysOf(ptk)]).toEqual([{ accepted: 0, kept: 0, left: 0 }, ['a']]);
+  });
+
   test('nothing is taken from a subscription with a dead-letter policy, of a service, or with live messages', async () => {
     const { ptk, subscribed } = await afterOutage(['a']);
     await subscribed.close();

@@ -30,6 +30,13 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
   return withRuntime(config, async (runtime) => {
     const name = command.subscription ?? (await defaultDeadLetterSubscription(runtime));
     const setup = await readableSubscription(runtime, name);
+    // A stored letter does not say which subscriptions of its topic got it.
+    const deadLetterTopic = setup?.isFiltered ? undefined : setup?.topic;
+    if (setup?.isFiltered && hasDeadLetterStore(runtime))
+      runtime.log.warn(
+        { subscription: name },
+        'this subscription has a filter, so imported letters are left out; use the command dead-letters',
+      );
     let found = 0;
     const selection: Selection = {
       deadLetters: deadLetterSubscription(await runtime.pubsub(), name),
@@ -45,11 +52,11 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
     const counts = as
       ? await runtime.redrive({
           ...{ ...selection, as, topic, dryRun, consumer, keyOf: consumer ? keyOfSetting(DEDUP_KEY) : undefined },
-          deadLetterTopic: setup?.topic,
+          deadLetterTopic,
           namesUnhandled: choice.keys.length > 0 || choice.reasons.includes('attempts'),
           report: (info, outcome) => show(json ? jsonOf(info, system.clock.nowMs(), outcome) : rowOf(info, outcome)),
         })
-      : await list(command, { ...selection, deadLetters: await withStore(runtime, selection.deadLetters, setup?.topic) }, print);
+      : await list(command, { ...selection, deadLetters: await withStore(runtime, selection.deadLetters, deadLetterTopic) }, print);
     const warning = setup && found < limit ? warningOfHiding(setup) : undefined;
     if (warning !== undefined) runtime.log.warn({}, warning);
     print(JSON.stringify({ redrive: { ...counts, ...(warning !== undefined && { mayHideLetters: true }) } }));

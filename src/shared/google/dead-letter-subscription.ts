@@ -34,6 +34,7 @@ type PullResponse = {
 type SubscriptionResponse = {
   readonly name: string;
   readonly topic: string;
+  readonly filter?: string | null;
   readonly deadLetterPolicy?: { readonly deadLetterTopic?: string; readonly maxDeliveryAttempts?: number } | null;
   readonly retryPolicy?: { readonly maximumBackoff?: Seconds } | null;
   readonly pushConfig?: { readonly pushEndpoint?: string } | null;
@@ -120,6 +121,7 @@ function setupOf({ name, topic, deadLetterPolicy: policy, retryPolicy, ...delive
     ...{ name, topic },
     deadLetterPolicy: policy?.deadLetterTopic ? { topic: policy.deadLetterTopic, maxAttempts: policy.maxDeliveryAttempts || 5 } : undefined,
     maxBackOffSeconds: retryPolicy ? Number(retryPolicy.maximumBackoff?.seconds ?? 600) : undefined,
+    isFiltered: Boolean(delivery.filter),
     isPulled: !delivery.pushConfig?.pushEndpoint && !delivery.bigqueryConfig?.table && !delivery.cloudStorageConfig?.bucket,
   };
 }

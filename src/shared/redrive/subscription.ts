@@ -18,6 +18,8 @@ export type SubscriptionSetup = {
   /** `undefined` without a retry policy. */
   readonly maxBackOffSeconds: number | undefined;
   readonly isPulled: boolean;
+  /** It gets only some of its topic's letters. */
+  readonly isFiltered: boolean;
 };
 
 export interface DeadLetterSubscription {
