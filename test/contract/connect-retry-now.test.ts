@@ -106,6 +106,34 @@ test.each([
   expect(state.done).toHaveLength(1);
 });
 
+test('a copy that was not run in time is deleted, since its key may have expired', async () => {
+  const ptk = await connectedAnew();
+  await createSubscription(ptk);
+  const { state, handle } = broken();
+  const first = await ptk.subscribe('crm', handle);
+  await publish(ptk);
+  await ptk.settled();
+  await first.close();
+  await ptk.retryNow('crm', 'k');
+  const { retries } = storeOf(ptk, time).store;
+  const owner = { consumer: 'crm', subscription: 'crm' };
+  await retries.nextDueAtMs(owner);
+  const [id = ''] = await retries.due(owner, 1);
+  const copy = (await retries.get(id)) ?? expect.fail();
+  await retries.remove(id, copy.version);
+
+  // As in a push service that is not woken: the redelivery is handled, and the copy stays.
+  state.isMended = true;
+  const second = await ptk.subscribe('crm', handle);
+  await time.advance(11 * minute);
+  await second.close();
+  await time.advance(9 * 1_440 * minute);
+  await retries.put(id, copy.record, 'absent', 'forever');
+  await ptk.subscribe('crm', handle);
+  await ptk.settled();
+  expect([state.done.length, await storedIn(ptk, 'retries').count()]).toEqual([1, 0]);
+});
+
 test('a wait that the handler asked for is ended too', async () => {
   const ptk = await connectedAnew();
   let runs = 0;

@@ -4,6 +4,7 @@ import type { Stored } from '../core/ports.ts';
 import { backOffAfter, defaultBackOff, isFailure } from '../core/retry-policy.ts';
 import { endOfWait } from '../core/wait.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
+import { redeliveryMs } from '../dedup/retrying.ts';
 import type { RetryRecord } from './store.ts';
 
 const digestOf = ({ consumer, subscription }: RetryOwner, ...parts: string[]): string =>
@@ -20,6 +21,10 @@ export const queueOf = (owner: RetryOwner, orderingKey: string): string => diges
 
 export const isHeld = ({ record, writtenAtMs, nowMs }: Stored<RetryRecord>): boolean =>
   record.runId !== '' && nowMs < writtenAtMs + record.leaseMs;
+
+/** By then Pub/Sub has redelivered the original. A later run could follow a discard, or the expiry of the message's key. */
+export const isStaleCopy = ({ isCopy, agedFromMs }: RetryRecord, nowMs: number): boolean =>
+  isCopy === true && nowMs >= agedFromMs + redeliveryMs;
 
 /** A queued message is started by the process that finishes the one before it. Its own due time only covers a crash of that process. */
 export const queuedDueAtMs = (ahead: Pick<RetryRecord, 'dueAtMs'>, nowMs: number): number => Math.max(ahead.dueAtMs, nowMs) + queuedSlackMs;

@@ -1,10 +1,10 @@
 import type { Verdict } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
-import type { Stored } from '../core/ports.ts';
-import { firstRev, refuseUnreadable, settledPut } from '../core/records.ts';
+import type { Stored, Version } from '../core/ports.ts';
+import { firstRev, refuseUnreadable, type Settled, settledPut } from '../core/records.ts';
 import { endOfWait, type Wait } from '../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
-import { copyIdOf, queuedSlackMs, rescheduled, retryIdOf, timerIdOf, withCheck } from './decide.ts';
+import { copyIdOf, isStaleCopy, queuedSlackMs, rescheduled, retryIdOf, timerIdOf, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -84,13 +84,12 @@ export async function recordCopy(parts: WaitParts, message: Message): Promise<vo
   await parts.store.nextDueAtMs(parts.owner);
   const nowMs = Math.floor(parts.store.nowMs());
   const stored = await storeMessage(parts.payloads, `retry-${id}`, message, bodyKeepMs(nowMs, nowMs));
-  await settledPut(
-    parts,
-    id,
-    { ...fresh(parts, nowMs), message: stored, agedFromMs: message.publishTimeMs ?? nowMs, isCopy: true },
-    'absent',
-    'forever',
-  );
+  const copy: RetryRecord = { ...fresh(parts, nowMs), message: stored, agedFromMs: nowMs, isCopy: true };
+  for (let expected: Version | 'absent' = 'absent'; ; ) {
+    const put: Settled<RetryRecord> = await settledPut(parts, id, copy, expected, 'forever');
+    if (put.kind === 'applied' || (put.current && !isStaleCopy(put.current.record, nowMs))) return;
+    expected = put.current?.version ?? 'absent';
+  }
 }
 
 /** Sets the timer of a stream. @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */

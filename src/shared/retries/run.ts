@@ -5,7 +5,7 @@ import { type Message, traceIdOf } from '../core/message.ts';
 import type { DeadLetters, RecordStore, Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { extendBody, loadMessage } from '../dead-letters/messages.ts';
-import { isHeld, queuedDueAtMs, queuedSlackMs, rescheduled, withCheck } from './decide.ts';
+import { isHeld, isStaleCopy, queuedDueAtMs, queuedSlackMs, rescheduled, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -40,6 +40,7 @@ export async function claim(parts: RunParts, id: string): Promise<Claimed> {
     refuseUnreadable(record, `the retry ${id}`);
     const isDue = record.dueAtMs <= nowMs;
     if (isHeld(current) || !(isDue || record.isQueued)) return false;
+    if (isStaleCopy(record, nowMs)) return store.remove(id, version).then(() => true);
     // A timer that is lost in a crash is covered by the sweep. A deletion whose response was lost looks like another process's, so both sweep.
     if (!record.message) return store.remove(id, version).then(() => () => parts.sweep(record.stream).then(() => ({})));
     const first = record.queue === '' ? undefined : await store.endOf(record.queue, 'first');

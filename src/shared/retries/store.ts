@@ -29,7 +29,7 @@ export type RetryRecord = RetryOwner & {
   readonly position: number;
   /** It waits only for the messages before it in its queue. */
   readonly isQueued: boolean;
-  /** Pub/Sub still has the message. This copy is for one attempt that an operator requested. */
+  /** Pub/Sub still has the message. This copy is for one attempt that an operator requested at `agedFromMs`. */
   readonly isCopy?: true;
 };
 
