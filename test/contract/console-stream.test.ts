@@ -114,6 +114,25 @@ describe('why a stream stands still', () => {
     });
   });
 
+  test.each([
+    [attribute.deliverAt, () => new Date(time.nowMs() + 60 * minute).toISOString()],
+    [attribute.delayMs, () => String(60 * minute)],
+  ])('skip is not offered for a message that the delay function holds by %s, without an id', async (name, delay) => {
+    const { sequencer, consumer, read } = open();
+    const { publish, flush } = sequencer();
+    const dueAtMs = time.nowMs() + 60 * minute;
+    await publish(draft('a', { attributes: { [name]: delay() } }));
+    await publish(draft('b'));
+    await flush();
+    const { deliver, sweep } = consumer('billing', undefined, { options: { sweepAfterMs: 60 * minute } });
+    await deliver('b');
+    await time.advance(30 * minute);
+    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'not-due', dueAtMs });
+    await time.advance(31 * minute);
+    await sweep('s');
+    expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'undelivered' });
+  });
+
   test('a stream is not listed as blocked until its delayed message is overdue', async () => {
     const { sequencer, consumer, commands, delays, publisher } = open();
     const { publish, flush } = sequencer();

@@ -1,3 +1,4 @@
+import { dueOf } from '../core/due.ts';
 import type { SequenceRef } from '../core/message.ts';
 import type { QueueState, Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -131,14 +132,14 @@ function ofParkedHead({ parkedAtMs: sinceMs, dueAtMs }: NonNullable<StreamFacts[
 
 /** The next message has a sequence number, and has not been delivered. @returns `undefined` if the stream may be another consumer's */
 function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
-  const { cursor, lowest, entry, delay, letter, limits, nowMs } = facts;
+  const { cursor, lowest, entry, delay, letter, resentAtMs = 0, isDelayUnknown, limits, nowMs } = facts;
   if (letter && letter.state !== 'closed') return ofLetter(letter);
   const skip = { action: 'skip' } as const;
   const early = ofPublisher(facts);
   if (early?.cause === 'refused-by-topic') return { ...early, ...((cursor || lowest) && skip) };
   if (early && early.cause !== 'cancelled' && early.cause !== 'dead-letter') return early;
   if (!cursor && !lowest) return undefined;
-  const sentAtMs = Math.max(entry?.writtenAtMs ?? 0, delay?.writtenAtMs ?? 0, delay ? 0 : (entry?.dueAtMs ?? 0));
+  const sentAtMs = Math.max(entry?.writtenAtMs ?? 0, delay?.writtenAtMs ?? 0, (!delay && entry && delayEndOf(entry)) || 0, resentAtMs);
   // Only a later message that has arrived tells a lost message from a backlog.
   if (!lowest) return { cause: 'undelivered', level: 'waiting', sinceMs: Math.max(sentAtMs, cursor?.writtenAtMs ?? 0) };
   const waitedMs = Math.min(missingMs(cursor, nowMs - lowest.parkedAtMs), nowMs - sentAtMs);
@@ -150,7 +151,7 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   const wasDelivered = cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
   if (!entry && !wasDelivered) return { cause: 'never-published', level: 'problem', sinceMs, ...skip };
   const isRepublished = entry?.keepBody === true;
-  const isLost = !isRepublished && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
+  const isLost = !isRepublished && !isDelayUnknown && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
   return { cause: 'not-delivered', level: 'problem', sinceMs, isRepublished, ...(isLost && skip) };
 }
 
@@ -217,10 +218,19 @@ function ofEntry(entry: EntryFacts, isReleased: boolean, nowMs: number): Finding
     const level = levelIf(attempts > 0 || nowMs - dueAtMs >= graceMs);
     return { cause: 'unpublished', level, sinceMs, dueAtMs, attempts, action: dueAtMs <= nowMs ? 'relay' : undefined };
   }
-  // A delay service keeps its ledger elsewhere, or the index that finds the message is missing.
-  if (!isReleased && entry.dueAtMs !== undefined && entry.dueAtMs > nowMs)
-    return { cause: 'not-due', level: 'waiting', dueAtMs: entry.dueAtMs };
-  return undefined;
+  // The message has no delay id, a delay service keeps its ledger elsewhere, or the index that finds the message is missing.
+  const delayEndMs = isReleased ? undefined : delayEndOf(entry);
+  return delayEndMs !== undefined && delayEndMs > nowMs ? { cause: 'not-due', level: 'waiting', dueAtMs: delayEndMs } : undefined;
+}
+
+/** The due time that a published message was given: by its publisher, or in its attributes for the delay function. */
+function delayEndOf({ dueAtMs, attributes = {}, writtenAtMs }: EntryFacts): number | undefined {
+  try {
+    return dueAtMs ?? dueOf({ attributes, publishTimeMs: Math.floor(writtenAtMs) })?.dueAtMs;
+  } catch {
+    // The delay function makes such a message a dead letter.
+    return undefined;
+  }
 }
 
 function ofDelay(delay: DelayFacts, nowMs: number): Finding {

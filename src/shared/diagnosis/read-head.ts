@@ -28,7 +28,7 @@ export function unlessUnreadable(error: unknown): undefined {
 }
 
 /**
- * Reads why a stream does not advance: 3 reads for a blocked or idle stream, and up to 5 more for the others.
+ * Reads why a stream does not advance: 3 reads for a blocked or idle stream, and up to 6 more for the others.
  * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE
  */
 export async function readHead(reading: Reading, { consumer, stream }: ConsumerStream, parkedLimit = 1): Promise<Head> {
@@ -57,10 +57,14 @@ export async function readHead(reading: Reading, { consumer, stream }: ConsumerS
 
   const delays = entry?.state === 'published' ? await queries.delaysOfKey(entry.key, mostOfKey) : [];
   const delay = delays.find(({ seqRef }) => seqRef?.stream === stream && seqRef.epoch === epoch && seqRef.sequence === seq);
-  const absent = { ...position, key, entry, delay: delay && (await reading.withQueue(delay)) };
+  const isDelayUnknown = !delay && entry?.dueAtMs !== undefined && (delays.length >= mostOfKey || queries.summary().lacksIndex);
+  const absent = { ...position, key, entry, isDelayUnknown, delay: delay && (await reading.withQueue(delay)) };
   const found = diagnose(absent);
   if (found.state === 'delayed' || found.cause === 'unpublished' || found.state === 'unknown') return absent;
   // Pub/Sub's own dead-letter policy takes a message without a trace in its stream.
-  const letters = await reading.letters(['dead', 'retrying'], key === undefined ? { consumer, stream } : { consumer, key });
-  return { ...absent, letter: letters.find((one) => one.stream === stream && one.epoch === epoch && one.seq === seq) };
+  const states = ['dead', 'retrying', ...(found.action === 'skip' ? (['closed'] as const) : [])] as const;
+  const all = await reading.letters(states, key === undefined ? { consumer, stream } : { consumer, key });
+  const letters = all.filter((one) => one.stream === stream && one.epoch === epoch && one.seq === seq);
+  const resentAtMs = Math.max(0, ...letters.filter(({ retries }) => retries > 0).map(({ writtenAtMs }) => writtenAtMs));
+  return { ...absent, resentAtMs, letter: letters.find(({ state }) => state !== 'closed') };
 }

@@ -60,7 +60,9 @@ export function beginReading(sources: Sources) {
     async letters(wanted: readonly DeadLetterRecord['state'][], query: Omit<DeadLetterQuery, 'state'>) {
       const pages = await Promise.all(wanted.map((state) => store.deadLetters.page({ ...query, state }, mostOfKey)));
       for (const page of pages) otherReads += Math.max(page.length, 1);
-      return pages.flat().flatMap(({ id, record: { message, ...record } }) => (isReadable(record) ? [{ ...record, id }] : []));
+      return pages
+        .flat()
+        .flatMap(({ id, writtenAtMs, record: { message, ...record } }) => (isReadable(record) ? [{ ...record, id, writtenAtMs }] : []));
     },
 
     /** Adds the state of its queue and of its task to a delayed message that waits. */

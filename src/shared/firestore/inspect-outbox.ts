@@ -7,7 +7,7 @@ import { carriedDueAt, carriedIn, mayBeCarried } from './carried.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
-/** All but `message`. */
+/** Without `message`, and the attributes that are the user's. */
 export const entryFields = [
   'v',
   'state',
@@ -21,6 +21,7 @@ export const entryFields = [
   'attempts',
   'messageId',
   'dueAt',
+  ...[attribute.deliverAt, attribute.delayMs].map((name) => `attributes.${name}`),
 ];
 /** The counter of a compact stream may hold most of a megabyte. */
 const [mostCounters, mostCarried] = [10, 50];

@@ -125,6 +125,8 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
   ['is in a backlog with all later messages', { entry: entry(), lowest: undefined }, 'undelivered waiting'],
   ['waits for a service that is down', { entry: entry(), lowest: parked(5, { dueAtMs: ago(2) }) }, 'not-swept problem'],
   ['was taken by a dead-letter policy', { entry: entry(), letter }, 'dead-letter problem retry', { deadLetter: { id: 'l' } }],
+  ['was a dead letter, and has just been sent again', { entry: entry(), resentAtMs: ago(1) }, 'undelivered waiting'],
+  ['may have been rescheduled', { entry: entry({ dueAtMs: ago(20) }), isDelayUnknown: true }, 'not-delivered problem'],
   ['has no outbox entry', {}, 'never-published problem skip'],
   ['has no outbox entry, and may be late', { lowest: parked(5, { parkedAtMs: ago(4) }) }, 'undelivered waiting'],
   ['is the first, and has no outbox entry', { cursor: undefined }, 'never-published problem skip', { sequence: 1 }],
