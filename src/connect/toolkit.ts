@@ -224,6 +224,7 @@ function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Trans
       here?.consumer ?? shortName(subscription),
       { options: here?.fifoOptions ?? {}, ...(sweep && { sweep }) },
       here?.name ?? subscription,
+      here?.startAt,
     );
   };
   return {

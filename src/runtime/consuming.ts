@@ -51,6 +51,7 @@ export type RunningSubscription = {
   readonly known?: KnownSubscription | undefined;
   readonly controls: Controls;
   readonly fifoOptions: FifoConfig['options'];
+  readonly startAt?: FifoConfig['startAt'] | undefined;
   /** Runs what a command has freed in a stream. Absent if the consumer keeps no streams in order. */
   readonly sweep?: (stream: string) => Promise<Sweep>;
   /** Starts the retry of one of its dead letters. */
@@ -141,7 +142,7 @@ export async function openConsuming<Transaction>(
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
   const keeping = (handle: VerdictHandler) => (deadLetters.refuses ? keepingDeadLetters(context, handle) : handle);
   return {
-    described: { name, known, consumer: consumer.name, fifoOptions: consumer.fifo?.options },
+    described: { name, known, consumer: consumer.name, fifoOptions: consumer.fifo?.options, startAt: consumer.fifo?.startAt },
     /** Takes the deliveries of the transport. */
     deliver: markingLastDeliveries(context, consumer, known, keeping(guardingRetention(isExpiring, waits.storing(layers)))),
     sweep: layers.sweep,

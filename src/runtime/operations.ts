@@ -5,6 +5,7 @@ import type { DeadLetters } from '../shared/core/ports.ts';
 import { within } from '../shared/core/time.ts';
 import { diagnoseStream } from '../shared/diagnosis/read-stream.ts';
 import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../shared/fifo/commands.ts';
+import type { StartAt } from '../shared/fifo/decide.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import type { Context } from './context.ts';
 import { deadLettersOf, loggingDeadLetters } from './dead-letters.ts';
@@ -30,10 +31,18 @@ export function createOperations<Transaction>(context: Context<Transaction>, del
 
   return {
     /** Shows and changes where a consumer stands in its streams. `skip` throws `NoDeadLetterTopic` rather than lose a message. */
-    async streamCommands(consumer: string, more?: Partial<FifoCommandParts>, subscription?: string): Promise<FifoCommands> {
+    async streamCommands(
+      consumer: string,
+      more?: Partial<FifoCommandParts>,
+      subscription?: string,
+      startAt?: StartAt,
+    ): Promise<FifoCommands> {
       // A process that handles the subscription knows its settings without the registry.
       const own = more?.sweep && readOptions(fifoOptions, more.options, context.config.tuning);
-      const sources = await sourcesOf({ ...context, delays }, own && { gapTimeoutMs: own.gapTimeoutMs });
+      const sources = await sourcesOf(
+        { ...context, delays },
+        own && { gapTimeoutMs: own.gapTimeoutMs, ...(typeof startAt === 'number' && { startAt }) },
+      );
       const { gapTimeoutMs = fifoOptions.gapTimeoutMs.default } = sources.limitsOf?.(consumer) ?? {};
       const options = { gapTimeoutMs, ...more?.options };
       const limited = { ...sources, limitsOf: () => ({ ...sources.limitsOf?.(consumer), gapTimeoutMs: options.gapTimeoutMs }) };

@@ -115,6 +115,7 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
           delivery,
           policyTopic: full(known?.deadLetterTopic),
         },
+        startAt: typeof fifo?.startAt === 'number' ? fifo.startAt : null,
         ...{ gapTimeoutMs, keys: keyPlaceOf(consumer), storesDeadLetters: config.deadLetters.records },
       };
       return add({ subscription });

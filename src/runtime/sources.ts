@@ -39,6 +39,10 @@ export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Pa
       },
     }),
     consumers: resolved?.consumers ?? [],
+    pushed:
+      resolved?.registry.subscriptions.flatMap(({ consumer, name, delivery, storesDeadLetters }) =>
+        delivery === 'push' && storesDeadLetters ? [{ consumer, subscription: name }] : [],
+      ) ?? [],
     queues: {
       names: resolved?.queues ?? [],
       stateOf: async (queue) => (await schedulerFor(queue)).stateOf(queue),
@@ -47,9 +51,11 @@ export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Pa
       ),
     },
     limitsOf(consumer) {
-      const registered = resolved?.subscriptionsOf(consumer).flatMap((one) => one.gapTimeoutMs ?? []) ?? [];
+      const subscriptions = resolved?.subscriptionsOf(consumer) ?? [];
+      const registered = subscriptions.flatMap((one) => one.gapTimeoutMs ?? []);
+      const startAt = subscriptions.find((one) => one.startAt)?.startAt ?? (Number(settings.FIFO_START_AT) || 1);
       const isGiven = Boolean(tuning[fifoOptions.gapTimeoutMs.env]?.trim()) || registered.length === 0;
-      return { gapTimeoutMs: isGiven ? gapTimeoutMs : Math.max(...registered), startAt: Number(settings.FIFO_START_AT) || 1, ...own };
+      return { gapTimeoutMs: isGiven ? gapTimeoutMs : Math.max(...registered), startAt, ...own };
     },
   };
 }

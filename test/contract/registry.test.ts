@@ -9,7 +9,9 @@ import { readSources } from '../../src/console/reads/registered.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { findConsumer } from '../../src/runtime/find-consumer.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
+import { sourcesOf } from '../../src/runtime/sources.ts';
 import { toolkitVersion } from '../../src/shared/core/version.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription, queueOf } from '../support/connected.ts';
 import { databaseOptions, onPostgres } from '../support/database-under-test.ts';
@@ -195,3 +197,34 @@ else
     await connectedAnew();
     await expect(delay(['status'])).rejects.toThrow('TASK_QUEUES is not set, and no service is registered');
   });
+
+test('a consumer that starts at a later number waits for that one, and a skip of number 1 is refused', async () => {
+  const ptk = await connectedAnew();
+  const handled: string[] = [];
+  await ptk.subscribe('billing', ({ key }) => void handled.push(key), { topic: 'orders', fifo: { startAt: 100, holdMs: 0 } });
+  const publish = async (seq: number) => {
+    const attributes = { 'ptk-key': `${seq}`, 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': `${seq}` };
+    await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from('x'), attributes });
+    await ptk.settled();
+  };
+  await publish(101);
+  const commands = await (await operator()).streamCommands('billing');
+  const statuses = [await commands.status('s'), await ptk.streams.status('billing', 's')];
+  expect(statuses.map(({ diagnosis }) => diagnosis?.sequence)).toEqual([100, 100]);
+  expect(await commands.skip('s', 1)).toMatchObject({ kind: 'refused' });
+  await publish(100);
+  expect(handled).toEqual(['100', '101']);
+});
+
+test('a stored retry that a push service has not run in time is a problem', async () => {
+  const ptk = await connectedAnew();
+  const fail = () => Promise.reject(new TypeError('down'));
+  const receiver = await ptk.receive('mail', fail, { topic: 'orders', retry: { minMs: minuteMs } });
+  await ptk.publish('orders', { key: 'k', text: 'x' });
+  await ptk.settled();
+  await receiver.close();
+  await emulator().time.advance(60 * minuteMs);
+  expect((await readProblems(await sourcesOf(await operator()))).groups).toMatchObject([
+    { problems: [{ consumer: 'mail', key: 'k', diagnosis: { cause: 'handler-failed', advice: expect.stringContaining('overdue') } }] },
+  ]);
+});

@@ -5,6 +5,7 @@ import { diagnose, graceMs } from './decide.ts';
 import type { Cause, Problem, ProblemGroup, WaitState } from './diagnosis.ts';
 import type { DelayFacts } from './facts.ts';
 import { readHead, unlessUnreadable } from './read-head.ts';
+import { readOverdueRetries } from './read-overdue.ts';
 import { streamsWithParked } from './read-parked.ts';
 import { beginReading, type Reading } from './reading.ts';
 import type { Answer, Sources } from './sources.ts';
@@ -112,9 +113,11 @@ async function readRuns(reading: Reading, { rows }: Depth): Promise<Found & { re
     const diagnosis = run && diagnose({ of: 'message', run, nowMs: run.nowMs });
     return diagnosis && diagnosis.state !== 'dead' ? [{ consumer, key, diagnosis }] : [];
   });
+  const overdue = await readOverdueRetries(reading, 2 * rows);
+  const isNew = ({ consumer, key }: Problem) => !problems.some((one) => one.consumer === consumer && one.key === key);
   if (long.isMore) reading.notChecked.set('more long-running handlers', `only ${rows} were checked`);
   return {
-    problems,
+    problems: [...problems, ...overdue.filter(isNew)],
     cut: [...(retrying.isMore ? (['retrying'] as const) : []), ...(long.isMore ? (['hung'] as const) : [])],
     streams: all.flatMap(({ consumer, stream }) => (stream === undefined ? [] : [{ consumer, stream }])),
   };

@@ -93,6 +93,7 @@ const readRegistration = objectOf<Registration>({
       delivery: (value) => (value === 'pull' || value === 'push' ? value : undefined),
       policyTopic: topic,
       gapTimeoutMs: orNull((value) => (typeof value === 'number' && Number.isFinite(value) && value >= 0 ? value : undefined)),
+      startAt: (value) => (Number.isSafeInteger(value) && Number(value) >= 1 ? Number(value) : null),
       keys: (value) => (value === 'database' || value === 'two-tier' || value === 'redis' ? value : 'custom'),
       storesDeadLetters: (value) => value === true,
     }),

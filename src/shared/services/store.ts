@@ -32,6 +32,8 @@ export type SubscriptionFacts = {
   readonly policyTopic: string;
   /** How long a stream waits for a missing sequence number before that is reported; `null` if the consumer ignores sequence numbers. */
   readonly gapTimeoutMs: number | null;
+  /** The sequence number at which it starts a stream, if it was given one. */
+  readonly startAt?: number | null;
   readonly keys: KeyPlace;
   /** Whether it stores its dead letters, and runs their retries. Otherwise they are only on a topic. */
   readonly storesDeadLetters: boolean;
