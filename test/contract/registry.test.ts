@@ -7,6 +7,7 @@ import { openToolkit } from '../../src/connect/open.ts';
 import { openConnection } from '../../src/console/connection.ts';
 import { readSources } from '../../src/console/reads/registered.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
+import { prepareImport } from '../../src/runtime/dead-letter-topics.ts';
 import { findConsumer } from '../../src/runtime/find-consumer.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { sourcesOf } from '../../src/runtime/sources.ts';
@@ -227,4 +228,27 @@ test('a stored retry that a push service has not run in time is a problem', asyn
   expect((await readProblems(await sourcesOf(await operator()))).groups).toMatchObject([
     { problems: [{ consumer: 'mail', key: 'k', diagnosis: { cause: 'handler-failed', advice: expect.stringContaining('overdue') } }] },
   ]);
+});
+
+test('skip is not offered for a dead letter that has just been published again', async () => {
+  const ptk = await connectedAnew();
+  const subscribed = await ptk.subscribe('billing', () => {}, { topic: 'orders', fifo: { startAt: 1, holdMs: 0 } });
+  const message = (seq: number, more = {}) => ({
+    data: Buffer.from('x'),
+    attributes: { 'ptk-key': `${seq}`, 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': `${seq}`, ...more },
+  });
+  await ptk.pubsub.topic('orders').publishMessage(message(2));
+  await emulator().time.advance(6 * minuteMs);
+  await subscribed.close();
+  const runtime = await operator();
+  const diagnosis = async () => (await (await runtime.streamCommands('billing')).status('s')).diagnosis;
+  expect(await diagnosis()).toMatchObject({ action: 'skip' });
+
+  await createSubscription(ptk, 'dead-letters');
+  const source = `projects/${ptk.projectId}/subscriptions/billing`;
+  await ptk.pubsub.topic('dead-letters').publishMessage(message(1, { CloudPubSubDeadLetterSourceSubscription: source }));
+  const importLetters = await prepareImport(runtime, 'dead-letters', 1_000);
+  await expect.poll(() => importLetters().then(() => ptk.deadLetters.count())).toBe(1);
+  await ptk.deadLetters.retry({});
+  expect([waitingKeys('billing'), await diagnosis()]).toMatchObject([['1'], { cause: 'undelivered', level: 'waiting' }]);
 });
