@@ -85,14 +85,12 @@ const skipping =
     const { diagnosis } = await commands.status(stream);
     const risk = diagnosis && riskOfSkipping(diagnosis, seq);
     if (risk && !force && !isConsumerNamed) return { kind: 'refused', reason: `${risk} Give --force to skip it anyway.` };
-    const outcome = await (diagnosis?.resetTo === seq && diagnosis.epoch !== undefined
-      ? commands.reset(stream, { epoch: diagnosis.epoch, to: seq, isFirst: true })
-      : commands.skip(stream, seq, { force }));
+    const outcome = await commands.skip(stream, seq, { force });
     return risk ? { ...outcome, warning: risk } : outcome;
   };
 
-function riskOfSkipping({ sequence, summary, action, otherActions, resetTo }: Diagnosis, seq: number): string | undefined {
-  const isOffered = action === 'skip' || otherActions.includes('skip') || resetTo !== undefined;
+function riskOfSkipping({ sequence, summary, action, otherActions }: Diagnosis, seq: number): string | undefined {
+  const isOffered = action === 'skip' || otherActions.includes('skip');
   return sequence !== seq || isOffered
     ? undefined
     : `${summary} After a skip, later messages run without it, and it becomes a dead letter unless it is handled first.`;

@@ -34,7 +34,7 @@ export function commandsOf(problem: Problem, shell: Shell): Commands {
 
 /** `undefined` for `restart`, which only the platform can do. */
 function commandOf(action: SafeAction, { consumer, stream, key, diagnosis }: Problem, shell: Shell): string | undefined {
-  const { sequence, epoch, resetTo, deadLetter, delay, queue = '', queueState } = diagnosis;
+  const { sequence, epoch, deadLetter, delay, queue = '', queueState } = diagnosis;
   switch (action) {
     case 'retry':
       if (deadLetter) return toolkitCommand('dead-letters retry', {}, deadLetter.id);
@@ -42,8 +42,6 @@ function commandOf(action: SafeAction, { consumer, stream, key, diagnosis }: Pro
     case 'skip':
       return toolkitCommand('fifo skip', { number: sequence, consumer }, stream);
     case 'reset':
-      // `fifo reset --to` would rewind the stream if it were run again later.
-      if (resetTo !== undefined) return toolkitCommand('fifo skip', { number: resetTo, consumer }, stream);
       return toolkitCommand('fifo reset', { epoch, consumer }, stream);
     case 'relay':
       return toolkitCommand('relay --once');

@@ -30,9 +30,8 @@ const offers: Readonly<Record<SafeAction, Offer>> = {
     return button(view, { action: 'message.retry', label: 'Retry now', fields: { consumer, key, attempts } }, kind);
   },
   skip: (view, { sequence }, { stream }, kind) => (stream && sequence !== undefined ? skip(view, stream, sequence, kind) : undefined),
-  reset(view, { resetTo, sequence }, { stream }, kind) {
+  reset(view, { sequence }, { stream }, kind) {
     if (!stream) return undefined;
-    if (resetTo !== undefined) return skip(view, stream, resetTo, kind);
     const deed = { action: 'fifo.reset', label: 'Reset to the new counter', fields: shownFields(stream, sequence) };
     const before = `The old counter is done up to sequence number ${stream.position?.last ?? 0}.`;
     const after = 'The messages of the new counter run, from 1 on. Parked messages of the old counter become dead letters.';

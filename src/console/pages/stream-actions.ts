@@ -61,9 +61,7 @@ const plans: Readonly<Record<string, Plan>> = {
   },
   'fifo.skip': {
     standing: (now, shown) => (isPast(now, shown) ? 'over' : unlessMoved(now)),
-    // A consumer whose first message is missing has no cursor yet.
-    run: (commands, { stream, number, version }) =>
-      version === '' ? commands.reset(stream, { to: number, isFirst: true }) : commands.skip(stream, number),
+    run: (commands, { stream, number }) => commands.skip(stream, number),
     told: ({ number }) => `Sequence number ${number} was skipped.`,
   },
   'fifo.reset': {

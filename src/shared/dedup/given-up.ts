@@ -3,10 +3,11 @@ import type { Log } from '../core/ports.ts';
 import { type StoreParts, settledGet } from '../core/records.ts';
 import { within } from '../core/time.ts';
 import { type DedupRecord, formatFault } from './decide.ts';
+import { dedupOptions } from './options.ts';
 import { markedGivenUp } from './retrying.ts';
 
-/** Only tools read the mark, so a dead letter does not wait long for it. */
-const markTimeoutMs = 3_000;
+/** As long as any call of the store may take: dead letters come in bursts, when the store is busy. */
+const markTimeoutMs = dedupOptions.storeTimeoutMs.default;
 
 /**
  * Stores a dead letter, and then marks the dedup record of its message as given up. The record is read first, so a retry that runs in between keeps its

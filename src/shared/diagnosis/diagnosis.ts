@@ -84,8 +84,6 @@ export type Diagnosis = {
   readonly delay?: { readonly id: string; readonly generation: number };
   /** For `retry` of a stored dead letter. */
   readonly deadLetter?: { readonly id: string; readonly reason: string };
-  /** For `reset`: the stream goes on after this sequence number of `epoch`. Absent for a new epoch, which starts at 1. */
-  readonly resetTo?: number;
   /** For `restart`: the process that runs the handler, if it is known. */
   readonly process?: string;
   /** For a message that is not the next one of its stream: the diagnosis of the stream. */

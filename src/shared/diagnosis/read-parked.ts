@@ -25,14 +25,18 @@ export async function streamsWithParked(queries: Queries, mostReads: number): Pr
   const until = queries.summary().reads + Math.max(mostReads, 1);
   const readsLeft = () => until - queries.summary().reads;
   const oldest: ConsumerStream[] = [];
+  /** The consumers that have more parked messages than that. */
   const consumers: string[] = [];
   // These have waited longest for a sweep, so a stuck stream is found among many that move.
-  for (;;) {
+  for (let after = ''; ; ) {
     if (readsLeft() <= 0) return { rows: oldest, isMore: true };
-    const found = await queries.parkedByDueTime(consumers.at(-1) ?? '', Math.min(dueFirst, readsLeft()));
-    if (!found[0]) break;
-    consumers.push(found[0].consumer);
+    const found = await queries.parkedByDueTime(after, dueFirst);
     oldest.push(...found);
+    const [first, last] = [found[0], found[dueFirst - 1]];
+    if (!first || !last) break;
+    // The query runs on into the next consumer, which is read again from its start.
+    after = found.findLast(({ consumer }) => consumer !== last.consumer)?.consumer ?? last.consumer;
+    if (first.consumer === last.consumer) consumers.push(after);
   }
   const lowest: ParkedRow[] = [];
   let isMore = false;

@@ -93,9 +93,9 @@ async function readStreams(
   const areBlockedWhole = (await diagnoseAll(blocked.rows)) && !blocked.isMore;
   const areRunningWhole = await diagnoseAll(running);
   // Finding a stream takes about a third of the reads that diagnosing it does.
-  const parked = await streamsWithParked(reading.queries, Math.floor(readsLeft() / 4));
+  const parked = await streamsWithParked(reading.queries, Math.floor(readsLeft() / 3));
   const isWhole = (await diagnoseAll(parked.rows)) && !parked.isMore && areRunningWhole;
-  if (!isWhole) reading.notChecked.set('more streams with parked or failing messages', 'there are more than one check reads');
+  if (!isWhole) reading.notChecked.set('more streams with parked or failing messages', 'there are too many to check them all');
   const unblocked = problems.flatMap(({ diagnosis }) => (isWhole || diagnosis.state === 'blocked' ? [] : [diagnosis.cause]));
   return { problems, cut: [...(areBlockedWhole ? [] : (['blocked'] as const)), ...unblocked] };
 }

@@ -90,11 +90,11 @@ export type FifoCommands = {
   resume(stream: string, how?: Forced): Promise<CommandOutcome>;
   /**
    * Sets the position: behind number `to` of an epoch; by default before the first one of the epoch that waits in the park. What is passed over is a dead
-   * letter, parked or late. With `isFirst` it is refused if the consumer already has a position.
+   * letter, parked or late.
    */
   reset(
     stream: string,
-    position: { readonly epoch?: number; readonly to?: number; readonly isFirst?: boolean } & Forced,
+    position: { readonly epoch?: number; readonly to?: number } & Forced,
   ): Promise<CommandOutcome>;
   /** Has the numbers from `from` on handled again, as a seek of the subscription brings them: after this, since before it they are acked as done. */
   replay(stream: string, from: number, how?: Forced): Promise<CommandOutcome>;
@@ -287,12 +287,11 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       return outcome.kind === 'done' && inLane ? { ...outcome, inLane } : outcome;
     },
 
-    async reset(stream, { epoch: asked, to: given, isFirst, force }) {
+    async reset(stream, { epoch: asked, to: given, force }) {
       const to = given ?? 0;
       if (!Number.isSafeInteger(to) || to < 0) return refused(`to is ${to}; it must be a number from 0`);
       const lowest = await store.lowest(consumer, stream);
       return await change(stream, force, (cursor) => {
-        if (isFirst && cursor) return `stream ${stream} has started meanwhile, and is at number ${cursor.last}`;
         const epoch = asked ?? cursor?.blocked?.epoch ?? Math.max(lowest?.epoch ?? 0, cursor?.epoch ?? 0);
         if (epoch === 0) return `stream ${stream} has neither a cursor nor parked messages, so its epoch must be given`;
         if (cursor && epoch < cursor.epoch) return `epoch ${epoch} of stream ${stream} is over; it has ${cursor.epoch}`;

@@ -172,7 +172,7 @@ describe('doctor', () => {
     ],
     [
       { consumer: '-c', stream: '-s' },
-      { cause: 'never-published', action: 'reset', resetTo: 1 },
+      { cause: 'never-published', action: 'skip', sequence: 1 },
       'stream -s',
       'fifo skip --number 1 --consumer=-c -- -s',
     ],
