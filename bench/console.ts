@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
-import type { Sources } from '../src/shared/diagnosis/sources.ts';
 import { system } from '../src/shared/core/time.ts';
+import type { Sources } from '../src/shared/diagnosis/sources.ts';
 import { firestoreClient } from '../src/shared/firestore/client.ts';
 import { firestoreStore } from '../src/shared/firestore/store.ts';
 import { fill, pages } from '../test/support/full-console.ts';

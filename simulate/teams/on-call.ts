@@ -79,7 +79,9 @@ const lookAtProblems: Looking = async (world, sources) =>
 async function retryNow(world: World, { subscriber, id, key = '', diagnosis }: Look, dice: Dice): Promise<void> {
   await world.time.pause(dice.below(1_000));
   world.tell(() => `the operator on call retries ${id} in ${subscriber.name} now`);
-  const result = await anyOf(world.openApps(subscriber.service), dice)?.toolkit.retryNow(subscriber.name, key, { attempts: diagnosis.attempts });
+  const result = await anyOf(world.openApps(subscriber.service), dice)?.toolkit.retryNow(subscriber.name, key, {
+    attempts: diagnosis.attempts,
+  });
   if (result?.outcome === 'requested') world.seen.retriesNow.push(`${id} in ${subscriber.name}`);
 }
 

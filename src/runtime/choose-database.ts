@@ -27,7 +27,11 @@ const timeoutMsOf = ({ PROBE_TIMEOUT_MS }: Environment): number => Number(readSe
  * Postgres is found without a project, so there the registry can supply a missing GOOGLE_CLOUD_PROJECT.
  * @throws INVALID_SETTINGS if services of several projects are registered
  */
-export async function withRegisteredProject(environment: Environment, address: PostgresAddress | undefined, log: Log): Promise<Environment> {
+export async function withRegisteredProject(
+  environment: Environment,
+  address: PostgresAddress | undefined,
+  log: Log,
+): Promise<Environment> {
   if (!address || environment.GOOGLE_CLOUD_PROJECT?.trim()) return environment;
   const timeoutMs = timeoutMsOf(environment);
   const store = (await postgresOf(address)).openStore({ system, log });
@@ -36,7 +40,8 @@ export async function withRegisteredProject(environment: Environment, address: P
     .catch(() => undefined)
     .finally(store.close);
   const projects = registry?.projects ?? [];
-  if (projects.length > 1) throw invalid(`services of several projects use this database (${projects.join(', ')}): set GOOGLE_CLOUD_PROJECT`);
+  if (projects.length > 1)
+    throw invalid(`services of several projects use this database (${projects.join(', ')}): set GOOGLE_CLOUD_PROJECT`);
   return projects[0] === undefined ? environment : { ...environment, GOOGLE_CLOUD_PROJECT: projects[0] };
 }
 

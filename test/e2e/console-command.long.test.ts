@@ -45,7 +45,9 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
 test('it prints its address, serves the start page there, and ends with 0 on SIGTERM', async () => {
   const { child, line } = await start([]);
   expect(line).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/ {2}with actions$/);
-  expect((await fetchPage(line.split(' ')[0] ?? '')).texts('main')).toEqual([expect.stringContaining('No problems found in what was checked.')]);
+  expect((await fetchPage(line.split(' ')[0] ?? '')).texts('main')).toEqual([
+    expect.stringContaining('No problems found in what was checked.'),
+  ]);
   child.kill('SIGTERM');
   expect(await once(child, 'exit')).toEqual([0, null]);
 });

@@ -92,10 +92,7 @@ export type FifoCommands = {
    * Sets the position: behind number `to` of an epoch; by default before the first one of the epoch that waits in the park. What is passed over is a dead
    * letter, parked or late.
    */
-  reset(
-    stream: string,
-    position: { readonly epoch?: number; readonly to?: number } & Forced,
-  ): Promise<CommandOutcome>;
+  reset(stream: string, position: { readonly epoch?: number; readonly to?: number } & Forced): Promise<CommandOutcome>;
   /** Has the numbers from `from` on handled again, as a seek of the subscription brings them: after this, since before it they are acked as done. */
   replay(stream: string, from: number, how?: Forced): Promise<CommandOutcome>;
 };

@@ -5,7 +5,7 @@ import type { Place } from '../../../src/cli/doctor/facts.ts';
 import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
 import { factsOf } from '../../../src/shared/transports/subscription.ts';
 
-const place: Place = { projectId: 'shop', database: 'ptk', prefix: '', consumer: '', emulators: {}, folder: '/package' };
+const place: Place = { projectId: 'shop', database: 'ptk', prefix: '', emulators: {}, folder: '/package' };
 
 test('the fix of a missing exemption indexes the queried fields before it disables the automatic indexes', () => {
   const wanted = [
