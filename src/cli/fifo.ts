@@ -8,7 +8,7 @@ import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { quoted } from './command-line/quoted.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
-import { detailsOf, fixLines } from './doctor/diagnosis-lines.ts';
+import { detailsOf, fixLines, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
 
 /** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
@@ -22,12 +22,13 @@ export async function runFifo(invocation: Invocation<'fifo'>, environment: Envir
   const report = (answer: object, lines: readonly string[]) => {
     for (const line of flags.json ? [JSON.stringify({ fifo: answer })] : lines) print(line);
   };
+  const shown = (status: StreamStatus) => (flags.details ? status : statusWithoutDetails(status));
   return withShell('fifoCommand', flags, { ...environment, DEAD_LETTER_TOPIC: topic }, async (runtime, shell) => {
     const commandsFor = (consumer: string) => runtime.streamCommands(consumer, { bring: runtime.redeliver });
     if (!act) {
       const consumers = await findConsumers(runtime);
       const streams: StreamStatus[] = [];
-      for (const consumer of consumers) streams.push(...(await (await commandsFor(consumer)).blocked()));
+      for (const consumer of consumers) streams.push(...(await (await commandsFor(consumer)).blocked()).map(shown));
       const none = `no stream is blocked${consumers.length > 0 ? '' : `: project ${shell.projectId} has no consumer with streams`}`;
       report({ streams, consumers }, streams.length > 0 ? streams.map(listLineOf) : [none]);
       return 0;
@@ -37,7 +38,8 @@ export async function runFifo(invocation: Invocation<'fifo'>, environment: Envir
       report({ refused: answer.reason }, [`refused: ${answer.reason}`]);
       return 1;
     }
-    const { status, inLane, warning } = answer;
+    const { inLane, warning } = answer;
+    const status = shown(answer.status);
     if (warning && flags.json) runtime.log.warn({}, warning);
     report({ streams: [status], ...(inLane && { inLane }), ...(warning && { warning }) }, [
       ...(warning ? [`warning: ${warning}`] : []),
@@ -95,6 +97,12 @@ function riskOfSkipping({ sequence, summary, action, otherActions }: Diagnosis, 
     ? undefined
     : `${summary} After a skip, later messages run without it, and it becomes a dead letter unless it is handled first.`;
 }
+
+const statusWithoutDetails = (status: StreamStatus): StreamStatus => ({
+  ...status,
+  blocked: status.blocked && withoutErrorDetails(status.blocked),
+  ...(status.diagnosis && { diagnosis: withoutErrorDetails(status.diagnosis) }),
+});
 
 const headOf = ({ stream, consumer, state, diagnosis }: StreamStatus): string =>
   `${quoted(stream)}: ${diagnosis?.state ?? state}, consumer ${quoted(consumer)}. ${diagnosis?.summary ?? ''}`;

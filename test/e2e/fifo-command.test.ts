@@ -3,6 +3,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import { textOf } from '../../src/shared/core/errors.ts';
+import { cursorKeyOf } from '../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../src/shared/fifo/fifo.ts';
 import { parkedFor } from '../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../src/testing/doubles.ts';
@@ -134,6 +135,24 @@ describe('without a consumer', () => {
     for (const json of [[], ['--json']]) {
       const [, refused] = await unnamed('skip', text, '--number', '5', '--consumer', 'one', ...json);
       expect(refused).toMatch(/^\P{C}*refused\P{C}*$/u);
+    }
+  });
+
+  test('the message of an error is printed only with --details', async () => {
+    await failing('detailed', 1)(numbered('cards', 1), context());
+    const failure = { name: 'TypeError', code: '', place: '', message: 'card 4242', stack: 'at card 4242' };
+    const key = cursorKeyOf('detailed', 'cards');
+    const { record, version } = (await opened.store.cursors.get(key)) ?? expect.unreachable();
+    const blocked = record.blocked && { ...record.blocked, failure };
+    await opened.store.cursors.put(key, { ...record, rev: record.rev + 1, blocked }, version, 3_600_000);
+    const printed = async (...args: string[]) => (await toldWith({ CONSUMER: 'detailed' }, args))[1];
+    for (const json of [[], ['--json']]) {
+      for (const words of [['blocked'], ['status', 'cards']]) {
+        const text = await printed(...words, ...json);
+        expect(text).toContain('TypeError');
+        expect(text).not.toContain('card 4242');
+        expect(await printed(...words, ...json, '--details')).toContain('card 4242');
+      }
     }
   });
 

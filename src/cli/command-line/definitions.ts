@@ -159,6 +159,7 @@ const fifoFlags = {
     about:
       'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost',
   },
+  details: { type: 'boolean', about: 'also print the message of the last error, if the service stores it; it may hold user data' },
   ...databaseFlags,
   json,
 } as const satisfies Flags;
@@ -361,7 +362,7 @@ Exit code 0: no problem in what was checked; 1: a problem was found; 2: it could
       ...databaseFlags,
       json,
     },
-    notes: `It never prints a body. ${reached(...database)}
+    notes: `It never prints a body, but does print the message of the last error if the service stores it. ${reached(...database)}
 Exit code 1: nothing is stored under the key, or the retry was refused; 2: it could not run.`,
     examples: [
       ['pubsub-toolkit message invoice-9', 'its state, history and last error at each consumer'],
@@ -502,13 +503,13 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     verbs: {
       blocked: fifoVerb(
         'lists the streams that are blocked, diverted or stuck',
-        [],
+        ['details'],
         [['pubsub-toolkit fifo blocked --consumer billing --json', 'for a script']],
         '',
       ),
       status: fifoVerb(
         "shows a stream's position, why it is waiting, and the fix",
-        [],
+        ['details'],
         [['pubsub-toolkit fifo status order-17', 'for the only consumer of this stream']],
       ),
       resume: fifoVerb(

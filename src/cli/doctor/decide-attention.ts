@@ -7,7 +7,7 @@ import { quoted } from '../command-line/quoted.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText } from '../dead-letters/lines.ts';
 import { commandsOf, inspectionOf, type Shell, toolkitCommand } from './action-commands.ts';
-import { detailsOf, instant, subjectText } from './diagnosis-lines.ts';
+import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
 import type { Attention } from './read-attention.ts';
 
@@ -71,7 +71,10 @@ function findingOf(first: Problem, all: readonly Problem[], shell: Shell): Findi
 }
 
 function problemsOf({ problems: { groups, notChecked } }: Attention, isAsked: IsAsked, shell: Shell): Outcome {
-  const problems = groups.flatMap((group) => group.problems).filter(isAsked);
+  const problems = groups
+    .flatMap((group) => group.problems)
+    .filter(isAsked)
+    .map((problem) => ({ ...problem, diagnosis: withoutErrorDetails(problem.diagnosis) }));
   const alike = Map.groupBy(problems, (problem) => {
     const what = whatOf(problem);
     return JSON.stringify([what, problem.diagnosis.cause, commandsOf(problem, shell).command, what === delayed || problem.consumer]);

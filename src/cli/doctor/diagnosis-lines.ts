@@ -1,4 +1,4 @@
-import { failureLine } from '../../shared/core/errors.ts';
+import { type Failure, failureLine, withoutDetails } from '../../shared/core/errors.ts';
 import type { Problem, Subject } from '../../shared/diagnosis/diagnosis.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Commands } from './facts.ts';
@@ -9,6 +9,10 @@ export function subjectText({ stream, key, queue }: Subject): string {
   if (stream) return `stream ${quoted(stream)}`;
   return key === undefined ? `queue ${queue}` : `message ${quoted(key)}`;
 }
+
+/** The message and stack of an error may hold user data, and the output of a scheduled command goes to a log. */
+export const withoutErrorDetails = <T extends { readonly failure?: Failure | undefined }>(holder: T): T =>
+  holder.failure ? { ...holder, failure: withoutDetails(holder.failure) } : holder;
 
 /** What follows the summary of a diagnosis: who and when, the last error, and the advice. */
 export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {

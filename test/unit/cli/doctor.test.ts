@@ -232,6 +232,13 @@ describe('doctor', () => {
     expect([isNothing({ isEmpty: true }, local), isNothing({ only: ['biling'], unknown: ['biling'] })]).toEqual([true, true]);
   });
 
+  test('the message and stack of an error are in no finding, since they may hold user data', () => {
+    const failure = { name: 'TypeError', code: '', place: '', message: 'card 4242', stack: 'at card 4242' };
+    const printed = JSON.stringify(seen(attending(withProblems([inStream], { cause: 'attempts-exhausted', action: 'retry', failure }))));
+    expect(printed).toContain('Last error: TypeError');
+    expect(printed).not.toContain('4242');
+  });
+
   test('names, errors and commands cannot drive the terminal', () => {
     const text = 'a\n\u001b[31m\u009b\u202e';
     const failure = { name: 'Error', code: '', place: text, message: text };
