@@ -238,7 +238,7 @@ test('skip is not offered for a dead letter that has just been published again',
     attributes: { 'ptk-key': `${seq}`, 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': `${seq}`, ...more },
   });
   await ptk.pubsub.topic('orders').publishMessage(message(2));
-  await emulator().time.advance(6 * minuteMs);
+  await emulator().time.advance(16 * minuteMs);
   await subscribed.close();
   const runtime = await operator();
   const diagnosis = async () => (await (await runtime.streamCommands('billing')).status('s')).diagnosis;

@@ -171,7 +171,7 @@ describe('without a consumer', () => {
 
   test('skip passes a first sequence number that was never published, once', async () => {
     const place = { consumer: 'four', stream: 'late', epoch: 100, seq: 2 };
-    const parked = parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 600_000, 60_000);
+    const parked = parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 1_200_000, 60_000);
     await opened.store.cursors.park({ ...parked, dueAtMs: system.clock.nowMs() + 600_000 });
     const skip = ['skip', 'late', '--number', '1', '--consumer', 'four'];
     expect(await unnamed(...skip)).toEqual([0, expect.stringMatching(/^late: .*Position: sequence number 1 /s)]);

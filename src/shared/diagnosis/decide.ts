@@ -21,7 +21,7 @@ export const graceMs = 60_000;
 export const sweepLateMs = 120_000;
 /** Without a stream a run holds up no other message, so it may take longer than the gap timeout. */
 const longRunMs = 600_000;
-/** A published message is given up for lost after this many gap timeouts: by default, longer than any back-off of Pub/Sub. */
+/** A missing message is given up for lost after this many gap timeouts: by default, longer than any back-off of Pub/Sub. */
 const gapTimeoutsUntilLost = 3;
 
 /** Says why a message, a stream or a queue is waiting, and which action is safe. Every tool takes its judgement from here. */
@@ -149,10 +149,10 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   if (waitedMs < limits.gapTimeoutMs) return { cause: 'undelivered', level: 'waiting', sinceMs };
   if (early) return { ...early, level: 'problem', sinceMs, ...skip };
   const wasDelivered = cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
-  if (!entry && !wasDelivered) return { cause: 'never-published', level: 'problem', sinceMs, ...skip };
   const isRepublished = entry?.keepBody === true;
   const isLost = !isRepublished && !isDelayUnknown && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
-  return { cause: 'not-delivered', level: 'problem', sinceMs, isRepublished, ...(isLost && skip) };
+  const cause = entry || wasDelivered ? 'not-delivered' : 'never-published';
+  return { cause, level: 'problem', sinceMs, isRepublished, ...(isLost && skip) };
 }
 
 /** What the consumer knows of a message counts before what its publisher knows. */

@@ -113,7 +113,9 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
   ],
   'never-published': (finding, subject) => [
     `${subject} is missing, and the outbox has no record of it.`,
-    'Its publisher probably died before it published the message.',
+    finding.action
+      ? 'Its publisher probably died before it published the message.'
+      : 'Its publisher may have died, or published it without the outbox: then it may still be in Pub/Sub’s backlog or back-off.',
     skipping(finding),
   ],
   'refused-by-topic': ({ action }, subject) => [

@@ -128,6 +128,12 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
   ['was a dead letter, and has just been sent again', { entry: entry(), resentAtMs: ago(1) }, 'undelivered waiting'],
   ['may have been rescheduled', { entry: entry({ dueAtMs: ago(20) }), isDelayUnknown: true }, 'not-delivered problem'],
   ['has no outbox entry', {}, 'never-published problem skip'],
+  [
+    'has no outbox entry, and may still be in Pub/Sub’s back-off',
+    { lowest: parked(5, { parkedAtMs: ago(14) }) },
+    'never-published problem',
+    { advice: expect.stringContaining('back-off') },
+  ],
   ['has no outbox entry, and may be late', { lowest: parked(5, { parkedAtMs: ago(4) }) }, 'undelivered waiting'],
   ['is the first, and has no outbox entry', { cursor: undefined }, 'never-published problem skip', { sequence: 1 }],
   [
