@@ -133,6 +133,34 @@ describe('why a stream stands still', () => {
     expect((await read(readStream, 'billing', 's')).diagnosis).toMatchObject({ cause: 'undelivered' });
   });
 
+  test('skip is not offered for a message that was rescheduled, and has outlived its outbox entry', async () => {
+    const { sequencer, consumer, delays, publisher, read, change } = open();
+    const day = 1_440 * minute;
+    const { publish, flush } = sequencer();
+    await publish(draft('a'));
+    await flush();
+    await delays().schedule(
+      { key: 'a', data: 'a', attributes: publisher.published[0]?.message.attributes ?? {} },
+      { id: 'a', inMs: 20 * day },
+    );
+    const expire = () => change('ptk-outbox', { epoch: 1 });
+    await expire();
+    await time.advance(9 * day);
+    await publish(draft('b'));
+    await flush();
+    await consumer('billing', undefined, { options: { sweepAfterMs: 60 * minute } }).deliver('b');
+    await time.advance(20 * minute);
+    const diagnosis = async () => (await read(readStream, 'billing', 's')).diagnosis;
+    expect(await diagnosis()).toMatchObject({ cause: 'not-due', delay: { id: 'a' } });
+
+    await change('ptk-delays', { state: 'fired', messageId: 'm' });
+    expect(await diagnosis()).toMatchObject({ level: 'problem', advice: expect.stringContaining('delay list') });
+    expect(await diagnosis()).not.toHaveProperty('action');
+    // As in direct mode, where no message has an entry.
+    await expire();
+    expect(await diagnosis()).toMatchObject({ cause: 'never-published', action: 'skip' });
+  });
+
   test('a stream is not listed as blocked until its delayed message is overdue', async () => {
     const { sequencer, consumer, commands, delays, publisher } = open();
     const { publish, flush } = sequencer();

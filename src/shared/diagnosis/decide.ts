@@ -152,7 +152,7 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   const isRepublished = entry?.keepBody === true;
   const isLost = !isRepublished && !isDelayUnknown && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
   const cause = entry || wasDelivered ? 'not-delivered' : 'never-published';
-  return { cause, level: 'problem', sinceMs, isRepublished, ...(isLost && skip) };
+  return { cause, level: 'problem', sinceMs, isRepublished, mayBeDelayed: isDelayUnknown, ...(isLost && skip) };
 }
 
 /** What the consumer knows of a message counts before what its publisher knows. */

@@ -8,12 +8,14 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & { readonly [Name in k
   /** The next attempt is long overdue. */
   readonly isStalled?: boolean;
   readonly isRepublished?: boolean;
+  /** Skip is withheld, because a delay cannot be ruled out. */
+  readonly mayBeDelayed?: boolean | undefined;
   readonly lane?: string;
 };
 
 /** Adds the state and the words. They do not depend on the time of reading, so every tool prints the same ones. */
 export function described(finding: Finding): Diagnosis {
-  const { isStream, isStalled, isRepublished, lane, ...decided } = finding;
+  const { isStream, isStalled, isRepublished, mayBeDelayed, lane, ...decided } = finding;
   const subject = finding.sequence === undefined ? 'The message' : `Sequence number ${finding.sequence}`;
   const [summary = '', ...advice] = texts[finding.cause](finding, subject).flatMap((text) => (text ? [printable(text)] : []));
   const members = Object.entries(decided).filter(([, value]) => value !== undefined);
@@ -33,8 +35,10 @@ const instant = (atMs = Number.NaN): string => new Date(atMs).toJSON()?.replace(
 const shortName = (name = ''): string => name.slice(name.lastIndexOf('/') + 1);
 
 const stalled = 'The next attempt is overdue: check that the service is running, and look for the message among the dead letters.';
-const skipping = ({ action }: Finding) =>
-  action === 'skip' && 'Skip it to let the stream go on. If it still arrives, it becomes a dead letter.';
+const skipping = ({ action, mayBeDelayed }: Finding) =>
+  mayBeDelayed
+    ? 'It may be a delayed message, so skip is not offered: look for it with delay list, and force a skip only if you know that it is lost.'
+    : action === 'skip' && 'Skip it to let the stream go on. If it still arrives, it becomes a dead letter.';
 
 /** The summary, then the sentences of the advice. */
 const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => readonly (string | false | undefined)[]>> = {

@@ -7,7 +7,8 @@ import { fifoOptions } from '../fifo/options.ts';
 import type { ConsumerStream, CounterRow, CursorRow, ParkedRow } from '../store/inspection.ts';
 import { diagnose, nextOf } from './decide.ts';
 import type { StreamFacts } from './facts.ts';
-import { mostOfKey, type Reading } from './reading.ts';
+import { readDelayAt } from './read-delay.ts';
+import type { Reading } from './reading.ts';
 
 /** A stream's facts, with the rows that a page shows. */
 export type Head = StreamFacts & {
@@ -28,7 +29,7 @@ export function unlessUnreadable(error: unknown): undefined {
 }
 
 /**
- * Reads why a stream does not advance: 3 reads for a blocked or idle stream, and up to 6 more for the others.
+ * Reads why a stream does not advance: 3 reads for a blocked or idle stream, and usually up to 6 more for the others.
  * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE
  */
 export async function readHead(reading: Reading, { consumer, stream }: ConsumerStream, parkedLimit = 1): Promise<Head> {
@@ -55,9 +56,7 @@ export async function readHead(reading: Reading, { consumer, stream }: ConsumerS
   }
   if (parked) return { ...position, key };
 
-  const delays = entry?.state === 'published' ? await queries.delaysOfKey(entry.key, mostOfKey) : [];
-  const delay = delays.find(({ seqRef }) => seqRef?.stream === stream && seqRef.epoch === epoch && seqRef.sequence === seq);
-  const isDelayUnknown = !delay && entry?.dueAtMs !== undefined && (delays.length >= mostOfKey || queries.summary().lacksIndex);
+  const { delay, isDelayUnknown } = await readDelayAt(reading, { stream, epoch, seq }, { entry, counter, lowest });
   const absent = { ...position, key, entry, isDelayUnknown, delay: delay && (await reading.withQueue(delay)) };
   const found = diagnose(absent);
   if (found.state === 'delayed' || found.cause === 'unpublished' || found.state === 'unknown') return absent;

@@ -3,7 +3,7 @@ import type { QueueState, Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DeadLetterQuery, DeadLetterRecord } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
-import type { DelayRow, Summary, Written } from '../store/inspection.ts';
+import type { DelayRow, Some, Summary, Written } from '../store/inspection.ts';
 import { isWaiting } from './decide.ts';
 import type { DelayFacts } from './facts.ts';
 import type { Sources } from './sources.ts';
@@ -18,6 +18,7 @@ export function beginReading(sources: Sources) {
   const { store, redis, queues } = sources;
   const queries = store.inspect.begin();
   const states = new Map<string, Promise<QueueState | undefined>>();
+  const delaysByTopic = new Map<string, Promise<Some<DelayRow>>>();
   const notChecked = new Map<string, string>();
   let otherReads = 0;
 
@@ -63,6 +64,13 @@ export function beginReading(sources: Sources) {
       return pages
         .flat()
         .flatMap(({ id, writtenAtMs, record: { message, ...record } }) => (isReadable(record) ? [{ ...record, id, writtenAtMs }] : []));
+    },
+
+    /** The first delayed messages that wait for a topic. The streams of one topic share the reads. */
+    delaysOfTopic(names: readonly string[]): Promise<Some<DelayRow>> {
+      const found = delaysByTopic.get(names.join()) ?? queries.delaysOfTopic([...new Set(names)], mostOfKey);
+      delaysByTopic.set(names.join(), found);
+      return found;
     },
 
     /** Adds the state of its queue and of its task to a delayed message that waits. */
