@@ -1,4 +1,5 @@
 import { invalid } from '../shared/core/errors.ts';
+import { lazy } from '../shared/core/lazy.ts';
 import { readOptions } from '../shared/core/options.ts';
 import { timed } from '../shared/core/time.ts';
 import { createTaskChecks } from '../shared/delay/task-checks.ts';
@@ -15,7 +16,7 @@ type Parts<Transaction> = Pick<Context<Transaction>, 'config' | 'store' | 'redis
 
 /**
  * What the operators' tools read, with the registry as it is now. Variables override the registry.
- * @param own the settings of the only consumer that is asked about; the registry is not read then
+ * @param own the settings of the only consumer that is asked about; the registry is then read only for its topics, when a message is missing
  * @throws STORE_UNAVAILABLE
  */
 export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Partial<Limits>): Promise<Sources> {
@@ -23,6 +24,8 @@ export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Pa
   const { tuning, settings, emulators } = config;
   const [store, resolved] = await Promise.all([parts.store(), own ? undefined : parts.resolvedSettings()]);
   const { gapTimeoutMs, storeTimeoutMs } = readOptions(fifoOptions, {}, tuning);
+  // A service may lack the permission to read the registry.
+  const registered = lazy(async () => resolved ?? parts.resolvedSettings().catch(() => undefined));
   const schedulerFor = async (queue: string) => {
     // The data of an emulator must not steer calls to Google Cloud.
     if (!isStoredQueue(queue) && !emulators.tasks && (emulators.pubsub || emulators.firestore))
@@ -50,12 +53,13 @@ export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Pa
         (await schedulerFor(name.queue)).exists(name),
       ),
     },
+    topicsOf: async (consumer) => (await registered())?.subscriptionsOf(consumer).map(({ topic }) => topic) ?? [],
     limitsOf(consumer) {
       const subscriptions = resolved?.subscriptionsOf(consumer) ?? [];
-      const registered = subscriptions.flatMap((one) => one.gapTimeoutMs ?? []);
+      const timeouts = subscriptions.flatMap((one) => one.gapTimeoutMs ?? []);
       const startAt = subscriptions.find((one) => one.startAt)?.startAt ?? (Number(settings.FIFO_START_AT) || 1);
-      const isGiven = Boolean(tuning[fifoOptions.gapTimeoutMs.env]?.trim()) || registered.length === 0;
-      return { gapTimeoutMs: isGiven ? gapTimeoutMs : Math.max(...registered), startAt, ...own };
+      const isGiven = Boolean(tuning[fifoOptions.gapTimeoutMs.env]?.trim()) || timeouts.length === 0;
+      return { gapTimeoutMs: isGiven ? gapTimeoutMs : Math.max(...timeouts), startAt, ...own };
     },
   };
 }

@@ -252,3 +252,17 @@ test('skip is not offered for a dead letter that has just been published again',
   await ptk.deadLetters.retry({});
   expect([waitingKeys('billing'), await diagnosis()]).toMatchObject([['1'], { cause: 'undelivered', level: 'waiting' }]);
 });
+
+test('skip is not offered for a message that was published to another topic than its consumer’s', async () => {
+  const ptk = await connectedAnew();
+  await ptk.subscribe('billing', () => {}, { topic: 'orders', fifo: { startAt: 1, holdMs: 0 } });
+  await ptk.publish('later', { stream: 's', key: '1', text: 'x' });
+  const [counter] = (await (await (await operator()).store()).inspect.begin().counters('', 1)).rows;
+  // As a delay function passes on a later message that is due.
+  const attributes = { 'ptk-key': '2', 'ptk-stream': 's', 'ptk-epoch': `${counter?.epoch}`, 'ptk-seq': '2' };
+  await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from('x'), attributes });
+  await emulator().time.advance(16 * minuteMs);
+  const commands = await (await operator()).streamCommands('billing');
+  for (const { diagnosis } of [await commands.status('s'), await ptk.streams.status('billing', 's')])
+    expect([diagnosis?.cause, diagnosis?.action]).toEqual(['not-delivered', undefined]);
+});

@@ -8,6 +8,7 @@ import type { Cursor } from '../fifo/cursor.ts';
 import { heldMs, isUnderWay, restOfWaitMs, retryBackOffMs } from '../fifo/decide.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
+import { shortNameOf } from '../redrive/decide.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
 import type { DelayRow } from '../store/inspection.ts';
@@ -150,9 +151,17 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   if (early) return { ...early, level: 'problem', sinceMs, ...skip };
   const wasDelivered = cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
   const isRepublished = entry?.keepBody === true;
-  const isLost = !isRepublished && !isDelayUnknown && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
+  const mayBeDelayed = isDelayUnknown || isForwarded(facts);
+  const isLost = !isRepublished && !mayBeDelayed && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
   const cause = entry || wasDelivered ? 'not-delivered' : 'never-published';
-  return { cause, level: 'problem', sinceMs, isRepublished, mayBeDelayed: isDelayUnknown, ...(isLost && skip) };
+  return { cause, level: 'problem', sinceMs, isRepublished, mayBeDelayed, ...(isLost && skip) };
+}
+
+/** Whether the next message was published to another topic than its consumer's. A delay function between the two may hold it without a trace. */
+function isForwarded({ entry, counter, consumerTopics = [] }: StreamFacts): boolean {
+  const topic = entry?.topic ?? counter?.topic;
+  if (!topic || consumerTopics.length === 0) return false;
+  return consumerTopics.every((own) => own !== '' && shortNameOf(own) !== shortNameOf(topic));
 }
 
 /** What the consumer knows of a message counts before what its publisher knows. */

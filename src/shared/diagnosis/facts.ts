@@ -10,7 +10,8 @@ import type { CounterRow, DelayRow, EntryRow } from '../store/inspection.ts';
 /** The settings of a consumer that decide when a wait is too long. */
 export type Limits = { readonly gapTimeoutMs: number; readonly startAt: number };
 
-export type EntryFacts = Pick<EntryRow, 'state' | 'attempts' | 'keepBody' | 'dueAtMs' | 'attributes' | 'nextAttemptAtMs' | 'writtenAtMs'>;
+export type EntryFacts = Pick<EntryRow, 'state' | 'attempts' | 'keepBody' | 'dueAtMs' | 'attributes' | 'nextAttemptAtMs' | 'writtenAtMs'> &
+  Partial<Pick<EntryRow, 'topic'>>;
 
 export type DelayFacts = Pick<DelayRow, 'id' | 'generation' | 'state' | 'dueAtMs' | 'queue' | 'messageId' | 'writtenAtMs'> & {
   /** Why its release last failed. */
@@ -37,13 +38,15 @@ export type StreamFacts = Traces & {
   readonly of: 'stream';
   readonly limits: Limits;
   readonly cursor?: Stored<Cursor> | undefined;
-  readonly counter?: Pick<CounterRow, 'next' | 'epoch'> | undefined;
+  readonly counter?: (Pick<CounterRow, 'next' | 'epoch'> & Partial<Pick<CounterRow, 'topic'>>) | undefined;
   /** The lowest parked message from the next sequence number on. */
   readonly lowest?: Pick<Parked, 'epoch' | 'seq' | 'reason' | 'parkedAtMs' | 'dueAtMs'> | undefined;
   /** When an operator last sent the next message again, as a dead letter. */
   readonly resentAtMs?: number | undefined;
   /** Its record in the delay ledger may exist, and could not be read. */
   readonly isDelayUnknown?: boolean | undefined;
+  /** The topics of the consumer's registered subscriptions; one that is not known is empty. */
+  readonly consumerTopics?: readonly string[] | undefined;
 };
 
 /** One message, as far as it concerns one consumer. */

@@ -65,5 +65,6 @@ export async function readHead(reading: Reading, { consumer, stream }: ConsumerS
   const all = await reading.letters(states, key === undefined ? { consumer, stream } : { consumer, key });
   const letters = all.filter((one) => one.stream === stream && one.epoch === epoch && one.seq === seq);
   const resentAtMs = Math.max(0, ...letters.filter(({ retries }) => retries > 0).map(({ writtenAtMs }) => writtenAtMs));
-  return { ...absent, resentAtMs, letter: letters.find(({ state }) => state !== 'closed') };
+  const consumerTopics = found.state === 'missing' ? await sources.topicsOf?.(consumer) : undefined;
+  return { ...absent, consumerTopics, resentAtMs, letter: letters.find(({ state }) => state !== 'closed') };
 }

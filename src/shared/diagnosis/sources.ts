@@ -21,6 +21,8 @@ export type Sources = {
   readonly pushed?: readonly RetryOwner[];
   /** The queues of delayed messages that must exist, by full name. `stateOf` also takes the queue that a delayed message names. */
   readonly queues?: { readonly names: readonly string[]; stateOf(queue: string): Promise<QueueState>; readonly tasks?: TaskChecks };
+  /** The topics of a consumer's registered subscriptions: none if it is not registered, and an empty name for one that is not known. */
+  topicsOf?(consumer: string): Promise<readonly string[]>;
   /** A consumer's settings, where they are not the defaults. */
   limitsOf?(consumer: string): Partial<Limits>;
 };

@@ -127,6 +127,27 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
   ['was taken by a dead-letter policy', { entry: entry(), letter }, 'dead-letter problem retry', { deadLetter: { id: 'l' } }],
   ['was a dead letter, and has just been sent again', { entry: entry(), resentAtMs: ago(1) }, 'undelivered waiting'],
   ['may have been rescheduled', { entry: entry({ dueAtMs: ago(20) }), isDelayUnknown: true }, 'not-delivered problem'],
+  [
+    'was published to the topic of a delay function',
+    { entry: entry({ topic: 'later' }), consumerTopics: ['projects/p/topics/orders'] },
+    'not-delivered problem',
+    { advice: expect.stringContaining('delayed') },
+  ],
+  [
+    'has no outbox entry, and its stream goes to the topic of a delay function',
+    { counter: { next: 10, epoch: 100, topic: 'later' }, consumerTopics: ['projects/p/topics/orders'] },
+    'never-published problem',
+  ],
+  [
+    'was published to one of its consumer’s topics',
+    { entry: entry({ topic: 'orders' }), consumerTopics: ['projects/p/topics/refunds', 'projects/p/topics/orders'] },
+    'not-delivered problem skip',
+  ],
+  [
+    'was published to what may be its consumer’s topic',
+    { entry: entry({ topic: 'later' }), consumerTopics: [''] },
+    'not-delivered problem skip',
+  ],
   ['has no outbox entry', {}, 'never-published problem skip'],
   [
     'has no outbox entry, and may still be in Pub/Sub’s back-off',
