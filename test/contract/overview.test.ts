@@ -76,6 +76,20 @@ test('a message that fails under version 0.2.0 is found behind its dead letters,
   expect(await store.inspect.begin().retryingRuns(5)).toMatchObject({ rows: [{ key: 'fails', canRetryNow: false }], isMore: false });
 });
 
+test('where dead letters can hide the failures of version 0.2.0, that is not checked, unless every consumer is registered', async () => {
+  const { plant, sources } = open();
+  await plant([...times(40, (n) => givenUp('a', `dead-${n}`)), failed('b', 'fails', 1, {}, 'Z')]);
+  const problemsWith = async (...registered: string[]) => {
+    const topicsOf = async (consumer: string) => (registered.includes(consumer) ? ['t'] : []);
+    const { groups, notChecked } = await readProblems({ ...sources, topicsOf });
+    return { found: groups.length, notChecked: notChecked.map(({ what }) => what) };
+  };
+  // Postgres indexes these failures too.
+  const found = onFirestore ? 0 : 1;
+  expect(await problemsWith('a')).toEqual({ found, notChecked: onFirestore ? ['some failing messages'] : [] });
+  expect(await problemsWith('a', 'b')).toEqual({ found, notChecked: [] });
+});
+
 test('delayed messages whose release has begun are listed and counted with the pending ones, by due time', async () => {
   const { plant, store } = open();
   await plant(['pending', 'releasing', 'fired', 'releasing', 'pending', 'cancelled'].map((state, n) => delayed(`d${n}`, 't', state, n)));
@@ -156,4 +170,9 @@ if (onFirestore)
     const { rows, lacksIndex } = await readOverview(sources);
     expect([rows.map(countsOf), lacksIndex]).toEqual([[['billing', '0', undefined, '0', undefined, '0']], true]);
     expect((await sources.store.inspect.begin().retryingRuns(5)).rows).toMatchObject([{ key: 'k' }]);
+    await plant(times(40, (n) => givenUp('billing', `dead-${n}`)));
+    expect((await readProblems({ ...sources, topicsOf: async () => ['t'] })).notChecked).toContainEqual({
+      what: 'some failing messages',
+      why: expect.stringContaining('index'),
+    });
   });

@@ -115,12 +115,26 @@ async function readRuns(reading: Reading, { rows }: Depth): Promise<Found & { re
   });
   const overdue = await readOverdueRetries(reading, 2 * rows);
   const isNew = ({ consumer, key }: Problem) => !problems.some((one) => one.consumer === consumer && one.key === key);
+  // A list of failures that is cut says so itself.
+  const isKnownCut = retrying.isMore && retrying.rows.some(({ failure }) => failure);
+  const whyHidden = retrying.isPartial && !isKnownCut && (await whyFailuresMayHide(reading, 3 * rows));
+  if (whyHidden) reading.notChecked.set('some failing messages', whyHidden);
   if (long.isMore) reading.notChecked.set('more long-running handlers', `only ${rows} were checked`);
   return {
     problems: [...problems, ...overdue.filter(isNew)],
     cut: [...(retrying.isMore ? (['retrying'] as const) : []), ...(long.isMore ? (['hung'] as const) : [])],
     streams: all.flatMap(({ consumer, stream }) => (stream === undefined ? [] : [{ consumer, stream }])),
   };
+}
+
+/** Only unindexed failures share their reads with dead letters: those of version 0.2.0, which does not register, or all while the index is missing. */
+async function whyFailuresMayHide({ queries, sources }: Reading, mostConsumers: number): Promise<string | undefined> {
+  if (queries.summary().lacksIndex) return 'an index is missing, and without it dead letters and older failures can hide them';
+  const hidden = 'dead letters and older failures can hide those of version 0.2.0';
+  const consumers = await queries.recordConsumers(mostConsumers + 1);
+  for (const consumer of consumers)
+    if (!(await sources.topicsOf?.(consumer))?.length) return `${hidden}, and a consumer is not registered, so it may run that version`;
+  return consumers.length > mostConsumers ? `${hidden}, and the versions of only ${mostConsumers} consumers were checked` : undefined;
 }
 
 /** A relay puts off an entry that it cannot publish for five minutes at most. */

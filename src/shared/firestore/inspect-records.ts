@@ -3,7 +3,7 @@ import type { Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { longestNoteLeaseMs, type OpenRun } from '../dedup/open-runs.ts';
 import { redeliveryMs, retryingShards } from '../dedup/retrying.ts';
-import type { DuplicatesRow, RecordQueries, RetryingRow, Some } from '../store/inspection.ts';
+import type { DuplicatesRow, RecordQueries, RetryingRow } from '../store/inspection.ts';
 import { failedRowOf, retryingRowOf, runningRowOf, withOpenRuns } from '../store/run-rows.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
@@ -36,7 +36,7 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
   const renewedAfter = (state: DedupRecord['state'] | OpenRun['state'], afterMs: number) =>
     selected.where('state', '==', state).where('renewedAt', '>', new Date(afterMs)).orderBy('renewedAt');
 
-  async function retryingRuns(limit: number): Promise<Some<RetryingRow>> {
+  async function retryingRuns(limit: number): ReturnType<RecordQueries['retryingRuns']> {
     const nowMs = await fetchNowMs();
     const queries = [
       retryingIn(selected, retryingShards.failed, nowMs),
@@ -56,7 +56,7 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
         if (row) rows.set(document.id, row);
       }
     }
-    return { rows: [...rows.values()].slice(0, limit), isMore: rows.size > limit };
+    return { rows: [...rows.values()].slice(0, limit), isMore: rows.size > limit, isPartial: left === 0 };
   }
 
   return {

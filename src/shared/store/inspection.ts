@@ -164,9 +164,10 @@ export interface RecordQueries {
   /**
    * Messages that are expected to run again (see `isRetrying`), however many dead letters and older failures there are: first those that have failed, the
    * longest waiting first, then those that only asked for a wait. It reads at most `limit` + 4 rows. Of version 0.2.0 it finds the messages that have
-   * been failing for more than 15 s, and others only if few records have failed.
+   * been failing for more than 15 s, and others only if few records have failed. `isPartial`: the reads ran out, so failures of version 0.2.0, or any
+   * failure while the index is missing, may be left out.
    */
-  retryingRuns(limit: number): Promise<Some<RetryingRow>>;
+  retryingRuns(limit: number): Promise<Some<RetryingRow> & { readonly isPartial?: boolean }>;
   /** Those of one consumer, without the records of version 0.2.0. */
   retryingRunsOf(consumer: string, limit: number): Promise<Some<RetryingRow>>;
   /** Runs whose lease has been renewed, later attempts and long transactions (see `notingLongRuns`, `notingOpenRuns`). Those whose process died come first. */
