@@ -1,5 +1,5 @@
 import { failureLine } from '../../shared/core/errors.ts';
-import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { importWarning, reasonSentences } from '../../shared/dead-letters/explanations.ts';
 import type { DeadLetterGroup } from '../../shared/dead-letters/groups.ts';
 import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
@@ -130,7 +130,9 @@ function lettersOf({ letters, topics }: Attention, isAsked: IsAsked): Outcome {
     if (check.kind === 'not-checked')
       return { notChecked: [{ what, why: check.why, command: toolkitCommand('redrive', { subscription, list: true }) }] };
     const why = `at least ${lettersText(check.atLeast)} on the topic. This imports them, so that they can be listed, retried or discarded`;
-    return { findings: [{ level: 'error', what, why, command: toolkitCommand('dead-letters import', { subscription }) }] };
+    return {
+      findings: [{ level: 'error', what, why, details: [importWarning], command: toolkitCommand('dead-letters import', { subscription }) }],
+    };
   });
   return merged([stored, ...onTopics]);
 }

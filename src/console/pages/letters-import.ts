@@ -1,5 +1,6 @@
 import { type ImportResult, prepareImport, type TopicCheck } from '../../runtime/dead-letter-topics.ts';
 import { malformed } from '../../shared/core/errors.ts';
+import { importWarning } from '../../shared/dead-letters/explanations.ts';
 import { forgetTopicChecks } from '../reads/dead-letter-topics.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { hiddenFields } from '../view/fields.ts';
@@ -54,8 +55,7 @@ export const importLetters: Action = async (view, form) => {
   if (isAsking(form))
     return question(form, {
       ...{ title: 'Import dead letters?', about: [['Subscription', named(subscription)]], label: 'Import' },
-      consequence:
-        'Each letter is stored in the database and then acked. Nothing is retried or discarded, and redrive still finds them. Another program that pulls this subscription no longer gets them: give it a subscription of its own.',
+      consequence: `${importWarning} Nothing is retried or discarded, and redrive still finds the letters.`,
     });
   const isStarted = await jobs.start(view, subscription, { imported: 0, known: 0, left: 0, warning: undefined }, async (job) => {
     job.progress = await run((counts) => {

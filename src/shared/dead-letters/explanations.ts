@@ -19,3 +19,7 @@ export const reasonSentences: Readonly<Record<Reason, string>> = {
   deliveries: "Pub/Sub's dead-letter policy gave the message up after the subscription's maximum delivery attempts.",
   unknown: 'The message was found on a dead-letter topic without a reason.',
 };
+
+/** Goes with every advice to import: a subscription that no service has registered may still have a reader. */
+export const importWarning =
+  'Each letter is stored in the database and then acked. Another program that pulls this subscription no longer gets them: give it a subscription of its own.';

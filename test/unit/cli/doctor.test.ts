@@ -153,6 +153,12 @@ describe('doctor', () => {
     });
   });
 
+  test('the advice to import dead letters warns that the subscription may be another program’s', () => {
+    expect(seen(attending({ topics: [{ kind: 'waiting', subscription: 'box', atLeast: 2 }] })).findings).toMatchObject([
+      { command: 'npx pubsub-toolkit dead-letters import --subscription box', details: [expect.stringContaining('Another program')] },
+    ]);
+  });
+
   const inStream = { consumer: 'billing', stream: 'order 17' };
   const queue = 'projects/shop/locations/l/queues/q';
 
