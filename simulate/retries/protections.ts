@@ -35,8 +35,8 @@ export const retriesProtections: readonly Protection[] = [
   cut(
     'a requested wait is no attempt in a transaction',
     'shared/dedup/inbox.ts',
-    'await count(delivery, -1, wait)',
-    'await count(delivery, 0, wait)',
+    'await count(delivery, -1, wait,',
+    'await count(delivery, 0, wait,',
   ),
   cut(
     'a requested wait is no attempt in a stream',

@@ -5,12 +5,11 @@ import type { Log } from '../shared/core/ports.ts';
 import { within } from '../shared/core/time.ts';
 import { toolkitVersion } from '../shared/core/version.ts';
 import type { ReleaseTarget } from '../shared/delay/tasks.ts';
-import { fifoOptions } from '../shared/fifo/options.ts';
-import { keyOf } from '../shared/services/decide.ts';
+import { type FifoParts, fifoOptions } from '../shared/fifo/options.ts';
+import { registrationKeyOf } from '../shared/services/decide.ts';
 import { createRenewal, type RenewalParts } from '../shared/services/renewal.ts';
 import type { KeyPlace, Registration, ServiceFacts } from '../shared/services/store.ts';
 import type { Config } from './config.ts';
-import type { ConsumerConfig } from './consumer.ts';
 import { namedDeadLetterTopic } from './dead-letters.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 
@@ -22,7 +21,11 @@ const patienceMs = 1_000;
 type Handled = {
   readonly name: string;
   readonly delivery: 'pull' | 'push';
-  readonly consumer: Pick<ConsumerConfig, 'name' | 'mode' | 'fifo'>;
+  readonly consumer: {
+    readonly name: string;
+    readonly mode: 'lease' | 'inbox' | 'off';
+    readonly fifo?: Partial<Pick<FifoParts, 'startAt' | 'options'>> | undefined;
+  };
   readonly known: Pick<KnownSubscription, 'topic' | 'deadLetterTopic'> | undefined;
 };
 
@@ -77,7 +80,7 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
   /** @returns ends the renewals */
   const add = (role: Partial<Registration>): (() => void) => {
     const registration = { service, subscription: null, delays: null, ...role };
-    const key = keyOf(registration);
+    const key = registrationKeyOf(registration);
     const own = { renew: createRenewal(registration, { store, system, onFailure }), isPulled: role.subscription?.delivery === 'pull' };
     renewals.set(key, own);
     touch();

@@ -5,7 +5,7 @@ import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { startEmulator } from '../../src/console/emulator.ts';
 import { type ProtoMethod, rpcNameOf, status } from '../../src/emulator/core/grpc.ts';
 import type { Grant } from '../../src/emulator/iam/grants.ts';
-import { methodRules } from '../../src/emulator/iam/methods.ts';
+import { methodRules } from '../../src/emulator/core/methods.ts';
 import { rolePermissions } from '../../src/emulator/iam/roles.ts';
 import type { Emulator, EmulatorOptions } from '../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../src/entry/tasks.ts';

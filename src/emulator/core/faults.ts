@@ -1,4 +1,4 @@
-import { methodRules } from '../iam/methods.ts';
+import { methodRules } from './methods.ts';
 
 /** The faults that can be injected. */
 export const faultKinds = {

@@ -9,27 +9,27 @@ export type LongRun = DedupRecord & { readonly renewedAtMs?: number };
 const longRunFraction = 1 / 4;
 
 /** A later attempt is marked from its claim on: on Firestore it would otherwise keep the marks of the attempt before it. */
-export function markIfLong(record: DedupRecord, nowMs: number, process: string): LongRun {
+export function markIfLong(record: DedupRecord, nowMs: number, processName: string): LongRun {
   if (record.state !== 'running') return record;
   if (record.leaseMs === 0) return { ...record, renewedAtMs: 0 };
   // The revision tells a renewal also where the clock has stood still or gone back.
   const isRenewed = record.rev > firstRev(record.firstSeenAtMs);
   const isLong = record.startedAtMs !== undefined || isRenewed || nowMs - record.firstSeenAtMs >= record.leaseMs * longRunFraction;
-  return isLong ? { ...record, renewedAtMs: nowMs, process } : record;
+  return isLong ? { ...record, renewedAtMs: nowMs, process: processName } : record;
 }
 
 /**
  * Wraps a store to mark long runs, so that tools can find those that hang. The field is indexed, but a short first attempt never has it and so pays no
  * index cost.
- * @param process names this process for an operator
+ * @param processName names this process for an operator
  */
-export function notingLongRuns(store: RecordStore<DedupRecord>, clock: Pick<Clock, 'nowMs'>, process: string): RecordStore<DedupRecord> {
+export function notingLongRuns(store: RecordStore<DedupRecord>, clock: Pick<Clock, 'nowMs'>, processName: string): RecordStore<DedupRecord> {
   /** A retry after a lost response must send an identical record. */
   const sent = new WeakMap<DedupRecord, LongRun>();
   return {
     get: store.get,
     put(key, record, expected, keepMs) {
-      const write = sent.get(record) ?? markIfLong(record, clock.nowMs(), process);
+      const write = sent.get(record) ?? markIfLong(record, clock.nowMs(), processName);
       sent.set(record, write);
       return store.put(key, write, expected, keepMs);
     },

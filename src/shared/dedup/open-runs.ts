@@ -35,7 +35,7 @@ export type OpenRunParts = {
 
 /** Writes a note while a handler runs for longer than a third of its lease. A shorter run costs one timer. */
 export function notingOpenRuns(parts: OpenRunParts, handle: Handler): Handler {
-  const { consumer, process, system, log, closing } = parts;
+  const { consumer, process: processName, system, log, closing } = parts;
   const { clock } = system;
   const leaseMs = Math.min(parts.leaseMs, longestNoteLeaseMs);
 
@@ -50,7 +50,7 @@ export function notingOpenRuns(parts: OpenRunParts, handle: Handler): Handler {
       const note: OpenRun = {
         ...{ v: 1, rev: firstRev(nowMs), state, runId: own.runId, attempts, leaseMs, ttlMs: leaseMs, key, fingerprint: '' },
         ...{ supersedes: null, seqRef: validSequenceRefOf(message) ?? null, messageId, originId: messageId, result: null },
-        ...{ firstSeenAtMs: startedAtMs, startedAtMs, renewedAtMs: nowMs, process },
+        ...{ firstSeenAtMs: startedAtMs, startedAtMs, renewedAtMs: nowMs, process: processName },
       };
       const put = () => store.put(id, note as unknown as DedupRecord, own.version, leaseMs);
       let result = await put();

@@ -109,9 +109,9 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
 }
 
 /** A message that has failed stays a problem while its next attempt runs. */
-const ofLiveRun = ({ process, ...run }: Partial<Finding>, isHung: boolean): Finding =>
+const ofLiveRun = ({ process: processName, ...run }: Partial<Finding>, isHung: boolean): Finding =>
   isHung
-    ? { ...run, process, cause: 'handler-hung', level: 'problem', action: 'restart' }
+    ? { ...run, process: processName, cause: 'handler-hung', level: 'problem', action: 'restart' }
     : { ...run, cause: 'running', level: run.failure ? 'problem' : 'ok' };
 
 const ofDeadRun = (leaseEndedAtMs: number, nowMs: number): Finding => ({
@@ -182,13 +182,13 @@ function ofMessage(facts: MessageFacts): Finding {
 
 function ofRun(run: Stored<DedupRecord>): Finding {
   const { record, writtenAtMs, nowMs } = run;
-  const { state, attempts, leaseMs, firstSeenAtMs, startedAtMs: sinceMs = firstSeenAtMs, process } = record;
+  const { state, attempts, leaseMs, firstSeenAtMs, startedAtMs: sinceMs = firstSeenAtMs, process: processName } = record;
   const failure = lastFailureOf(record);
   if (state === 'running') {
     if (writtenAtMs + leaseMs <= nowMs) return { ...ofDeadRun(writtenAtMs + leaseMs, nowMs), attempts };
     // Version 0.2.0 does not record when a later attempt began.
     const isDated = attempts <= 1 || record.startedAtMs !== undefined;
-    return ofLiveRun({ sinceMs, attempts, failure, process }, nowMs - sinceMs >= (isDated ? 1 : attempts) * longRunMs);
+    return ofLiveRun({ sinceMs, attempts, failure, process: processName }, nowMs - sinceMs >= (isDated ? 1 : attempts) * longRunMs);
   }
   const dueAtMs = retryAtOf(run);
   const isStalled = nowMs - (dueAtMs ?? writtenAtMs) >= redeliveryMs;

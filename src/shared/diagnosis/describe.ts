@@ -45,9 +45,9 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
   discarded: () => ['The message was a dead letter, and was discarded or sent again.'],
   running: ({ queue, attempts = 1 }, subject) =>
     queue ? [`Queue ${shortName(queue)} is running.`] : [`${subject} is running${attempts > 1 ? ` (attempt ${attempts})` : ''}.`],
-  'handler-hung': ({ process }, subject) => [
+  'handler-hung': ({ process: processName }, subject) => [
     `${subject} is still running, and its handler may be hung.`,
-    `Its process renews the lease, so no other process can run it. If the handler is hung, restart ${process ?? 'that process'}: the message is then redelivered.`,
+    `Its process renews the lease, so no other process can run it. If the handler is hung, restart ${processName ?? 'that process'}: the message is then redelivered.`,
   ],
   'process-died': ({ action }, subject) => [
     `${subject} was running when its process died.`,

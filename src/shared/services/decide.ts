@@ -23,7 +23,7 @@ export const releaseNameOf = (release: ReleaseTarget): string =>
  * The key of a registration (**wire**). A new deployment replaces the record of its subscription, and those under its service's name. A service without
  * a name is known by its settings alone, so that two such services never overwrite each other.
  */
-export function keyOf({ service, subscription, delays }: Registration): string {
+export function registrationKeyOf({ service, subscription, delays }: Registration): string {
   if (subscription) return hash(JSON.stringify(['subscription', subscription.consumer, subscription.name]));
   const settings = delays ? [delays.queues, releaseNameOf(delays.release)] : [service.queues, service.deadLetterTopic];
   return hash(JSON.stringify([delays ? 'delays' : 'publisher', service.program, service.name || settings]));

@@ -1,7 +1,7 @@
 import type { RecordStore, System, Version } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
 import { within } from '../core/time.ts';
-import { keepMsOf, keyOf, renewalWaitMs, renewEveryMs } from './decide.ts';
+import { keepMsOf, registrationKeyOf, renewalWaitMs, renewEveryMs } from './decide.ts';
 import type { Registration, ServiceRecord } from './store.ts';
 
 export type RenewalParts = {
@@ -18,7 +18,7 @@ const retryMs = 60_000;
 /** Keeps one registration in the store: about one write every five minutes, however many instances share it, and a read for each of the others. */
 export function createRenewal(own: Registration, { store: open, system, onFailure }: RenewalParts) {
   const { clock } = system;
-  const key = keyOf(own);
+  const key = registrationKeyOf(own);
   let isRegistered = false;
   /** By the wall clock, which runs while a process is frozen, and which manual time moves. */
   let last = { atMs: 0, waitMs: 0 };

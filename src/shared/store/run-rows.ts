@@ -36,10 +36,10 @@ export function retryingRowOf(id: string, stored: Stored<DedupRecord>): Retrying
 
 export function runningRowOf(id: string, stored: Stored<DedupRecord>): RunningRow | undefined {
   const { record, version, writtenAtMs, nowMs } = runOfNote(stored) ?? stored;
-  const { leaseMs, firstSeenAtMs, startedAtMs = firstSeenAtMs, process } = record;
+  const { leaseMs, firstSeenAtMs, startedAtMs = firstSeenAtMs, process: processName } = record;
   const run = runOf(id, record);
   if (!run || record.state !== 'running' || isGivenUp(record)) return undefined;
-  return { record: { ...run, leaseMs, firstSeenAtMs, startedAtMs, ...(process && { process }) }, version, writtenAtMs, nowMs };
+  return { record: { ...run, leaseMs, firstSeenAtMs, startedAtMs, ...(processName && { process: processName }) }, version, writtenAtMs, nowMs };
 }
 
 /** Shows a key whose handler is in a long transaction as running. That costs a second read for each key that is not done. */
@@ -52,8 +52,8 @@ export const withOpenRuns =
     return keys.map((key, index) => {
       const [found, open] = [records[index], runOfNote(notes[unfinished.indexOf(key)])];
       if (!open || !found) return open ?? found;
-      const { attempts, leaseMs, startedAtMs, process } = open.record;
-      const run = { state: 'running', attempts, leaseMs, ...(startedAtMs && { startedAtMs }), ...(process && { process }) } as const;
+      const { attempts, leaseMs, startedAtMs, process: processName } = open.record;
+      const run = { state: 'running', attempts, leaseMs, ...(startedAtMs && { startedAtMs }), ...(processName && { process: processName }) } as const;
       return { ...found, writtenAtMs: open.writtenAtMs, record: { ...found.record, ...run } };
     });
   };

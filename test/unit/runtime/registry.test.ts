@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { configOf } from '../../../src/runtime/config.ts';
 import { resolveSettings } from '../../../src/runtime/resolve-settings.ts';
 import { firestoreStore } from '../../../src/shared/firestore/store.ts';
-import { keyOf } from '../../../src/shared/services/decide.ts';
+import { registrationKeyOf } from '../../../src/shared/services/decide.ts';
 import { readRegistry } from '../../../src/shared/services/registry.ts';
 import type { DelayFacts, Registration, SubscriptionFacts } from '../../../src/shared/services/store.ts';
 import { virtualService } from '../../support/memory-runtimes.ts';
@@ -66,9 +66,9 @@ describe('reading the registry', () => {
   });
 
   test('a named service replaces its own record, and two unnamed ones do not replace each other', () => {
-    const named = (one: Registration) => keyOf({ ...one, service: { ...service, name: 'shop' } });
+    const named = (one: Registration) => registrationKeyOf({ ...one, service: { ...service, name: 'shop' } });
     expect(named(delaying(a, atUrl))).toBe(named(delaying(b, { service: '' })));
-    expect(keyOf(delaying(a, atUrl))).not.toBe(keyOf(delaying(a, { service: '' })));
+    expect(registrationKeyOf(delaying(a, atUrl))).not.toBe(registrationKeyOf(delaying(a, { service: '' })));
   });
 });
 
