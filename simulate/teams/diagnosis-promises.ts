@@ -1,4 +1,4 @@
-import type { Cause } from '../../src/shared/diagnosis/diagnosis.ts';
+import type { Cause } from '../../src/shared/core/diagnosis.ts';
 import { each, type SimulatedPromise } from '../checks.ts';
 import type { Machine } from '../machine.ts';
 import { startMs } from '../plan.ts';

@@ -1,5 +1,5 @@
+import type { Diagnosis } from '../../src/shared/core/diagnosis.ts';
 import { attribute } from '../../src/shared/core/message.ts';
-import type { Diagnosis } from '../../src/shared/diagnosis/diagnosis.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
 import { readProblems, thorough } from '../../src/shared/diagnosis/read-problems.ts';
 import { diagnoseStream } from '../../src/shared/diagnosis/read-stream.ts';

@@ -1,4 +1,4 @@
-import type { Diagnosis } from '../../src/shared/diagnosis/diagnosis.ts';
+import type { Diagnosis } from '../../src/shared/core/diagnosis.ts';
 import type { Machine } from '../machine.ts';
 import type { CreatedTask } from '../tasks.ts';
 import type { ServiceName } from './names.ts';

@@ -1,8 +1,8 @@
 import { findConsumer, findConsumers } from '../runtime/find-consumer.ts';
 import { topicName } from '../runtime/settings.ts';
+import type { Diagnosis } from '../shared/core/diagnosis.ts';
 import { failureLine } from '../shared/core/errors.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
-import type { Diagnosis } from '../shared/diagnosis/diagnosis.ts';
 import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';

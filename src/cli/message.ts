@@ -1,7 +1,7 @@
 import type { OpenRuntime } from '../runtime/open.ts';
 import { sourcesOf } from '../runtime/sources.ts';
+import type { Problem } from '../shared/core/diagnosis.ts';
 import type { Environment } from '../shared/core/options.ts';
-import type { Problem } from '../shared/diagnosis/diagnosis.ts';
 import { type Life, readMessage } from '../shared/diagnosis/read-message.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';

@@ -22,6 +22,7 @@ export type { StandardSchema } from '../runtime/standard-schema.ts';
 export type { Tick } from '../runtime/tick.ts';
 export type { BatchOptions } from '../shared/batch/options.ts';
 export { ack, type Context, deadLetter, type Handler, nack, type Verdict, type VerdictHandler } from '../shared/core/delivery.ts';
+export type { Diagnosis } from '../shared/core/diagnosis.ts';
 export { dueOf, type When } from '../shared/core/due.ts';
 export { type ErrorCode, errorCodeOf, errorCodes, ToolkitError } from '../shared/core/errors.ts';
 export {
@@ -69,7 +70,6 @@ export {
   type LatenessParts,
   type LatenessStore,
 } from '../shared/delay/status.ts';
-export type { Diagnosis } from '../shared/diagnosis/diagnosis.ts';
 export {
   type CommandOutcome,
   createFifoCommands,

@@ -1,7 +1,7 @@
 import { isPermissionDenied } from '../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
-import { fullTopicName, keyOrIdOf, type Message, traceIdOf } from '../shared/core/message.ts';
+import { fullTopicName, keyOrIdOf, type Message, traceIdOf, validSequenceRefOf } from '../shared/core/message.ts';
 import { readOptions, storeTimeout } from '../shared/core/options.ts';
 import type { DeadLetters, Log, RecordStore } from '../shared/core/ports.ts';
 import { timed } from '../shared/core/time.ts';
@@ -14,7 +14,6 @@ import { markingGivenUp } from '../shared/dedup/given-up.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
 import { cursorKeyOf } from '../shared/fifo/cursor.ts';
 import { grpcCode } from '../shared/google/grpc.ts';
-import { validSequenceRefOf } from '../shared/redrive/parse.ts';
 import { deadLetterCopies, rejectedDeadLetters } from '../shared/transports/dead-letters.ts';
 import type { Context } from './context.ts';
 import { defaultDeadLetterTopic, shortName } from './resources.ts';

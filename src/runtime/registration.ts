@@ -10,7 +10,6 @@ import { registrationKeyOf } from '../shared/services/decide.ts';
 import { createRenewal, type RenewalParts } from '../shared/services/renewal.ts';
 import type { KeyPlace, Registration, ServiceFacts } from '../shared/services/store.ts';
 import type { Config } from './config.ts';
-import { namedDeadLetterTopic } from './dead-letters.ts';
 import { type KnownSubscription, shortName } from './resources.ts';
 
 /** Checking whether a renewal is due costs no request. */
@@ -35,7 +34,7 @@ type Handled = {
  */
 export function createRegistration(config: Config, { store, system, log }: Pick<RenewalParts, 'store' | 'system'> & { readonly log: Log }) {
   const { clock } = system;
-  const { projectId, keyStore, delays } = config;
+  const { projectId, keyStore, delays, deadLetterTopic } = config;
   const renewals = new Map<string, { readonly renew: ReturnType<typeof createRenewal>; readonly isPulled: boolean }>();
   const running = new Set<Promise<void>>();
   let cancelTimer: (() => void) | undefined;
@@ -46,7 +45,7 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
   const full = (topic: string | undefined) => (topic ? fullTopicName(topic, projectId) : '');
   const service: ServiceFacts = {
     ...{ ...config.service, version: toolkitVersion, project: projectId },
-    ...{ queues: delays.namedQueues, deadLetterTopic: full(namedDeadLetterTopic(config)) },
+    ...{ queues: delays.namedQueues, deadLetterTopic: full(deadLetterTopic) },
   };
 
   /** A process without CPU between requests times out without a fault, so one failure is no reason for a warning. */

@@ -1,4 +1,4 @@
-import type { Problem, SafeAction } from '../../shared/diagnosis/diagnosis.ts';
+import type { Problem, SafeAction } from '../../shared/core/diagnosis.ts';
 import { type Location, located } from '../command-line/location.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Commands } from './facts.ts';

@@ -1,7 +1,7 @@
+import type { Problem } from '../../shared/core/diagnosis.ts';
 import { failureLine } from '../../shared/core/errors.ts';
 import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
 import type { DeadLetterGroup } from '../../shared/dead-letters/groups.ts';
-import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';

@@ -1,5 +1,5 @@
+import type { Problem, Subject } from '../../shared/core/diagnosis.ts';
 import { failureLine } from '../../shared/core/errors.ts';
-import type { Problem, Subject } from '../../shared/diagnosis/diagnosis.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Commands } from './facts.ts';
 

@@ -1,4 +1,4 @@
-import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
+import type { Problem } from '../../shared/core/diagnosis.ts';
 import type { FieldSetting } from '../../shared/google/admin.ts';
 import type { DatabaseHealth } from '../../shared/store/inspection.ts';
 import type { FifoSubscriptionRules, SubscriptionFacts } from '../../shared/transports/subscription.ts';

@@ -1,5 +1,5 @@
+import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
-import type { Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
 import type { EntryRow } from '../../shared/store/inspection.ts';
 import { readOutbox } from '../reads/outbox.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';

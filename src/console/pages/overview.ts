@@ -1,5 +1,5 @@
 import type { TopicCheck } from '../../runtime/dead-letter-topics.ts';
-import type { Cause, ProblemGroup } from '../../shared/diagnosis/diagnosis.ts';
+import type { Cause, ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { type ProblemsAnswer, readProblems } from '../../shared/diagnosis/read-problems.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import type { Overview } from '../../shared/overview/overview.ts';

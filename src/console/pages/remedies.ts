@@ -1,4 +1,4 @@
-import type { Diagnosis, SafeAction } from '../../shared/diagnosis/diagnosis.ts';
+import type { Diagnosis, SafeAction } from '../../shared/core/diagnosis.ts';
 import type { StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
 import { confirmButton } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';

@@ -1,5 +1,5 @@
 import { shortName } from '../../runtime/resources.ts';
-import type { Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
+import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { readStream, type Square, type StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readRegistered } from '../reads/registered.ts';

@@ -1,4 +1,4 @@
-import type { ProblemGroup } from '../../shared/diagnosis/diagnosis.ts';
+import type { ProblemGroup } from '../../shared/core/diagnosis.ts';
 import type { Overview, OverviewRow } from '../../shared/overview/overview.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { countCell, distance, empty, lengthOf, named, numberColumn, pager, type Row, table, topicName } from '../view/parts.ts';

@@ -1,7 +1,7 @@
 import { shortName } from '../../runtime/resources.ts';
+import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { countOf, hourOf, merged, quantileMs } from '../../shared/delay/status.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
-import type { Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
 import { beginReading } from '../../shared/diagnosis/reading.ts';
 import { type Answer, mostCounted, type Page, type Sources } from '../../shared/diagnosis/sources.ts';
 import type { Count, DelayRow } from '../../shared/store/inspection.ts';

@@ -1,7 +1,7 @@
+import type { Problem } from '../../shared/core/diagnosis.ts';
 import { hash } from '../../shared/core/message.ts';
 import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
-import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
 import type { RetryingRow, Some } from '../../shared/store/inspection.ts';

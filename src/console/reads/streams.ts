@@ -1,6 +1,6 @@
+import type { Problem } from '../../shared/core/diagnosis.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
-import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { readHead, unlessUnreadable } from '../../shared/diagnosis/read-head.ts';
 import { lowestParked } from '../../shared/diagnosis/read-parked.ts';

@@ -1,4 +1,4 @@
-import type { Cause, Diagnosis } from '../../shared/diagnosis/diagnosis.ts';
+import type { Cause, Diagnosis } from '../../shared/core/diagnosis.ts';
 import { failureLine } from './failure.ts';
 import { type Html, html, type Shown } from './html.ts';
 import { distance, facts } from './parts.ts';

@@ -1,5 +1,5 @@
 import { shortName } from '../../runtime/resources.ts';
-import type { Problem } from '../../shared/diagnosis/diagnosis.ts';
+import type { Problem } from '../../shared/core/diagnosis.ts';
 import { failureLine } from './failure.ts';
 import { type Html, html } from './html.ts';
 import { distance, keyLink, linkTo, named, type Row, streamLink, table, topicName } from './parts.ts';

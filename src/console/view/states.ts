@@ -1,4 +1,4 @@
-import type { Diagnosis, WaitState } from '../../shared/diagnosis/diagnosis.ts';
+import type { Diagnosis, WaitState } from '../../shared/core/diagnosis.ts';
 import { type Html, html } from './html.ts';
 
 /** The states of a diagnosis, and those that only a sequence number has. */

@@ -245,3 +245,12 @@ export const deadRecord = 'ptk-dead-record';
 
 export const fullSubscriptionName = (name: string, projectId: string): string =>
   name.includes('/') ? name : `projects/${projectId}/subscriptions/${name}`;
+
+/** `undefined` also if the attributes are malformed. */
+export function validSequenceRefOf(message: Pick<Message, 'attributes'>): SequenceRef | undefined {
+  try {
+    return sequenceRefOf(message);
+  } catch {
+    return undefined;
+  }
+}

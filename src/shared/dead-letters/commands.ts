@@ -4,12 +4,11 @@ import { atOnce } from '../core/time.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../redrive/parse.ts';
 import type { Reason } from '../redrive/reasons.ts';
 import { inStreamOrder } from '../redrive/scan.ts';
-import type { Inspection } from '../store/inspection.ts';
 import { change, hold, isTaken } from './changes.ts';
 import { asOriginal, asTopicLetter } from './copies.ts';
 import { closed, isOfRelease, retryRequested } from './decide.ts';
 import type { Selection } from './filter.ts';
-import type { GroupRange } from './inspection.ts';
+import type { DeadLetterInspection, GroupRange } from './inspection.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { Republish } from './republish.ts';
@@ -49,7 +48,7 @@ export type Retrier = {
 };
 
 export type CommandParts = DeadLetterParts & {
-  readonly inspect: Inspection;
+  readonly inspect: DeadLetterInspection;
   readonly republish: Republish;
   readonly newRetrier: () => Retrier;
   /** Called for each retry that was requested. */

@@ -1,7 +1,7 @@
 import { type Failure, withoutDetails } from '../core/errors.ts';
-import type { Count, Inspection, Queries, Summary } from '../store/inspection.ts';
+import type { Count, Summary } from '../core/lists.ts';
 import { encodeGroup, groupOf, shortIdOf } from './group-key.ts';
-import type { DeadLetterRow, GroupKey } from './inspection.ts';
+import type { DeadLetterInspection, DeadLetterQueries, DeadLetterRow, GroupKey } from './inspection.ts';
 
 /** Dead letters with the same subscription, consumer, reason, and class and code of the error. */
 export type DeadLetterGroup = GroupKey & {
@@ -41,7 +41,7 @@ type GroupOptions = {
   readonly after?: GroupKey | undefined;
 };
 
-type Inspected = { readonly store: { readonly inspect: Inspection } };
+type Inspected = { readonly store: { readonly inspect: DeadLetterInspection } };
 
 /** Counts stop here. */
 export const mostCountedLetters = 10_000;
@@ -75,7 +75,7 @@ export async function readDeadLetterGroups(
 }
 
 /** The group with this `shortIdOf`, if it has dead letters. One read for each group before it. @throws STORE_UNAVAILABLE */
-export async function findGroup(queries: Queries, shortId: string): Promise<GroupKey | undefined> {
+export async function findGroup(queries: DeadLetterQueries, shortId: string): Promise<GroupKey | undefined> {
   for (let group: GroupKey | undefined; ; ) {
     const row = await queries.nextDeadLetterGroup(group);
     group = row && groupOf(row);
@@ -84,7 +84,7 @@ export async function findGroup(queries: Queries, shortId: string): Promise<Grou
 }
 
 async function latestOfGroups(
-  queries: Queries,
+  queries: DeadLetterQueries,
   limit: number,
   first: GroupKey | undefined,
   subscription?: string,
@@ -99,7 +99,7 @@ async function latestOfGroups(
   return rows;
 }
 
-async function described(queries: Queries, latest: DeadLetterRow): Promise<DeadLetterGroup> {
+async function described(queries: DeadLetterQueries, latest: DeadLetterRow): Promise<DeadLetterGroup> {
   const range = { group: groupOf(latest), untilOrderMs: latest.orderMs };
   const [count, oldest] = await Promise.all([
     queries.countDeadLetterGroup(range, countedPerRead - 1),
@@ -118,7 +118,7 @@ async function described(queries: Queries, latest: DeadLetterRow): Promise<DeadL
   };
 }
 
-function countedFurther(queries: Queries, groups: readonly DeadLetterGroup[]): Promise<DeadLetterGroup[]> {
+function countedFurther(queries: DeadLetterQueries, groups: readonly DeadLetterGroup[]): Promise<DeadLetterGroup[]> {
   const readsEach = Math.floor(largeCountReads / groups.filter(({ count }) => count.isMore).length);
   const limit = Math.min(mostCountedLetters, (readsEach - 1) * countedPerRead);
   const further = async (group: DeadLetterGroup) =>

@@ -1,4 +1,4 @@
-import type { Count, Slice } from '../store/lists.ts';
+import type { Count, Slice, Summary } from '../core/lists.ts';
 import type { DeadLetterQuery, DeadLetterRecord } from './store.ts';
 
 /** What the dead letters of a group have in common. `errorName` and `errorCode` are empty where no error is stored. */
@@ -29,3 +29,6 @@ export interface DeadLetterQueries {
   deadLettersOfGroup(range: GroupRange, limit: number, after?: string): Promise<Slice<DeadLetterRow>>;
   countDeadLetterGroup(range: GroupRange, limit: number): Promise<Count>;
 }
+
+/** The part of a store's inspection that dead letters need. */
+export type DeadLetterInspection = { begin(): DeadLetterQueries & { summary(): Summary; fetchNowMs(): Promise<number> } };

@@ -1,10 +1,9 @@
 import { type DeadLetter, failureBehind } from '../core/delivery.ts';
 import type { Failure } from '../core/errors.ts';
-import { hash, keyOrIdOf, type Message } from '../core/message.ts';
+import { hash, keyOrIdOf, type Message, validSequenceRefOf } from '../core/message.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import { cursorKeyOf } from '../fifo/cursor.ts';
-import { validSequenceRefOf } from '../redrive/parse.ts';
 import { deadLetterIdOf, decideRecord, type NewDeadLetter, storedDetail } from './decide.ts';
 import { storeMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';

@@ -1,8 +1,7 @@
 import { isReadable, settledGet } from '../core/records.ts';
-import type { Inspection } from '../store/inspection.ts';
 import { isDeadLetterId, matches } from './decide.ts';
 import type { Selection } from './filter.ts';
-import type { GroupRange } from './inspection.ts';
+import type { DeadLetterInspection, GroupRange } from './inspection.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { ListedDeadLetter } from './store.ts';
 
@@ -26,7 +25,7 @@ export async function* selected(parts: DeadLetterParts, { id, query }: Selection
 }
 
 /** The dead letters of a group, oldest first. One that changes while its page is read is left out. */
-export async function* ofGroup(parts: DeadLetterParts, inspect: Inspection, range: GroupRange): AsyncGenerator<ListedDeadLetter> {
+export async function* ofGroup(parts: DeadLetterParts, inspect: DeadLetterInspection, range: GroupRange): AsyncGenerator<ListedDeadLetter> {
   const queries = inspect.begin();
   for (let after: string | undefined; ; ) {
     const { rows, next } = await queries.deadLettersOfGroup(range, groupPageSize, after);

@@ -1,9 +1,8 @@
 import type { Handler } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
-import { hash } from '../core/message.ts';
+import { hash, validSequenceRefOf } from '../core/message.ts';
 import type { Log, RecordStore, Stored, System, Version } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
-import { validSequenceRefOf } from '../redrive/parse.ts';
 import type { DedupRecord } from './decide.ts';
 import type { LongRun } from './long-runs.ts';
 import { consumerScope, recordIdOf } from './run.ts';

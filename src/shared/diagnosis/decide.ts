@@ -1,3 +1,4 @@
+import type { Diagnosis } from '../core/diagnosis.ts';
 import { dueOf } from '../core/due.ts';
 import type { SequenceRef } from '../core/message.ts';
 import type { QueueState, Stored } from '../core/ports.ts';
@@ -12,7 +13,6 @@ import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
 import type { DelayRow } from '../store/inspection.ts';
 import { described, type Finding } from './describe.ts';
-import type { Diagnosis } from './diagnosis.ts';
 import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, StreamFacts } from './facts.ts';
 
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */

@@ -1,4 +1,4 @@
-import { type Cause, type Diagnosis, stateOfCause } from './diagnosis.ts';
+import { type Cause, type Diagnosis, stateOfCause } from '../core/diagnosis.ts';
 
 type Decided = Omit<Diagnosis, 'state' | 'cause' | 'level' | 'summary' | 'advice'>;
 

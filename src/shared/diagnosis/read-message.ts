@@ -1,9 +1,9 @@
+import type { Diagnosis } from '../core/diagnosis.ts';
 import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
 import type { Version } from '../core/ports.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../store/inspection.ts';
 import { diagnose, isWaiting, passedBy } from './decide.ts';
-import type { Diagnosis } from './diagnosis.ts';
 import { consumersIn } from './read-consumers.ts';
 import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
 import { beginReading, mostOfKey, type Reading } from './reading.ts';

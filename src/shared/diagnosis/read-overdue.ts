@@ -1,10 +1,10 @@
+import type { Problem } from '../core/diagnosis.ts';
 import { hash, keyOrIdOf } from '../core/message.ts';
 import { loadMessage } from '../dead-letters/messages.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import { redeliveryMs } from '../dedup/retrying.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import { diagnose } from './decide.ts';
-import type { Problem } from './diagnosis.ts';
 import type { Reading } from './reading.ts';
 
 /**

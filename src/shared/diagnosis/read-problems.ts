@@ -1,8 +1,8 @@
+import type { Cause, Problem, ProblemGroup, WaitState } from '../core/diagnosis.ts';
 import { hash } from '../core/message.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import type { ConsumerStream, DelayRow, EntryRow, Some } from '../store/inspection.ts';
 import { diagnose, graceMs } from './decide.ts';
-import type { Cause, Problem, ProblemGroup, WaitState } from './diagnosis.ts';
 import type { DelayFacts } from './facts.ts';
 import { readHead, unlessUnreadable } from './read-head.ts';
 import { readOverdueRetries } from './read-overdue.ts';

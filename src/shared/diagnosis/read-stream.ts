@@ -1,9 +1,9 @@
+import type { Diagnosis } from '../core/diagnosis.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import { heldMs } from '../fifo/decide.ts';
 import type { Count, CounterRow, ParkedRow } from '../store/inspection.ts';
 import { diagnose, nextOf } from './decide.ts';
-import type { Diagnosis } from './diagnosis.ts';
 import { type Head, readHead } from './read-head.ts';
 import { beginReading } from './reading.ts';
 import { type Answer, mostCounted, type Sources } from './sources.ts';

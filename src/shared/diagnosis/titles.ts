@@ -1,4 +1,4 @@
-import type { Cause } from './diagnosis.ts';
+import type { Cause } from '../core/diagnosis.ts';
 
 /** A heading for the messages and streams of each cause, the most urgent first. */
 export const titles: Readonly<Record<Cause, string>> = {

@@ -1,10 +1,10 @@
+import type { Diagnosis } from '../core/diagnosis.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Stored, System, Version } from '../core/ports.ts';
 import { isReadable, settledGet, settledPut } from '../core/records.ts';
 import { atOnce, timed } from '../core/time.ts';
-import type { Diagnosis } from '../diagnosis/diagnosis.ts';
 import type { Blocked, Cursor } from './cursor.ts';
 import {
   commandedAt,

@@ -1,4 +1,4 @@
-import { attribute, deadAttempts, dedupKeyOf, type KeyOf, type Message, type SequenceRef, sequenceRefOf } from '../core/message.ts';
+import { attribute, deadAttempts, dedupKeyOf, type KeyOf, type Message, type SequenceRef, validSequenceRefOf } from '../core/message.ts';
 import type { Evidence } from '../dedup/outcomes.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import { consumesSequence, isReason, type Reason } from './reasons.ts';
@@ -69,14 +69,6 @@ export const asDelivered = ({ message }: DeadLetterMessage, subscription: string
   const { data, attributes, orderingKey = '' } = message;
   return { data, attributes, orderingKey, messageId, subscription, publishTimeMs: undefined, deliveryAttempt: undefined };
 };
-
-export function validSequenceRefOf(message: Pick<Message, 'attributes'>): SequenceRef | undefined {
-  try {
-    return sequenceRefOf(message);
-  } catch {
-    return undefined;
-  }
-}
 
 /** @param own the consumer's custom key function */
 export function keyOfDeadLetter(deadLetter: DeadLetterMessage, source: string, originId: string, own?: KeyOf): string {

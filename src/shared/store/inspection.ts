@@ -1,4 +1,5 @@
 import type { Failure } from '../core/errors.ts';
+import type { Count, Slice, Some, Summary } from '../core/lists.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import type { DeadLetterQueries } from '../dead-letters/inspection.ts';
@@ -8,7 +9,6 @@ import type { Histogram } from '../delay/status.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import type { Parked, Place } from '../fifo/store.ts';
 import type { Entry } from '../outbox/decide.ts';
-import type { Count, Slice, Some } from './lists.ts';
 
 /** The read-only queries of the console and `doctor`. A store returns rows; its callers judge what they mean. */
 export interface Inspection {
@@ -58,16 +58,7 @@ export interface Queries extends StreamQueries, OutboxQueries, DelayQueries, Rec
   message(body: string): Promise<{ readonly message: OutgoingMessage } | { readonly payload: PayloadRef } | undefined>;
 }
 
-export type Summary = {
-  /** Rows read so far, as Firestore bills them. Other databases count the rows that they return. */
-  readonly reads: number;
-  /** The store's clock. Ages are counted from here, because the local clock may be wrong. */
-  readonly nowMs: number;
-  /** A list is empty because its index is missing or still being built. */
-  readonly lacksIndex: boolean;
-};
-
-export type { Count, Slice, Some };
+export type { Count, Slice, Some, Summary };
 /** By the store's clock. */
 export type Written = { readonly createdAtMs: number; readonly writtenAtMs: number };
 /** An opaque name for `Queries.message`. */

@@ -7,8 +7,8 @@ import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
 import { problemLines } from '../../../src/cli/doctor/lines.ts';
 import type { Attention } from '../../../src/cli/doctor/read-attention.ts';
 import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
+import type { Subject } from '../../../src/shared/core/diagnosis.ts';
 import { described, type Finding } from '../../../src/shared/diagnosis/describe.ts';
-import type { Subject } from '../../../src/shared/diagnosis/diagnosis.ts';
 import type { RegisteredSubscription } from '../../../src/shared/services/registry.ts';
 import { checkFifoSubscription, checkSubscription, type SubscriptionFacts } from '../../../src/shared/transports/subscription.ts';
 

@@ -1,5 +1,5 @@
-import type { Failure } from '../core/errors.ts';
-import type { QueueState } from '../core/ports.ts';
+import type { Failure } from './errors.ts';
+import type { QueueState } from './ports.ts';
 
 /**
  * What a message, or the next message of a stream, is doing.

@@ -4,3 +4,12 @@ export type Some<Row> = { readonly rows: readonly Row[]; readonly isMore: boolea
 export type Slice<Row> = Some<Row> & { readonly next: string | undefined };
 /** A count that stops at its limit. */
 export type Count = { readonly count: number; readonly isMore: boolean };
+
+export type Summary = {
+  /** Rows read so far, as Firestore bills them. Other databases count the rows that they return. */
+  readonly reads: number;
+  /** The store's clock. Ages are counted from here, because the local clock may be wrong. */
+  readonly nowMs: number;
+  /** A list is empty because its index is missing or still being built. */
+  readonly lacksIndex: boolean;
+};
