@@ -1,3 +1,4 @@
+import type { Diagnosis } from '../core/diagnosis.ts';
 import { dueOf } from '../core/due.ts';
 import type { SequenceRef } from '../core/message.ts';
 import type { QueueState, Stored } from '../core/ports.ts';
@@ -13,7 +14,6 @@ import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
 import type { DelayRow } from '../store/inspection.ts';
 import { described, type Finding } from './describe.ts';
-import type { Diagnosis } from './diagnosis.ts';
 import type { DelayFacts, EntryFacts, Facts, LetterFacts, MessageFacts, StreamFacts } from './facts.ts';
 
 /** How long a message may be past its due time, or a lease expired, before that is a problem. */
@@ -110,9 +110,9 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
 }
 
 /** A message that has failed stays a problem while its next attempt runs. */
-const ofLiveRun = ({ process, ...run }: Partial<Finding>, isHung: boolean): Finding =>
+const ofLiveRun = ({ process: processName, ...run }: Partial<Finding>, isHung: boolean): Finding =>
   isHung
-    ? { ...run, process, cause: 'handler-hung', level: 'problem', action: 'restart' }
+    ? { ...run, process: processName, cause: 'handler-hung', level: 'problem', action: 'restart' }
     : { ...run, cause: 'running', level: run.failure ? 'problem' : 'ok' };
 
 const ofDeadRun = (leaseEndedAtMs: number, nowMs: number): Finding => ({
@@ -191,13 +191,13 @@ function ofMessage(facts: MessageFacts): Finding {
 
 function ofRun(run: Stored<DedupRecord>): Finding {
   const { record, writtenAtMs, nowMs } = run;
-  const { state, attempts, leaseMs, firstSeenAtMs, startedAtMs: sinceMs = firstSeenAtMs, process } = record;
+  const { state, attempts, leaseMs, firstSeenAtMs, startedAtMs: sinceMs = firstSeenAtMs, process: processName } = record;
   const failure = lastFailureOf(record);
   if (state === 'running') {
     if (writtenAtMs + leaseMs <= nowMs) return { ...ofDeadRun(writtenAtMs + leaseMs, nowMs), attempts };
     // Version 0.2.0 does not record when a later attempt began.
     const isDated = attempts <= 1 || record.startedAtMs !== undefined;
-    return ofLiveRun({ sinceMs, attempts, failure, process }, nowMs - sinceMs >= (isDated ? 1 : attempts) * longRunMs);
+    return ofLiveRun({ sinceMs, attempts, failure, process: processName }, nowMs - sinceMs >= (isDated ? 1 : attempts) * longRunMs);
   }
   const dueAtMs = retryAtOf(run);
   const isStalled = nowMs - (dueAtMs ?? writtenAtMs) >= redeliveryMs;
