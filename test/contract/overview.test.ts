@@ -99,6 +99,8 @@ test('each subscription has its counts, and what cannot be counted is not 0', as
     ...[service('eu', { consumer: 'mail' }), service('us', { consumer: 'mail' })],
     ...[running('billing', 'slow'), givenUp('billing', 'dead'), ...times(30, (n) => retrying('billing', `k${n}`, n % 7))],
     ...[retrying('mail', 'm'), parked('billing', 2), parked('billing', 3), parked('old', 4), failed('old', 'long ago', 60)],
+    // The record that the store check leaves behind is no subscription's.
+    failed('ptk-check', 'probe', 60),
     ...[
       delayed('a', 'billing-topic'),
       delayed('b', 'projects/shop-1/topics/billing-topic', 'releasing'),

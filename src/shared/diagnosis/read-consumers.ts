@@ -3,7 +3,7 @@ import type { Queries } from '../store/inspection.ts';
 export const mostConsumers = 40;
 
 /** The toolkit's own consumers, which hold no user's keys. */
-const isOwn = (consumer: string): boolean => /^ptk-(check|delay|release)$/.test(consumer);
+export const isOwnConsumer = (consumer: string): boolean => /^ptk-(check|delay|release)$/.test(consumer);
 
 /** The known consumers, then those with a cursor, a parked message or a dedup record; 40 at most. */
 export async function consumersIn(queries: Queries, known: readonly string[] = []): Promise<readonly string[]> {
@@ -12,7 +12,7 @@ export async function consumersIn(queries: Queries, known: readonly string[] = [
     parkedConsumers(queries),
     queries.recordConsumers(mostConsumers),
   ]);
-  const others = found.flat().filter((consumer) => !isOwn(consumer));
+  const others = found.flat().filter((consumer) => !isOwnConsumer(consumer));
   return [...new Set([...known, ...others.sort()])].slice(0, mostConsumers);
 }
 

@@ -1,3 +1,4 @@
+import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { type Answer, mostCounted, type Sources } from '../diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../services/registry.ts';
 import type { Count, Queries, Some } from '../store/inspection.ts';
@@ -84,7 +85,7 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
   const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, mostCounted);
 
   const rowOf = createRows({ queries, registry, totals, running, retrying, limit });
-  const rows = await Promise.all(subjects.map(rowOf));
+  const rows = await Promise.all(subjects.filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer)).map(rowOf));
   const next = all.length > size ? subjects.at(-1)?.id : undefined;
   return {
     rows: rows.sort((a, b) => a.name.localeCompare(b.name, 'en')),
