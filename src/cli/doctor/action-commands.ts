@@ -29,7 +29,10 @@ export function commandsOf(problem: Problem, shell: Shell): Commands {
     const command = of(action);
     return command === undefined ? [] : [{ action, command }];
   });
-  return { command: of(problem.diagnosis.action), otherCommands };
+  const { action, cause, deadLetter } = problem.diagnosis;
+  // For a conflict no action is recommended: the operator decides after a look at it.
+  const show = cause === 'dead-letter' && deadLetter ? toolkitCommand('dead-letters show', {}, deadLetter.id) : undefined;
+  return { command: of(action) ?? (show && located(show, shell.location ?? {})), otherCommands };
 }
 
 /** `undefined` for `restart`, which only the platform can do. */

@@ -22,9 +22,11 @@ export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
   return [facts.filter(Boolean).join(', '), failure ? `Last error: ${failureLine(failure)}` : '', advice].filter(Boolean);
 }
 
+const verbOf = (action: string): string => (action === 'release' ? 'publish it now' : action);
+
 /** Only the recommended command has a line to itself. */
 export const fixLines = ({ details = [], command, otherCommands = [] }: Partial<Commands> & { readonly details?: readonly string[] }) => [
   ...details.map((detail) => `  ${detail}`),
   ...(command === undefined ? [] : [`    ${command}`]),
-  ...otherCommands.map(({ action, command }) => `  To ${action} instead: ${command}`),
+  ...otherCommands.map((other) => `  To ${verbOf(other.action)}${command === undefined ? '' : ' instead'}: ${other.command}`),
 ];

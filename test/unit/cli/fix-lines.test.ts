@@ -1,0 +1,21 @@
+import { expect, test } from 'vitest';
+import { commandsOf } from '../../../src/cli/doctor/action-commands.ts';
+import { fixLines } from '../../../src/cli/doctor/diagnosis-lines.ts';
+import type { Diagnosis } from '../../../src/shared/diagnosis/diagnosis.ts';
+
+const linesOf = (diagnosis: Partial<Diagnosis>) =>
+  fixLines(
+    commandsOf({ key: 'k', diagnosis: { otherActions: [], ...diagnosis } as Diagnosis }, { projectId: 'p', tasksEmulator: undefined }),
+  );
+
+test('a delayed message that needs nothing offers to publish it now, and not "instead"', () => {
+  expect(linesOf({ otherActions: ['release'], delay: { id: 'call', generation: 1 } })).toEqual([
+    '  To publish it now: npx pubsub-toolkit delay reschedule --at now --generation 1 call',
+  ]);
+});
+
+test('a dead letter without a recommended action has the command that shows it', () => {
+  expect(linesOf({ cause: 'dead-letter', deadLetter: { id: 'abc', reason: 'conflict' } })).toEqual([
+    '    npx pubsub-toolkit dead-letters show abc',
+  ]);
+});
