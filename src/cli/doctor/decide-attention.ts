@@ -114,12 +114,18 @@ function findingOfGroup(group: DeadLetterGroup): Finding {
   };
 }
 
+const unfinished = (count: DeadLetterGroup['count']) => ({
+  what: `the retry of ${lettersText(count)}`,
+  why: 'it was requested and has not finished. If this count does not fall, check that the service is running',
+  command: toolkitCommand('dead-letters list', { retrying: true }),
+});
+
 function lettersOf({ letters, topics }: Attention, isAsked: IsAsked): Outcome {
   const findings = letters?.groups.filter(isAsked).map(findingOfGroup) ?? [];
   const more = { what: 'more dead letters', why: 'the list is cut, or its index is missing', command: toolkitCommand('dead-letters list') };
-  const stored: Outcome = letters?.isMore
-    ? { findings, notChecked: [more] }
-    : { findings, checked: letters && findings.length === 0 ? [{ what: 'dead letters', found: 'none is stored' }] : [] };
+  const notChecked = [...(letters?.isMore ? [more] : []), ...(letters?.retrying.count ? [unfinished(letters.retrying)] : [])];
+  const isNone = letters && findings.length === 0 && notChecked.length === 0;
+  const stored: Outcome = { findings, notChecked, checked: isNone ? [{ what: 'dead letters', found: 'none is stored' }] : [] };
   const onTopics = topics.map((check): Outcome => {
     const { subscription } = check;
     const what = `dead letters in ${subscription || 'topics'}`;

@@ -11,7 +11,7 @@ import type { Registry } from '../../shared/services/registry.ts';
 export type Attention = {
   readonly problems: Pick<ProblemsAnswer, 'groups' | 'notChecked' | 'nowMs'>;
   /** Absent where dead letters are not stored. */
-  readonly letters: Pick<DeadLetterGroups, 'groups' | 'total' | 'isMore'> | undefined;
+  readonly letters: Pick<DeadLetterGroups, 'groups' | 'total' | 'retrying' | 'isMore'> | undefined;
   readonly topics: readonly TopicCheck[];
   readonly registry: Pick<Registry, 'subscriptions' | 'unreadable' | 'isMore'>;
   /** Registered subscriptions whose service has stopped, and which were deleted. */

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { changeFor, diagnose, settingsOf } from '../../../src/cli/doctor/decide.ts';
+import { decideAttention } from '../../../src/cli/doctor/decide-attention.ts';
 import { hasFoundNothing } from '../../../src/cli/doctor/decide-checked.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
 import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
@@ -33,9 +34,10 @@ const found = (facts: Partial<SubscriptionFacts>): FoundSubscription => ({
   facts: { ...fitting, ...facts },
 });
 
+const none = { count: 0, isMore: false };
 const nothing: Attention = {
   problems: { groups: [], notChecked: [], nowMs },
-  letters: { groups: [], total: { count: 0, isMore: false }, isMore: false },
+  letters: { groups: [], total: none, retrying: none, isMore: false },
   topics: [],
   registry: { subscriptions: [registered('billing')], unreadable: 0, isMore: false },
   ...{ retired: [], only: undefined, unknown: [], isEmpty: false },
@@ -205,6 +207,17 @@ describe('doctor', () => {
       findings: [{ what: 'relay', details: expect.arrayContaining(['Affected: message a, message b']) }],
       notChecked: [{ what: 'more messages pending in the outbox' }],
     });
+  });
+
+  test('dead letters whose retry has not finished are not passed over as "none is stored"', () => {
+    const letters = { groups: [], total: none, retrying: { count: 3, isMore: false }, isMore: false };
+    const { notChecked, checked } = decideAttention({ ...nothing, letters }, { projectId: 'shop', tasksEmulator: undefined });
+    expect(notChecked).toContainEqual({
+      what: 'the retry of 3 dead letters',
+      why: 'it was requested and has not finished. If this count does not fall, check that the service is running',
+      command: 'npx pubsub-toolkit dead-letters list --retrying',
+    });
+    expect(checked).not.toContainEqual(expect.objectContaining({ what: 'dead letters' }));
   });
 
   test('a consumer narrows it to its own problems', () => {
