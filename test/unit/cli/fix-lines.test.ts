@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { commandsOf } from '../../../src/cli/doctor/action-commands.ts';
 import { fixLines } from '../../../src/cli/doctor/diagnosis-lines.ts';
-import type { Diagnosis } from '../../../src/shared/diagnosis/diagnosis.ts';
+import type { Diagnosis } from '../../../src/shared/core/diagnosis.ts';
 
 const linesOf = (diagnosis: Partial<Diagnosis>) =>
   fixLines(
