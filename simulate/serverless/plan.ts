@@ -67,15 +67,20 @@ export function planOf(seed: number): Plan {
     keepsCpu: isBelow(0.15),
     endsAtDeadline: isBelow(0.3) && !isCalm(plan),
   };
-  const items = plan.items.slice(0, isSparse ? 1 + below(3) : undefined).map((item) => itemOf(choices, setup, item));
+  const chosen = plan.items.slice(0, isSparse ? 1 + below(3) : undefined).map((item) => itemOf(choices, setup, item));
+  // A counter carries a message past a wake-up only if it is the last one of the run, and publishing it fails.
+  const isCarried = isSparse && setup.isCompact && choicesOf(seed, 'carried').isBelow(0.4);
+  const items = isCarried ? chosen.slice(0, 1).map(inStream) : chosen;
   const chance = (...all: [number, ...number[]]) => (isCalm(plan) ? 0 : pick(...all));
   return {
     ...{ ...plan, setup, items, pauses: [] },
     struckRequests: pick(0, 0.05, isSparse ? 0.6 : 0.25),
     crashes: { collections: storedWork.filter(() => isBelow(0.5)), chance: chance(0, 0.1, isSparse ? 0.6 : 0.2) },
-    failures: { tasks: chance(0, 0, 0.5), pubsub: chance(0, 0, 0.5, 0.9) },
+    failures: { tasks: chance(0, 0, 0.5), pubsub: isCarried ? chance(0.9) : chance(0, 0, 0.5, 0.9) },
   };
 }
+
+const inStream = ({ id, atMs, steps, way }: Item): Item => ({ id, atMs, steps, way, stream: 's' });
 
 function itemOf({ pick, isBelow, below }: Choices, { hasQueue, hasTicks, subscribers }: Setup, given: retries.Item): Item {
   const limited = (ms: number) => (hasTicks ? Math.min(ms, longestWaitWithTicksMs) : ms);

@@ -85,7 +85,7 @@ async function retryNow(world: World, { subscriber, id, key = '', diagnosis }: L
   if (result?.outcome === 'requested') world.seen.retriesNow.push(`${id} in ${subscriber.name}`);
 }
 
-/** A missing message is always skipped; other advice is followed now and then. The advice may be out of date by then. */
+/** A lost message is always skipped; other advice is followed now and then. The advice may be out of date by then. */
 async function follow(world: World, look: Look, dice: Dice): Promise<void> {
   const { subscriber, stream, diagnosis } = look;
   if (stream === undefined && diagnosis.action === 'retry' && !diagnosis.deadLetter) return retryNow(world, look, dice);
@@ -93,6 +93,8 @@ async function follow(world: World, look: Look, dice: Dice): Promise<void> {
   const action = anyOf([diagnosis.action, ...diagnosis.otherActions], dice);
   if (stream === undefined || seq === undefined || deadLetter || (state !== 'missing' && !dice.isBelow(0.2))) return;
   if (action !== 'retry' && action !== 'skip') return;
+  // These must pass over the numbers that they cannot receive without help, and a skip would hide it if they did not.
+  if (state === 'missing' && (subscriber.late || subscriber.region)) return;
   await world.time.pause(dice.below(10_000));
   const app = anyOf(world.openApps(subscriber.service), dice);
   if (!app) return;
