@@ -50,8 +50,7 @@ export async function runFifo(invocation: Invocation<'fifo'>, environment: Envir
   });
 }
 
-type Outcome = CommandOutcome & { readonly warning?: string };
-type Act = (commands: FifoCommands, isConsumerNamed: boolean) => Promise<Outcome>;
+type Act = (commands: FifoCommands, isConsumerNamed: boolean) => Promise<CommandOutcome>;
 
 function checkedVerb({ verb, flags }: Invocation<'fifo'>, stream: string): Act {
   if (stream === '') throw new UsageError(`${verb} needs a stream`);
@@ -88,7 +87,7 @@ const skipping =
     const risk = diagnosis && riskOfSkipping(diagnosis, seq);
     if (risk && !force && !isConsumerNamed) return { kind: 'refused', reason: `${risk} Give --force to skip it anyway.` };
     const outcome = await commands.skip(stream, seq, { force });
-    return risk ? { ...outcome, warning: risk } : outcome;
+    return risk && outcome.kind === 'done' ? { ...outcome, warning: risk } : outcome;
   };
 
 function riskOfSkipping({ sequence, summary, action, otherActions }: Diagnosis, seq: number): string | undefined {
@@ -117,7 +116,7 @@ function listLineOf(status: StreamStatus): string {
 function statusLinesOf(status: StreamStatus, shell: Shell | undefined): string[] {
   const { consumer, stream, last, epoch, heldMs, parked, lowestParked, skipped, round, diagnosis } = status;
   const position = [
-    `Position: sequence number ${last} of epoch ${epoch}`,
+    `Position: ${last > 0 ? `sequence number ${last}` : 'before the first message'}${epoch > 0 ? ` of epoch ${epoch}` : ''}`,
     parked > 0 && `${parked} parked from ${lowestParked?.seq}${lowestParked?.epoch === epoch ? '' : ` of epoch ${lowestParked?.epoch}`}`,
     heldMs > 0 && `lease ends in ${Math.ceil(heldMs / 1_000)} s`,
     skipped > 0 && `${skipped} skipped`,

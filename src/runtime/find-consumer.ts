@@ -32,5 +32,6 @@ export async function findConsumer(parts: Parts, stream: string): Promise<string
   const candidates = found.length > 0 ? found : all;
   const names = candidates.slice(0, mostNamed).map((name) => JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, '?'));
   const list = `${names.join(', ')}${candidates.length > mostNamed ? ', …' : ''}`;
-  throw invalid(`${found.length > 0 ? 'several consumers have this stream' : 'no consumer has received this stream'} (${list}): ${fix}`);
+  if (found.length > 0) throw invalid(`several consumers have this stream (${list}): ${fix}`);
+  throw invalid(`no consumer has received this stream (${list}): check its name; if it is right, ${fix}`);
 }

@@ -75,7 +75,7 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
   const [, status] = await told('status', 'orders/17');
   expect(status.split('\n')).toEqual([
     'orders/17: blocked, consumer c. Sequence number 1 failed once and blocks the stream.',
-    '  Position: sequence number 0 of epoch 100, 3 parked from 1',
+    '  Position: before the first message of epoch 100, 3 parked from 1',
     expect.stringMatching(/^ {2}since 20/),
     expect.stringMatching(/^ {2}Last error: Error at e2e.fifo-command/),
     expect.stringContaining('Fix the cause'),
@@ -167,6 +167,21 @@ describe('without a consumer', () => {
       0,
       expect.stringMatching(/^warning: .*later messages run without it.*1 skipped/s),
     ]);
+  });
+
+  test('resume warns when it runs nothing, because the next message is with Pub/Sub', async () => {
+    await failing('five', 10)(numbered('backing-off', 1), context()).catch(() => {});
+    expect(await unnamed('resume', 'backing-off')).toEqual([
+      0,
+      expect.stringMatching(/^warning: Sequence number 1 did not run.*redelivers/),
+    ]);
+    await opened.store.cursors.park(
+      parkedFor({ consumer: 'five', stream: 'backing-off', epoch: 100, seq: 2 }, testMessage(), 'early', system.clock.nowMs(), 60_000),
+    );
+    expect(await unnamed('resume', 'backing-off')).toEqual([0, expect.stringMatching(/^warning: .*equence number 1 /)]);
+
+    await failing('five', 1)(numbered('parked', 1), context());
+    expect(await unnamed('resume', 'parked')).toEqual([0, expect.stringMatching(/^parked: /)]);
   });
 
   test('skip passes a first sequence number that was never published, once', async () => {

@@ -513,7 +513,7 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         [['pubsub-toolkit fifo status order-17', 'for the only consumer of this stream']],
       ),
       resume: fifoVerb(
-        'retries the next message of a stream now, or ends its diversion',
+        'retries the parked message that holds up a stream, or ends its diversion',
         ['force'],
         [['pubsub-toolkit fifo resume order-17 --consumer billing', 'after fixing the handler']],
       ),

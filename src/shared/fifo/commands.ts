@@ -18,7 +18,7 @@ import {
   resumed,
   skippedNext,
 } from './cursor.ts';
-import { heldMs, restOfWaitMs, triedMs } from './decide.ts';
+import { heldMs, restOfWaitMs, resumeWarningOf, triedMs } from './decide.ts';
 import { fifoOptions } from './options.ts';
 import type { FifoStore, Place } from './store.ts';
 import type { Sweep } from './sweep.ts';
@@ -66,9 +66,12 @@ export type StreamStatus = {
 /** Numbers that went to a lane, and stay there unless they are sent back. */
 export type InLane = { readonly topic: string; readonly from: number; readonly to: number };
 
-/** What an operator's command did; `refused` has changed nothing, unless its reason says that the command may have taken effect. */
+/**
+ * What an operator's command did; `refused` has changed nothing, unless its reason says that the command may have taken effect.
+ * `warning`: what the command could not do.
+ */
 export type CommandOutcome =
-  | { readonly kind: 'done'; readonly status: StreamStatus; readonly inLane?: InLane }
+  | { readonly kind: 'done'; readonly status: StreamStatus; readonly inLane?: InLane; readonly warning?: string }
   | { readonly kind: 'refused'; readonly reason: string };
 
 /** `force` takes a stream from the process that holds it: its handler's commit is refused then, and its effect may have happened. */
@@ -85,7 +88,8 @@ export type FifoCommands = {
   skip(stream: string, seq: number, how?: Forced): Promise<CommandOutcome>;
   /**
    * Lets a blocked stream go on with the number at which it stopped, and a diverted one behind those that went to its lane, which it tells. `replay`
-   * from the first of them, in place of this, has them handled here once they are sent back.
+   * from the first of them, in place of this, has them handled here once they are sent back. A message in Pub/Sub's own back-off gets its attempts back,
+   * but does not run before Pub/Sub redelivers it; the outcome then has a `warning`.
    */
   resume(stream: string, how?: Forced): Promise<CommandOutcome>;
   /**
@@ -269,11 +273,14 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     async resume(stream, { force } = {}) {
       let inLane: InLane | undefined;
       let hasCursor = true;
+      let warning: string | undefined;
+      const lowest = await store.lowest(consumer, stream);
       const outcome = await change(stream, force, (cursor) => {
         hasCursor = cursor !== undefined;
         if (!cursor) return `stream ${stream} has no cursor of consumer ${consumer}`;
         const { blocked, last } = cursor;
         if (blocked?.lane !== undefined && blocked.seq <= last) inLane = { topic: blocked.lane, from: blocked.seq, to: last };
+        warning = resumeWarningOf(cursor, lowest);
         return resumed;
       });
       // The first message of a stream can be parked before there is a cursor.
@@ -281,7 +288,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
         await wake(stream);
         return { kind: 'done', status: await statusNow(stream) };
       }
-      return outcome.kind === 'done' && inLane ? { ...outcome, inLane } : outcome;
+      return outcome.kind === 'done' ? { ...outcome, ...(inLane && { inLane }), ...(warning && { warning }) } : outcome;
     },
 
     async reset(stream, { epoch: asked, to: given, force }) {

@@ -109,6 +109,15 @@ const longestRetryMs = 1_800_000;
 export const isUnderWay = ({ attempts, started, last }: Cursor, waitingMs: number): boolean =>
   (attempts > 0 || started > last) && waitingMs < longestRetryMs;
 
+/** Why `resume` cannot run the next message now, if it cannot: only a parked message is in the store. @param lowest the first parked message */
+export function resumeWarningOf(cursor: Cursor, lowest: Pick<Place, 'epoch' | 'seq'> | undefined): string | undefined {
+  const next = cursor.last + 1;
+  if (isDiverted(cursor) || (lowest?.epoch === cursor.epoch && lowest.seq === next)) return undefined;
+  if (isUnderWay(cursor, 0))
+    return `Sequence number ${next} did not run, because only Pub/Sub has it. Pub/Sub redelivers it within 10 minutes of its failure; its attempts now count from 0.`;
+  return lowest && !cursor.blocked ? `Nothing ran, because sequence number ${next} has not been delivered.` : undefined;
+}
+
 /** For how long the number at the head has been tried: its handler runs, or fails again and again. A stored wait does not count. */
 export function triedMs(current: Stored<Cursor>): number {
   const { record, nowMs } = current;

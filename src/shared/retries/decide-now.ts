@@ -28,7 +28,7 @@ const texts: Readonly<Record<RetryNowRefusal['reason'], string>> = {
   running: 'The message is running.',
   'dead-letter': 'The message is a dead letter. Retry the dead letter instead.',
   changed: 'The message has had another attempt since it was shown. Look at it again.',
-  'in-stream': 'The message belongs to a stream. Resume the stream instead.',
+  'in-stream': 'The message belongs to a stream. If it is parked, resuming the stream runs it; if not, Pub/Sub redelivers it.',
   exhausted: 'The message has used up its attempts. Its next delivery, within 10 minutes, makes it a dead letter.',
   'not-stored': 'The store has no copy of the message, so only Pub/Sub can deliver it again. It does so within 10 minutes of a failure.',
   unreadable: 'A later version of the toolkit wrote the record of this message.',
