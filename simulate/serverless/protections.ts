@@ -2,6 +2,8 @@ import { cut, type Protection } from '../protection.ts';
 
 const passes = 'runtime/request-passes.ts';
 const commits = 'runtime/commits.ts';
+const readsCounters = 'if (await hasCarried(streams, nowMs + horizonMs)) return recheckTimeOf(nowMs);';
+const readsOutbox = 'for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);';
 
 /** The lines that keep the promises of a service that has CPU only during requests. */
 export const serverlessProtections: readonly Protection[] = [
@@ -15,17 +17,13 @@ export const serverlessProtections: readonly Protection[] = [
   cut('a message that is queued behind a retry gets a wake-up', passes, 'async offer(id) {', 'async offer(id) { return;'),
   cut('a pass has the next retry woken', passes, '...runners.map((runner) => runner.nextDueAtMs()),', ''),
   cut('a pass has the next sweep woken', passes, 'sweep && nextSweepAtMs(), ', ''),
+  cut('a pass has the relay woken while the outbox has entries', 'runtime/background.ts', readsOutbox, ''),
+  cut('a pass has the relay woken while a counter carries messages', 'runtime/background.ts', readsCounters, ''),
   cut(
-    'a pass has the relay woken while the outbox has entries',
+    'a pass reads the counters before the outbox',
     'runtime/background.ts',
-    'for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);',
-    '',
-  ),
-  cut(
-    'a pass has the relay woken while a counter carries messages',
-    'runtime/background.ts',
-    'if (await hasCarried(streams, nowMs + horizonMs))',
-    'if (false)',
+    `${readsCounters}\n      ${readsOutbox}`,
+    `${readsOutbox}\n      ${readsCounters}`,
   ),
   cut('a pass that leaves out sweeps and the relay has them woken', passes, '[checkTimeOf(startedAtMs)]', '[]'),
   cut(

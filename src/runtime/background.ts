@@ -189,8 +189,9 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     async nextPassAtMs(): Promise<number | undefined> {
       const { streams, delayTransactions } = await context.store();
       const nowMs = delayTransactions.nowMs();
-      for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);
+      // Counters first: between the two reads a relay may turn what a counter carries into entries.
       if (await hasCarried(streams, nowMs + horizonMs)) return recheckTimeOf(nowMs);
+      for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);
       return (await delayTransactions.marks(nowMs + horizonMs, 1)).length > 0 ? recheckTimeOf(nowMs) : delays.nextStoredAtMs();
     },
     /** Finishes the writes of one transaction. */
