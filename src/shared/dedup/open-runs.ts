@@ -5,6 +5,7 @@ import type { Log, RecordStore, Stored, System, Version } from '../core/ports.ts
 import { firstRev } from '../core/records.ts';
 import type { DedupRecord } from './decide.ts';
 import type { LongRun } from './long-runs.ts';
+import { isGivenUp } from './retrying.ts';
 import { consumerScope, recordIdOf } from './run.ts';
 
 // A handler in a transaction leaves no trace before it commits, and its dedup record is locked. So one that takes long writes a note beside that record.
@@ -20,6 +21,9 @@ export function runOfNote<Found extends Stored<DedupRecord>>(found: Found | unde
   const isOpen = found && (found.record.state as string) === 'open' && found.nowMs < found.writtenAtMs + found.record.leaseMs;
   return isOpen ? { ...found, record: { ...found.record, state: 'running' } } : undefined;
 }
+
+const isFinishedSince = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>, agoMs: number): boolean =>
+  (record.state === 'done' || isGivenUp(record)) && nowMs - writtenAtMs <= agoMs;
 
 export type OpenRunParts = {
   readonly consumer: string;
@@ -43,9 +47,16 @@ export function notingOpenRuns(parts: OpenRunParts, handle: Handler): Handler {
     const startedAtMs = clock.nowMs();
     let noted: { readonly runId: string; version: Version | 'absent'; written: Promise<void> } | undefined;
 
+    const recordId = () => recordIdOf(consumerScope(consumer), hash(key), round);
+    /** Whether another run has finished the message since this one began. */
+    const isOvertaken = async () => {
+      const current = await (await parts.store()).get(recordId());
+      return current !== undefined && isFinishedSince(current, clock.nowMs() - startedAtMs);
+    };
+
     const write = async (state: OpenRun['state'], own: NonNullable<typeof noted>) => {
       const [store, nowMs, { messageId }] = [await parts.store(), clock.nowMs(), message];
-      const id = noteIdOf(recordIdOf(consumerScope(consumer), hash(key), round));
+      const id = noteIdOf(recordId());
       const note: OpenRun = {
         ...{ v: 1, rev: firstRev(nowMs), state, runId: own.runId, attempts, leaseMs, ttlMs: leaseMs, key, fingerprint: '' },
         ...{ supersedes: null, seqRef: validSequenceRefOf(message) ?? null, messageId, originId: messageId, result: null },
@@ -71,8 +82,10 @@ export function notingOpenRuns(parts: OpenRunParts, handle: Handler): Handler {
 
     let isEnded = false;
     const beat = async () => {
-      if (closing.aborted) return;
-      await enqueue('open');
+      // A handler may never end, so its note ends when its message no longer waits for it.
+      if (closing.aborted || context.signal.aborted) return;
+      if (noted && (await isOvertaken().catch(() => false))) return void enqueue('ended');
+      if (!isEnded) await enqueue('open');
       if (!isEnded) cancel = clock.after(leaseMs / 3, () => void beat());
     };
     let cancel = clock.after(leaseMs / 3, () => void beat());
