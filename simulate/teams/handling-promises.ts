@@ -37,6 +37,8 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): bo
     (one) => one.kind === 'skip' && one.consumer === consumer && copies.some(({ stream, seq }) => stream === one.stream && seq === one.seq),
   );
   if (reason === 'skipped' && isSkipped) return false;
+  // A subscription that could not be recorded at its start waits only one gap timeout for the first message of a stream.
+  if (reason === 'beforeStart' && id === plan.straggler?.id && !isCalm(plan)) return false;
   const sinceMs = subscribedAtMs.get(subscription) ?? 0;
   const wasUnderWay = plan.publishings.some(({ atMs, items }) => atMs <= sinceMs && items.some((item) => item.id === id));
   const lagMs = late?.by === 'subscribe' && wasUnderWay ? creationLagMs : 0;
