@@ -4,7 +4,8 @@ import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { warnOfIgnored } from '../shared/core/ignored-members.ts';
 import type { System } from '../shared/core/ports.ts';
 import { jittered, pause, system as realSystem, within } from '../shared/core/time.ts';
-import { committed, refusal } from '../shared/firestore/records.ts';
+import { refusal } from '../shared/firestore/errors.ts';
+import { committed } from '../shared/firestore/versions.ts';
 import { codeOf } from '../shared/google/grpc.ts';
 
 /** The part of a `DocumentReference` that `createOnce` uses: of this package's Firestore client, of `firebase-admin`'s, or of another copy. */

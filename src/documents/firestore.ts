@@ -1,7 +1,8 @@
 import type { DocumentReference, Firestore } from '@google-cloud/firestore';
 import { malformed } from '../shared/core/errors.ts';
+import { isConflict, refusal, storeError } from '../shared/firestore/errors.ts';
 import { withWorkarounds } from '../shared/firestore/internals.ts';
-import { committed, isConflict, refusal, storeError, unchangedSince, versionSeen } from '../shared/firestore/records.ts';
+import { committed, unchangedSince, versionSeen } from '../shared/firestore/versions.ts';
 import type { VersionedDocuments } from './versioned.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { Firestore, type Settings, Timestamp } from '@google-cloud/firestore';
 import type { Version } from '../core/ports.ts';
 import { withWorkarounds } from './internals.ts';
-import { instantIn } from './records.ts';
 import { firestoreSettings } from './settings.ts';
+import { instantIn } from './versions.ts';
 
 /**
  * A client with `firestoreSettings` that can be closed safely during an outage. The caller closes it with `terminate()`.

@@ -5,7 +5,8 @@ import { encodeGroup, groupOf } from '../dead-letters/group-key.ts';
 import type { GroupKey } from '../dead-letters/inspection.ts';
 import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead-letters/store.ts';
 import { dueBy, firstDueAtMs, orderOf, retryOrderOf } from './due-order.ts';
-import { firestoreRecordStore, guarded, storedOf } from './records.ts';
+import { guarded } from './errors.ts';
+import { firestoreRecordStore, storedOf } from './records.ts';
 
 type Document = DeadLetterRecord & { readonly retryOrder?: string | null; readonly groupOrder?: string | null };
 

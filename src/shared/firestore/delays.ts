@@ -4,8 +4,9 @@ import type { Clock } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DelayLedger, DelayRecord, DelayState } from '../delay/ledger.ts';
 import { type LatenessStore, latenessKeepMs, readHistogram } from '../delay/status.ts';
+import { guarded } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
-import { firestoreRecordStore, guarded, storedOf } from './records.ts';
+import { firestoreRecordStore, storedOf } from './records.ts';
 
 /** A document's id as a query names it, written out: a client takes no `FieldPath` of a second copy of its package. */
 const idField = '__name__';

@@ -6,17 +6,10 @@ import type { Clock } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import { type FifoStore, type Parked, type Place, parkedId } from '../fifo/store.ts';
+import { guarded, unlessConflict } from './errors.ts';
 import { oldestFirst } from './oldest-first.ts';
-import {
-  attributesOf,
-  fieldsOf,
-  firestoreRecordStore,
-  guarded,
-  storedAttributes,
-  storedOf,
-  unchangedSince,
-  unlessConflict,
-} from './records.ts';
+import { attributesOf, fieldsOf, firestoreRecordStore, storedAttributes, storedOf } from './records.ts';
+import { unchangedSince } from './versions.ts';
 
 /** Messages read at once to learn which streams are due. */
 const duePage = 20;

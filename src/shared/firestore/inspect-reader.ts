@@ -4,7 +4,8 @@ import { consumerIn, encodeName } from '../core/message.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
-import { storeError, unchangedSince, versionOf } from './records.ts';
+import { storeError } from './errors.ts';
+import { unchangedSince, versionOf } from './versions.ts';
 
 /** Firestore bills a count as one read for each 1,000 index entries. */
 const countedPerRead = 1_000;

@@ -3,8 +3,9 @@ import { ToolkitError } from '../core/errors.ts';
 import type { Clock, PayloadRef, PayloadStore } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { chunkBytes, chunkId, chunksAtOnce, chunksOf, isPayload } from '../delay/payloads.ts';
+import { guarded, unlessConflict } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
-import { expiryOf, guarded, unlessConflict } from './records.ts';
+import { expiryOf } from './records.ts';
 
 /** Workers that write a chunk at the same time write the same bytes, so a second try nearly always settles it. */
 const tries = 5;

@@ -6,7 +6,9 @@ import { cursorKeyOf } from '../fifo/cursor.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import { unorderedIdOf } from '../outbox/store.ts';
 import type { ProbeNames, ProbeStore } from '../store/probes.ts';
-import { firestoreRecordStore, guarded, unchangedSince, unlessConflict } from './records.ts';
+import { guarded, unlessConflict } from './errors.ts';
+import { firestoreRecordStore } from './records.ts';
+import { unchangedSince } from './versions.ts';
 
 const hourMs = 3_600_000;
 /** Bounds the two queries that also return documents of other processes. */

@@ -1,10 +1,10 @@
-import type { DocumentSnapshot, Firestore, Timestamp, WriteBatch } from '@google-cloud/firestore';
-import { ToolkitError, textOf } from '../core/errors.ts';
-import { textWithGrant } from '../core/grants.ts';
+import type { DocumentSnapshot, Firestore, WriteBatch } from '@google-cloud/firestore';
+import { ToolkitError } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
-import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports.ts';
-import { codeOf, grpcCode } from '../google/grpc.ts';
-import { commitOnce, sampleTimestampOf, withWorkarounds } from './internals.ts';
+import type { Clock, RecordStore, Revised, Stored } from '../core/ports.ts';
+import { guarded, isConflict, storeError, writeError } from './errors.ts';
+import { withWorkarounds } from './internals.ts';
+import { committed, unchangedSince, versionSeen } from './versions.ts';
 
 /**
  * A collection of records. The client is the caller's: connected, and closed by the caller. A put also throws REFUSED, for a record that
@@ -138,76 +138,3 @@ const renamed = (attributes: Attributes, rename: (name: string) => string): Attr
 /** A message's attributes as a document holds them: names of that form have a `~` more in front (**wire**). */
 export const storedAttributes = (attributes: Attributes): Attributes => renamed(attributes, (name) => `~${name}`);
 export const attributesOf = (stored: Attributes): Attributes => renamed(stored, (name) => name.slice(1));
-
-export const versionOf = (updateTime: Timestamp): Version => `${updateTime.seconds}.${updateTime.nanoseconds}`;
-
-export function instantIn(version: Version, Instant: typeof Timestamp): Timestamp {
-  const [seconds = '0', nanoseconds = '0'] = version.split('.');
-  return new Instant(Number(seconds), Number(nanoseconds));
-}
-
-/** Each client's own `Timestamp` class, which its preconditions need. It is taken from a timestamp that the client returns. */
-const instants = new WeakMap<Firestore, typeof Timestamp>();
-
-/** The version of a write, which `unchangedSince` can take from now on. */
-export function versionSeen(db: Firestore, updateTime: Timestamp): Version {
-  instants.set(db, updateTime.constructor as typeof Timestamp);
-  return versionOf(updateTime);
-}
-
-/** The precondition of a write. */
-export const unchangedSince = (db: Firestore, version: Version) => ({
-  lastUpdateTime: instantIn(version, (isInstantKnown(db) && instants.get(db)) || Reflect.get(db.constructor, 'Timestamp')),
-});
-
-/**
- * Commits, and returns the version of each write.
- * @param db the client, if `unchangedSince` is to accept the versions
- */
-export async function committed(batch: WriteBatch, db?: Firestore): Promise<Version[]> {
-  const versions = !db || isInstantKnown(db) ? await commitOnce(batch) : undefined;
-  return versions ?? (await batch.commit()).map(({ writeTime }) => (db ? versionSeen(db, writeTime) : versionOf(writeTime)));
-}
-
-function isInstantKnown(db: Firestore): boolean {
-  const sample = instants.has(db) ? undefined : sampleTimestampOf(db);
-  if (sample) versionSeen(db, sample);
-  return instants.has(db);
-}
-
-/** A refused precondition is one of four codes, and which one says nothing (protocol 0.7). */
-const conflicts: readonly unknown[] = [grpcCode.notFound, grpcCode.alreadyExists, grpcCode.failedPrecondition, grpcCode.aborted];
-
-export const isConflict = (error: unknown): boolean => conflicts.includes(codeOf(error));
-
-export const storeError = (error: unknown): ToolkitError =>
-  new ToolkitError('STORE_UNAVAILABLE', `Firestore: ${textWithGrant(error, 'datastore.user')}`, error);
-
-/** @throws STORE_UNAVAILABLE for whatever the call throws */
-export const guarded = <T>(call: () => Promise<T>): Promise<T> =>
-  call().catch((error: unknown) => {
-    throw storeError(error);
-  });
-
-/** @returns the answer, or `undefined` where a precondition is refused. @throws STORE_UNAVAILABLE */
-export const unlessConflict = <T>(call: () => Promise<T>): Promise<T | undefined> =>
-  call().catch((error: unknown) => {
-    if (isConflict(error)) return undefined;
-    throw storeError(error);
-  });
-
-/** Firestore calls a transaction that took too long an invalid argument too, and the next one may be quicker. */
-const expired = /transaction has expired/;
-
-/** Too long an id, too large a document, or a value that Firestore does not hold: no retry can fix it. */
-export const refusal = (error: unknown): ToolkitError | undefined =>
-  codeOf(error) === grpcCode.invalidArgument && !expired.test(textOf(error)) ? refused(error) : undefined;
-
-/** Marks the error of a value that the client refuses before it sends anything. A client that is closed, or has no credentials, throws errors without a code too. */
-const refusedValue = /\bValue for argument "/;
-
-/** The error of a write that is no conflict, where all that it writes is ours. */
-export const writeError = (error: unknown): ToolkitError =>
-  codeOf(error) === undefined && refusedValue.test(textOf(error)) ? refused(error) : (refusal(error) ?? storeError(error));
-
-const refused = (error: unknown) => new ToolkitError('REFUSED', `Firestore: ${textOf(error)}`, error);

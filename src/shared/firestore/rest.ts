@@ -3,8 +3,9 @@ import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports
 import type { Rest } from '../google/rest.ts';
 import type { KeyStore } from '../store/store.ts';
 import { duplicatesInDocuments } from './duplicates.ts';
+import { guarded, isConflict, writeError } from './errors.ts';
 import type { FirestoreAddress } from './open.ts';
-import { checkedRecord, fieldsOf, fromWire, guarded, isConflict, writeError } from './records.ts';
+import { checkedRecord, fieldsOf, fromWire } from './records.ts';
 
 type Fields = Readonly<Record<string, Value>>;
 type Value = {

@@ -2,8 +2,10 @@ import type { Firestore } from '@google-cloud/firestore';
 import type { Clock, Stored } from '../core/ports.ts';
 import type { RetryRecord, RetryStore } from '../retries/store.ts';
 import { dueBy, firstDueAtMs, orderOf, retryOrderOf } from './due-order.ts';
-import { firestoreRecordStore, guarded, storedOf, unchangedSince, unlessConflict } from './records.ts';
+import { guarded, unlessConflict } from './errors.ts';
+import { firestoreRecordStore, storedOf } from './records.ts';
 import { storeClock } from './store-clock.ts';
+import { unchangedSince } from './versions.ts';
 
 type Document = RetryRecord & { readonly retryOrder?: string; readonly queueOrder?: string };
 

@@ -1,7 +1,8 @@
 import type { Firestore } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
 import type { ServiceRecord, ServiceStore } from '../services/store.ts';
-import { firestoreRecordStore, guarded, storedOf } from './records.ts';
+import { guarded } from './errors.ts';
+import { firestoreRecordStore, storedOf } from './records.ts';
 
 /** The registry in `ptk-services`. Its query needs no index. */
 export function firestoreServiceStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string): ServiceStore {

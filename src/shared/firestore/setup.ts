@@ -3,8 +3,8 @@ import { codeOf, grpcCode } from '../google/grpc.ts';
 import { createIndexArguments } from '../google/safe-resources.ts';
 import type { IndexDefinition } from '../store/inspection.ts';
 import type { SetupFault } from '../store/store.ts';
+import { storeError } from './errors.ts';
 import { hasIndex } from './inspection.ts';
-import { storeError } from './records.ts';
 
 /** The composite indexes of `terraform/firestore.indexes.json` without which messages get stuck. */
 export const neededIndexes: readonly IndexDefinition[] = [

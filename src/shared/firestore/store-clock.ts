@@ -1,6 +1,6 @@
 import type { Timestamp } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
-import { guarded } from './records.ts';
+import { guarded } from './errors.ts';
 
 type Read = { readonly readTime: Timestamp };
 

@@ -15,9 +15,11 @@ import {
 } from '../outbox/store.ts';
 import { attemptOf } from './attempts.ts';
 import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.ts';
+import { guarded, unlessConflict } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
-import { attributesOf, committed, fieldsOf, guarded, storedAttributes, storedOf, unchangedSince, unlessConflict } from './records.ts';
+import { attributesOf, fieldsOf, storedAttributes, storedOf } from './records.ts';
 import { instantOfCommit, storeClock } from './store-clock.ts';
+import { committed, unchangedSince } from './versions.ts';
 
 /** Entries read at once to learn which streams are due: of one stream no more than these. */
 const duePage = 100;

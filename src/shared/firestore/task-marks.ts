@@ -6,10 +6,12 @@ import type { ReleaseTarget } from '../delay/tasks.ts';
 import type { DelayTransactions, TaskMark } from '../delay/transactional.ts';
 import { attemptOf } from './attempts.ts';
 import { withKeyHash } from './delays.ts';
+import { guarded, unlessConflict } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { oldestFirst } from './oldest-first.ts';
-import { fieldsOf, guarded, recordOf, unchangedSince, unlessConflict, versionSeen } from './records.ts';
+import { fieldsOf, recordOf } from './records.ts';
 import { storeClock } from './store-clock.ts';
+import { unchangedSince, versionSeen } from './versions.ts';
 
 /** The ledger `ptk-delays` inside transactions, with its marks in `ptk-untasked`. @param prefix put in front of both collection names */
 export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DelayTransactions<Transaction> {

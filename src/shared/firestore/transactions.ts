@@ -7,19 +7,11 @@ import type { InboxStore } from '../dedup/inbox.ts';
 import { type FifoTransactions, parkedId, type Step } from '../fifo/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import { type Attempt, attemptKey, createAttempt, writeTo } from './attempts.ts';
+import { isConflict, refusal, storeError, writeError } from './errors.ts';
 import { parkedFields } from './fifo.ts';
 import { readAfterWrites, withWorkarounds } from './internals.ts';
-import {
-  fieldsOf,
-  firestoreRecordStore,
-  isConflict,
-  recordOf,
-  refusal,
-  storedOf,
-  storeError,
-  unchangedSince,
-  writeError,
-} from './records.ts';
+import { fieldsOf, firestoreRecordStore, recordOf, storedOf } from './records.ts';
+import { unchangedSince } from './versions.ts';
 
 /** Thrown to roll a transaction back. It must be an Error: the client records it on its span, and the OpenTelemetry SDK throws on a symbol. */
 const rollback = (why: string) => new Error(`rolled back: ${why}`);
