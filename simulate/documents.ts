@@ -182,6 +182,8 @@ function fits(value: unknown, { op, value: wanted }: Condition): boolean {
 
 const pathsOf = (writes: readonly Write[]): string => writes.map(({ ref }) => ref.path).join(', ') || 'nothing';
 
+const protoOf = (at: Instant | undefined) => ({ seconds: at?.seconds, nanos: at?.nanoseconds });
+
 type Ref = { readonly parent: string; readonly id: string; readonly path: string };
 
 export type Connection = {
@@ -269,12 +271,23 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
     };
   };
 
-  const writing = (writes: Write[]) => ({
+  const writing = (writes: { push(write: Write): unknown }) => ({
     create: (ref: Ref, fields: Fields) => void writes.push({ kind: 'create', ref, fields, only: {} }),
     set: (ref: Ref, fields: Fields) => void writes.push({ kind: 'set', ref, fields, only: {} }),
     update: (ref: Ref, fields: Fields, only: Precondition = {}) => void writes.push({ kind: 'update', ref, fields, only }),
     delete: (ref: Ref, only: Precondition = {}) => void writes.push({ kind: 'delete', ref, fields: {}, only }),
   });
+
+  const commit = (writes: readonly Write[]) => call(`the write of ${pathsOf(writes)}`, () => documents.commit(writes));
+
+  /** Each write has a fate of its own, and the response waits for the slowest. */
+  const batchWrite = async (writes: readonly Write[]) => {
+    const results = await Promise.allSettled(writes.map((write) => commit([write])));
+    return {
+      writeResults: results.map((one) => (one.status === 'fulfilled' ? { updateTime: protoOf(one.value[0]) } : {})),
+      status: results.map((one) => (one.status === 'fulfilled' ? { code: 0 } : { code: one.reason.code, message: one.reason.message })),
+    };
+  };
 
   /** One try: what it has read must be so still at each further read, and when it commits. */
   const transact = async <T>(work: (transaction: object) => Promise<T>): Promise<T> => {
@@ -342,10 +355,17 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
       return call(`a read of ${refs.map(({ path }) => path).join(', ')}`, () => refs.map(read));
     };
     batch = () => {
-      const writes: Write[] = [];
+      const _ops: { readonly docPath: string; op(): Write }[] = [];
+      const writes = () => _ops.map(({ op }) => op());
       return {
-        ...writing(writes),
-        commit: () => call(`the write of ${pathsOf(writes)}`, () => documents.commit(writes).map((writeTime) => ({ writeTime }))),
+        ...writing({ push: (write) => _ops.push({ docPath: write.ref.path, op: () => write }) }),
+        commit: async () => (await commit(writes())).map((writeTime) => ({ writeTime })),
+        // The private members that shared calls use.
+        _ops,
+        _commit: async ({ methodName }: { methodName?: string }) =>
+          methodName === 'batchWrite'
+            ? batchWrite(writes())
+            : { writeResults: (await commit(writes())).map((updateTime) => ({ updateTime: protoOf(updateTime) })) },
       };
     };
     runTransaction = async <T>(work: (transaction: object) => Promise<T>, { maxAttempts = 5 } = {}): Promise<T> => {

@@ -64,6 +64,8 @@ export type MachineParts = {
 
 /** A call that its caller has given up is done after so long at most. */
 export const lateMs = 90_000;
+/** A turn of the event loop takes as long as in a busy process, so that requests often share a call. */
+const turnMs = 8;
 const lateInOutage = 0.3;
 const longestFreezeMs = 150_000;
 
@@ -117,6 +119,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
         cancel();
       };
     },
+    afterTurn: (run) => void at(Math.ceil(time.nowMs() / turnMs) * turnMs, run),
   };
 
   const freeze = (untilMs: number) => {

@@ -98,6 +98,18 @@ const shopProtections: readonly Protection[] = [
     without: "if (expected === 'absent') batch.set(ref, fields);",
   },
   {
+    name: 'a write of a shared call has its own result',
+    file: 'shared/firestore/shared-calls.ts',
+    line: '(await writeEach(db, writesOf(commits))).map(resultOf)',
+    without: "(await writeEach(db, writesOf(commits))).map((_, __, [first = '']) => resultOf(first))",
+  },
+  {
+    name: 'a shared commit that fails has applied none of its writes',
+    file: 'shared/firestore/shared-calls.ts',
+    line: 'await commitTogether(db, writesOf(commits));',
+    without: "(await writeEach(db, writesOf(commits))).map((status) => (typeof status === 'string' ? status : '0.0'));",
+  },
+  {
     name: 'a record is written over the version that was read',
     file: 'shared/firestore/records.ts',
     line: 'fields, unchangedSince(db, expected));',

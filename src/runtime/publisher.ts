@@ -1,12 +1,13 @@
 import { ToolkitError } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
+import { halvesOf } from '../shared/core/lists.ts';
 import { fullTopicName, keyHashOf } from '../shared/core/message.ts';
 import { within } from '../shared/core/time.ts';
 import type { DelaysWithin, LookedUp } from '../shared/delay/transactional.ts';
 import { createBatches } from '../shared/outbox/batches.ts';
 import { createCallOrder, type Run } from '../shared/outbox/call-order.ts';
 import { createLimiter } from '../shared/outbox/limiter.ts';
-import { halvesOf, isHopeless } from '../shared/outbox/publishing.ts';
+import { isHopeless } from '../shared/outbox/publishing.ts';
 import { createSequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
 import type { Context } from './context.ts';
 import type { Outgoing, Published } from './message.ts';
@@ -43,7 +44,7 @@ export function createPublishing<Transaction>(
     tracing,
   } = context;
   const { clock } = system;
-  const publishAtOnce = createBatches(publisher);
+  const publishAtOnce = createBatches(publisher, clock);
   let leftCount = 0;
   const outbox = lazy(async () => {
     const store = await context.store();

@@ -16,7 +16,12 @@ const after = stretchedFrom(shortestTimeoutMs);
 /** Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts expire only in a hang. */
 export const patient = (base: System): System => ({
   ...base,
-  clock: { nowMs: () => base.clock.nowMs(), monotonicMs: () => base.clock.monotonicMs(), after },
+  clock: {
+    nowMs: () => base.clock.nowMs(),
+    monotonicMs: () => base.clock.monotonicMs(),
+    after,
+    afterTurn: (run) => void setImmediate(run),
+  },
 });
 
 /** The real system, for tests in which no timeout is meant to expire. */

@@ -24,7 +24,7 @@ export type FaultKind = keyof typeof faultKinds;
 /** Which fault to inject, where, with what probability, and how often. */
 export type FaultRule = {
   readonly kind: FaultKind;
-  /** Limits the rule to one call, such as `Publisher.Publish` or `Firestore.Commit`; all calls when absent. */
+  /** Limits the rule to one call, such as `Publisher.Publish` or `Firestore.Commit`, which includes `BatchWrite`; all calls when absent. */
   readonly rpc?: string;
   /** Limits the rule to resources (topic, subscription, database, queue) whose name contains this string. */
   readonly resource?: string;
@@ -67,6 +67,9 @@ const callsOfKind: Partial<Record<FaultKind, readonly string[]>> = {
     ...['Listen', 'Write', 'BatchGetDocuments', 'RunQuery', 'RunAggregationQuery'].map((method) => `Firestore.${method}`),
   ],
 };
+/** The toolkit sends a lone write in a Commit and concurrent ones in a BatchWrite, and a rule for its writes must meet both. */
+const isAimedAt = ({ rpc }: FaultRule, called: string | undefined): boolean =>
+  rpc === undefined || rpc === called || (rpc === 'Firestore.Commit' && called === 'Firestore.BatchWrite');
 const delayKinds: readonly FaultKind[] = ['reorder', 'delay', 'slow-call'];
 const ruleFields = ['kind', 'rpc', 'resource', 'probability', 'times', 'delayMs'];
 
@@ -145,7 +148,7 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
       for (const entry of rules) {
         const { rule } = entry;
         if (rule.kind !== kind || entry.left <= 0) continue;
-        if (rule.rpc !== undefined && rule.rpc !== site.rpc) continue;
+        if (!isAimedAt(rule, site.rpc)) continue;
         if (rule.resource !== undefined && !site.resource.includes(rule.resource)) continue;
         const random = randomFor(entry, kind, site);
         if (random() >= (rule.probability ?? 1)) continue;

@@ -1,5 +1,6 @@
+import { halvesOf } from '../core/lists.ts';
 import type { Log } from '../core/ports.ts';
-import { decideResult, halvesOf, type Result } from './decide.ts';
+import { decideResult, type Result } from './decide.ts';
 import type { Line } from './line.ts';
 import { type Call, givenBack, type Member, resultOf } from './member.ts';
 

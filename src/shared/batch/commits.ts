@@ -1,5 +1,6 @@
 import { ack, type LayerParts, nack, telemetry, type Verdict, verdictOf, verdictOfError } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
+import { halvesOf } from '../core/lists.ts';
 import { jittered, pause } from '../core/time.ts';
 import { timedTransaction } from '../core/timed-transaction.ts';
 import { effectKeyOf } from '../dedup/decide.ts';
@@ -7,7 +8,7 @@ import { contentionPauseMs, contentionTries } from '../dedup/inbox.ts';
 import { type Delivery, duplicateOf } from '../dedup/outcomes.ts';
 import type { Item } from '../fifo/waiting.ts';
 import { reportSplit } from './calls.ts';
-import { decideJoin, decideResult, halvesOf, headsOf, type JoinDecision, jointOf, type Result } from './decide.ts';
+import { decideJoin, decideResult, headsOf, type JoinDecision, jointOf, type Result } from './decide.ts';
 import type { Line } from './line.ts';
 import { type Call, givenBack, type Member, resultOf } from './member.ts';
 import type { Move, Progress } from './progress.ts';

@@ -39,11 +39,6 @@ export function decideResult(result: Result): 'done' | 'split' | 'each' {
   return verdict.kind === 'deadLetter' || verdict.reason === 'failed' ? 'split' : 'each';
 }
 
-export function halvesOf<Entry>(entries: readonly Entry[]): (readonly Entry[])[] {
-  const middle = Math.ceil(entries.length / 2);
-  return [entries.slice(0, middle), entries.slice(middle)];
-}
-
 /** The entries that can share a transaction now: none that is handled alone, and none behind such a one in its stream. */
 export function jointOf<Entry extends Sortable>(entries: readonly Entry[]): Entry[] {
   const held = new Set<object>();

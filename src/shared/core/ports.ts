@@ -10,6 +10,8 @@ export type Clock = {
   monotonicMs(): number;
   /** Runs once after the delay; returns the cancel. */
   after(delayMs: number, run: () => void): () => void;
+  /** Runs once the event loop has handled the input that is ready now. Without it, only requests of one microtask checkpoint share a call. */
+  afterTurn?(run: () => void): void;
 };
 
 /** Time and chance, from the machine. */

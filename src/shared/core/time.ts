@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { setImmediate } from 'node:timers';
 import { ToolkitError } from './errors.ts';
 import type { Clock, System } from './ports.ts';
 
@@ -15,6 +16,8 @@ export const system: System = {
       const timer = setTimeout(run, delayMs);
       return () => clearTimeout(timer);
     },
+    // Imported, so that it still runs in a test that fakes the global timers.
+    afterTurn: (run) => void setImmediate(run),
   },
   randomId() {
     processId ??= randomUUID();

@@ -9,6 +9,7 @@ import { type FifoStore, type Parked, type Place, parkedId } from '../fifo/store
 import { guarded, unlessConflict } from './errors.ts';
 import { oldestFirst } from './oldest-first.ts';
 import { attributesOf, fieldsOf, firestoreRecordStore, storedAttributes, storedOf } from './records.ts';
+import { sharedCallsOf } from './shared-calls.ts';
 import { unchangedSince } from './versions.ts';
 
 /** Messages read at once to learn which streams are due. */
@@ -24,6 +25,7 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
   const collection = `${prefix}ptk-cursors`;
   const cursors = firestoreRecordStore<Cursor>(db, clock, collection);
   const park = db.collection(`${prefix}ptk-parked`);
+  const calls = sharedCallsOf(db, clock);
   const earliestOf = new Map<string, ReturnType<typeof oldestFirst>>();
   const documentOf = (place: Place) => park.doc(parkedId(place));
   const ofStream = (consumer: string, stream: string) =>
@@ -53,7 +55,7 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
       else await unlessConflict(() => documentOf(place).delete(unchangedSince(db, seen)));
     },
     async look(cursorKey, place) {
-      const [cursor, parked] = await guarded(() => db.getAll(db.collection(collection).doc(cursorKey), documentOf(place)));
+      const [cursor, parked] = await guarded(() => calls.read([db.collection(collection).doc(cursorKey), documentOf(place)]));
       const there = parked && storedOf<DocumentData>(parked);
       return { cursor: cursor && storedOf<Cursor>(cursor), parked: there && messageOf(there.record), parkedVersion: there?.version };
     },

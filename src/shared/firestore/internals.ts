@@ -136,8 +136,44 @@ export async function commitOnce(batch: WriteBatch): Promise<Version[] | undefin
   const commit: unknown = Reflect.get(batch, '_commit');
   if (typeof commit !== 'function') return undefined;
   const { writeResults, commitTime }: CommitResponse = await commit.call(batch, { requestTag: `ptk-${++commits}` });
-  return (writeResults ?? []).map(({ updateTime }) => {
-    const { seconds, nanos } = updateTime ?? commitTime ?? {};
-    return `${Number(seconds ?? 0)}.${Number(nanos ?? 0)}`;
+  return (writeResults ?? []).map(({ updateTime }) => versionAt(updateTime ?? commitTime));
+}
+
+const versionAt = (time: ProtoTime | undefined): Version => `${Number(time?.seconds ?? 0)}.${Number(time?.nanos ?? 0)}`;
+
+/** One write as the client sends it. */
+export type EncodedWrite = { readonly path: string; readonly proto: unknown };
+type Operation = { readonly docPath: string; op(): unknown };
+
+/** The writes of a batch, which the client has validated. @returns `undefined` if the client lacks the private members */
+export function encodedWritesOf(batch: WriteBatch): readonly EncodedWrite[] | undefined {
+  const operations: readonly Operation[] | undefined = Reflect.get(batch, '_ops');
+  const isKnown = Array.isArray(operations) && typeof Reflect.get(batch, '_commit') === 'function';
+  return isKnown ? operations.map(({ docPath, op }) => ({ path: docPath, proto: op() })) : undefined;
+}
+
+function batchOf(db: Firestore, writes: readonly EncodedWrite[]): WriteBatch {
+  const batch = db.batch();
+  Reflect.get(batch, '_ops').push(...writes.map(({ path, proto }): Operation => ({ docPath: path, op: () => proto })));
+  return batch;
+}
+
+/** One commit of writes from several batches. */
+export const commitTogether = async (db: Firestore, writes: readonly EncodedWrite[]): Promise<Version[]> =>
+  (await commitOnce(batchOf(db, writes))) ?? [];
+
+type BatchWriteResponse = CommitResponse & { readonly status?: readonly { readonly code?: number; readonly message?: string }[] | null };
+
+/**
+ * One BatchWrite, in which each write succeeds or fails by itself. The public `BulkWriter` sends at most 20 writes in a call, and retries on timers.
+ * @returns for each write its version, or an error with the status code
+ */
+export async function writeEach(db: Firestore, writes: readonly EncodedWrite[]): Promise<(Version | Error)[]> {
+  const batch = batchOf(db, writes);
+  const options = { methodName: 'batchWrite', requestTag: `ptk-${++commits}` };
+  const { writeResults, status }: BatchWriteResponse = await Reflect.get(batch, '_commit').call(batch, options);
+  return writes.map((_, index) => {
+    const [{ code, message } = {}, time] = [status?.[index], writeResults?.[index]?.updateTime];
+    return !code && time ? versionAt(time) : Object.assign(new Error(message || 'the write has no result'), { code });
   });
 }

@@ -4,7 +4,8 @@ import type { Message } from '../core/message.ts';
 import type { Clock, RecordStore, Revised, Stored } from '../core/ports.ts';
 import { guarded, isConflict, storeError, writeError } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
-import { committed, unchangedSince, versionSeen } from './versions.ts';
+import { sharedCallsOf } from './shared-calls.ts';
+import { unchangedSince, versionSeen } from './versions.ts';
 
 /**
  * A collection of records. The client is the caller's: connected, and closed by the caller. A put also throws REFUSED, for a record that
@@ -25,7 +26,11 @@ export function firestoreRecordStore<R extends Revised>(
   withWorkarounds(db);
   const records = db.collection(collection);
   const documentOf = (key: string) => records.doc(key);
-  const get = async (key: string) => recordOf<R>(await guarded(() => documentOf(key).get()));
+  const calls = sharedCallsOf(db, clock);
+  const get = async (key: string) => {
+    const [snapshot] = await guarded(() => calls.read([documentOf(key)]));
+    return snapshot && recordOf<R>(snapshot);
+  };
   return {
     get,
     async put(key, record, expected, keepMs) {
@@ -36,7 +41,7 @@ export function firestoreRecordStore<R extends Revised>(
       try {
         if (expected === 'absent') batch.create(ref, fields);
         else batch.update(ref, clearsExpiry ? { expireAt: null, ...fields } : fields, unchangedSince(db, expected));
-        return { version: (await committed(batch, db)).at(-1) ?? '' };
+        return { version: (await calls.commit(batch)).at(-1) ?? '' };
       } catch (error) {
         // Firestore may have refused what goes beside the record, and that is no reason to give the record up.
         if (!isConflict(error)) throw beside ? storeError(error) : writeError(error);

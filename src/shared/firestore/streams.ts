@@ -15,9 +15,11 @@ import {
 } from '../outbox/store.ts';
 import { attemptOf } from './attempts.ts';
 import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.ts';
+import { createContention } from './contention.ts';
 import { guarded, unlessConflict } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { attributesOf, fieldsOf, storedAttributes, storedOf } from './records.ts';
+import { sharedCallsOf } from './shared-calls.ts';
 import { instantOfCommit, storeClock } from './store-clock.ts';
 import { committed, unchangedSince } from './versions.ts';
 
@@ -43,6 +45,8 @@ const preciseMs = ({ seconds, nanoseconds }: Timestamp): number => seconds * 1_0
 export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): StreamStore<Transaction> {
   withWorkarounds(db);
   const { nowMs: storeMs, aheadMs, asked } = storeClock(clock);
+  const calls = sharedCallsOf(db, clock);
+  const contention = createContention();
   const outbox = db.collection(`${prefix}ptk-outbox`);
   const pendingOnes = outbox.where('state', '==', 'pending');
   const ofEpoch = (stream: string, epoch: number) =>
@@ -84,15 +88,15 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       // A second copy of the Firestore client would not know our `FieldValue.delete()`, so the field becomes null.
       else batch.update(outbox.doc(id), { ...fields, nextAttemptAt: null }, unchangedSince(db, version));
     }
-    const commit = () => committed(batch, db);
-    if (marks.every(({ version }) => version === undefined)) await guarded(commit);
-    else if (!(await unlessConflict(commit)) && marks.length > 1) await Promise.all(marks.map((mark) => markPublished([mark], keepMs)));
+    if (marks.every(({ version }) => version === undefined)) await guarded(() => calls.commit(batch));
+    else if (!(await unlessConflict(() => committed(batch, db))) && marks.length > 1)
+      await Promise.all(marks.map((mark) => markPublished([mark], keepMs)));
   };
 
   return {
     nowMs: storeMs,
 
-    look: async (stream, group) => lookOf(await asked(() => db.getAll(...refsOf(stream, group))), group),
+    look: async (stream, group) => lookOf(await asked(() => calls.read(refsOf(stream, group))), group),
 
     async append(stream, { counter, expected, entries, keepMs }) {
       const batch = db.batch();
@@ -101,13 +105,16 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       else batch.update(counterOf(stream), fields, unchangedSince(db, expected));
       const stored = (entry: Entry) => (keepMs === undefined ? fieldsOfEntry(entry) : fieldsOfPublished(entry, null, keepMs));
       for (const entry of entries) batch.create(entryOf(stream, entry.key), stored(entry));
-      const versions = await unlessConflict(() => committed(batch, db));
+      const versions = await unlessConflict(() => calls.commit(batch, contention.isLikely(stream)));
+      if (versions) contention.eased(stream);
+      else contention.seen(stream);
       return versions && { counter, version: versions[0] ?? '' };
     },
 
     callsIn: (transaction) => attemptOf(transaction).calls,
 
     async lookWithin(transaction, stream, group) {
+      contention.seen(stream);
       const attempt = attemptOf(transaction);
       const { state, entries } = lookOf(await attempt.read(refsOf(stream, group)), group);
       const counter = attempt.written<Counter>(counterOf(stream));

@@ -1,6 +1,9 @@
+import { halvesOf } from '../core/lists.ts';
 import type { Publisher } from '../core/ports.ts';
+import type { SharingClock } from '../core/shared-calls.ts';
 import type { Unnumbered } from './decide.ts';
-import { fitting, halvesOf, isHopeless, placeOf, publishRequest, requestsOf } from './publishing.ts';
+import { fitting, isHopeless, placeOf, publishRequest } from './publishing.ts';
+import { sharedPublisher } from './shared-publisher.ts';
 
 type Published = { readonly key: string; readonly messageId: string };
 type Queued = PromiseWithResolvers<Published> & { readonly entry: Unnumbered };
@@ -11,7 +14,8 @@ type Queued = PromiseWithResolvers<Published> & { readonly entry: Unnumbered };
  *
  * The requests of an ordering key are sent one at a time. When one fails, so do the messages that wait behind it; the next message is sent as usual.
  */
-export function createBatches(publisher: Publisher): (message: Unnumbered) => Promise<Published> {
+export function createBatches(publisher: Publisher, clock: SharingClock): (message: Unnumbered) => Promise<Published> {
+  const shared = sharedPublisher(publisher, clock);
   /** By topic and ordering key. */
   const queues = new Map<string, Queued[]>();
 
@@ -19,12 +23,6 @@ export function createBatches(publisher: Publisher): (message: Unnumbered) => Pr
     const messageIds = await publishRequest(publisher, request);
     request.forEach(({ entry: { key }, resolve }, index) => void resolve({ key, messageId: messageIds[index] ?? '' }));
   };
-
-  const publishUnordered = (request: readonly Queued[]): Promise<unknown> =>
-    send(request).catch(async (error: unknown) => {
-      if (isHopeless(error) && request.length > 1) await Promise.all(halvesOf(request).map(publishUnordered));
-      else for (const { reject } of request) reject(error);
-    });
 
   /** Empties the queue, which may grow meanwhile. */
   const publishOrdered = async (place: string, queue: Queued[]): Promise<void> => {
@@ -46,21 +44,21 @@ export function createBatches(publisher: Publisher): (message: Unnumbered) => Pr
     queues.delete(place);
   };
 
-  const open = (place: string, isOrdered: boolean): Queued[] => {
+  const open = (place: string): Queued[] => {
     const queue: Queued[] = [];
     queues.set(place, queue);
-    queueMicrotask(() => {
-      if (isOrdered) return void publishOrdered(place, queue);
-      queues.delete(place);
-      for (const request of requestsOf(queue)) void publishUnordered(request);
-    });
+    queueMicrotask(() => void publishOrdered(place, queue));
     return queue;
   };
 
-  return (entry) => {
+  return async (entry) => {
+    if (entry.message.orderingKey === undefined) {
+      const [messageId = ''] = await shared.publish(entry.topic, [entry.message]);
+      return { key: entry.key, messageId };
+    }
     const queued = { ...Promise.withResolvers<Published>(), entry };
     const place = placeOf(entry);
-    (queues.get(place) ?? open(place, entry.message.orderingKey !== undefined)).push(queued);
-    return queued.promise;
+    (queues.get(place) ?? open(place)).push(queued);
+    return await queued.promise;
   };
 }

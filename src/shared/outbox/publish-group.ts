@@ -1,8 +1,9 @@
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
+import { halvesOf } from '../core/lists.ts';
 import type { Log, Publisher, System } from '../core/ports.ts';
 import { within } from '../core/time.ts';
 import type { Entry } from './decide.ts';
-import { giveNumberBack, halvesOf, isHopeless, publishRequest, requestsOf } from './publishing.ts';
+import { giveNumberBack, isHopeless, publishRequest, requestsOf } from './publishing.ts';
 import type { StreamStore } from './store.ts';
 
 type Parts = { readonly publisher: Publisher; readonly log: Log };

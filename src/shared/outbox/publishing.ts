@@ -9,16 +9,19 @@ import { type Entry, relayBackoffMs } from './decide.ts';
 import type { Mark, StreamStore } from './store.ts';
 
 /** A commit holds 500 writes in older clients and 10 MiB in all (`docs/facts.md` B.8); a publish request 1,000 messages and 10 MB. */
-const groupMessages = 400;
-const groupBytes = 8 * 1024 * 1024;
+export const requestLimits = { items: 400, bytes: 8 * 1024 * 1024 } as const;
 
 /** How many of the first items fit one commit, and one request; at least one. */
-export function fitting<T>(items: readonly T[], messageOf: (item: T) => OutgoingMessage | null, mostBytes = groupBytes): number {
+export function fitting<T>(
+  items: readonly T[],
+  messageOf: (item: T) => OutgoingMessage | null,
+  mostBytes: number = requestLimits.bytes,
+): number {
   let bytes = 0;
   const end = items.findIndex((item, index) => {
     const message = messageOf(item);
     bytes += message ? sizeOf(message) : 0;
-    return index === groupMessages || (index > 0 && bytes > mostBytes);
+    return index === requestLimits.items || (index > 0 && bytes > mostBytes);
   });
   return end === -1 ? items.length : end;
 }
@@ -83,12 +86,6 @@ export function patientPublisher(publisher: Publisher, { clock }: Pick<System, '
 
 /** Whether no later try to publish can succeed. */
 export const isHopeless = (error: unknown): boolean => verdictOfError(error).kind === 'deadLetter';
-
-/** Both halves of a request that is refused, in their order: the service does not say which message it refuses. */
-export const halvesOf = <T>(request: readonly T[]): readonly T[][] => {
-  const middle = Math.ceil(request.length / 2);
-  return [request.slice(0, middle), request.slice(middle)];
-};
 
 /** The tombstone of an entry that its topic refuses; `undefined` where no consumer waits for its number, since it was not to go out. */
 export function tombstoneOfEntry({ stream, epoch, seq: sequence, key, message }: Entry): OutgoingMessage | undefined {

@@ -1,6 +1,7 @@
 import { type Denials, isPermissionDenied } from '../core/denials.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
+import { halvesOf } from '../core/lists.ts';
 import { encodeName, hash } from '../core/message.ts';
 import { checkedMessage, checkedText } from '../core/message-limits.ts';
 import { type Options, readOptions } from '../core/options.ts';
@@ -9,7 +10,7 @@ import { settledGet, settledPut } from '../core/records.ts';
 import { decideRelay, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
 import type { HeadStart } from './head-start.ts';
 import { outboxOptions } from './options.ts';
-import { giveNumberBack, halvesOf, isHopeless, type Marker, placeOf, publishRequest, requestsOf } from './publishing.ts';
+import { giveNumberBack, isHopeless, type Marker, placeOf, publishRequest, requestsOf } from './publishing.ts';
 import type { PendingEntry, StreamStore } from './store.ts';
 
 export type RelayParts = {

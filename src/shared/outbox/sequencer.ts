@@ -13,6 +13,7 @@ import { type DraftParts, keyed, listed, type SequencedDraft, sequenced, writeWi
 import { markDead, publishInOrder } from './publish-group.ts';
 import { createMarker, fitting, patientPublisher } from './publishing.ts';
 import { createStreamRelay, type RelayParts } from './relay-turns.ts';
+import { sharedPublisher } from './shared-publisher.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
 export type SequencerParts<Transaction = unknown> = Pick<RelayParts, 'publisher' | 'log' | 'options'> &
@@ -100,6 +101,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     isDirect,
   });
   const streams = timed(parts.streams, clock, storeTimeoutMs);
+  const publishing = { publisher: sharedPublisher(publisher, clock), system, log, timeoutMs: handoffMs / 2, isDirect };
   const keepMs = stubTtlSeconds * 1000;
   const mark = createMarker(streams, keepMs);
   const limited = createLimiter(clock, streamsAtOnce, storeTimeoutMs);
@@ -124,7 +126,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     // The other half is for the request itself: once `handoffMs` is over, a relay publishes what is not marked.
     const untilMs = sinceMs + handoffMs / 2;
     const mayPublish = isDirect || (!isStrict && clock.monotonicMs() < untilMs);
-    const outcomes = await publishInOrder({ publisher, system, log, timeoutMs: handoffMs / 2, isDirect }, mayPublish ? fresh : []);
+    const outcomes = await publishInOrder(publishing, mayPublish ? fresh : []);
     const dead = isDirect ? [] : fresh.filter(({ key }) => typeof outcomes.get(key) === 'object');
     // Before the callers go on: a consumer that gets the next message finds out from the entry that it need not wait.
     if (dead.length > 0) await markDead({ streams, publisher, log }, dead, isCarried);

@@ -8,17 +8,20 @@ const keysUpTo = (last: number) => Array.from({ length: last }, (_, index) => St
 function topic(errorOf: (keys: readonly string[]) => Error | undefined = () => undefined) {
   const arrived: string[] = [];
   let turns = 200;
-  const publish = createBatches({
-    async publish(_, messages) {
-      turns -= 10;
-      for (let left = turns; left > 0; left--) await undefined;
-      const keys = messages.map(({ data }) => data.toString());
-      const error = errorOf(keys);
-      if (error) throw error;
-      arrived.push(...keys);
-      return keys;
+  const publish = createBatches(
+    {
+      async publish(_, messages) {
+        turns -= 10;
+        for (let left = turns; left > 0; left--) await undefined;
+        const keys = messages.map(({ data }) => data.toString());
+        const error = errorOf(keys);
+        if (error) throw error;
+        arrived.push(...keys);
+        return keys;
+      },
     },
-  });
+    { nowMs: () => 0 },
+  );
   const send = (key: string, orderingKey = 'account-7') =>
     publish({ key, stream: '', topic: 't', message: { data: Buffer.from(key), attributes: {}, orderingKey } }).then(
       () => 'published',

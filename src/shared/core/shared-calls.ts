@@ -1,0 +1,97 @@
+import { halvesOf } from './lists.ts';
+import type { Clock } from './ports.ts';
+
+/** The result of one request of a shared call. `alone`: it was not applied, and is to be sent in a call of its own. */
+export type SharedResult<Response> = { readonly response: Response } | { readonly error: unknown } | 'alone';
+
+/** What a request takes of a call. Requests with a common id never share one. */
+export type RequestSize = { readonly items: number; readonly bytes: number; readonly ids?: readonly string[] };
+
+export type SharingClock = Pick<Clock, 'nowMs'> & Partial<Pick<Clock, 'after' | 'afterTurn'>>;
+
+export type SharedCallParts<Request, Response> = {
+  readonly clock: SharingClock;
+  readonly limits: Pick<RequestSize, 'items' | 'bytes'>;
+  sizeOf(request: Request): RequestSize;
+  sendAlone(request: Request): Promise<Response>;
+  /** @returns one result for each request, in their order */
+  sendTogether(requests: readonly Request[]): Promise<readonly SharedResult<Response>[]>;
+  /** Whether an error of a whole call may be due to one request, and nothing was applied. Such a call is bisected; any other error fails all requests. */
+  isDueToOne(error: unknown): boolean;
+  /** Only for requests that may be applied twice: when a shared call takes this long, each request is also sent alone, so that a slow one holds up no other. */
+  readonly resendAfterMs?: number;
+};
+
+/**
+ * Sends the requests of one turn of the event loop in as few calls as the limits allow. No request waits for a timer or for an earlier call: a lone
+ * request is sent at once, and the busier the process is, the longer a turn takes and the more requests share a call.
+ */
+export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Response>): (request: Request) => Promise<Response> {
+  type Waiting = PromiseWithResolvers<Response> & { readonly request: Request };
+  const { clock, resendAfterMs } = parts;
+  let gathered: Waiting[] = [];
+
+  const sendAlone = ({ request, resolve, reject }: Waiting): void => void (async () => parts.sendAlone(request))().then(resolve, reject);
+
+  const send = async (call: readonly Waiting[]): Promise<void> => {
+    if (call.length < 2) return call.forEach(sendAlone);
+    let isResent = false;
+    const resend = () => {
+      isResent = true;
+      call.forEach(sendAlone);
+    };
+    const cancel = resendAfterMs === undefined ? undefined : clock.after?.(resendAfterMs, resend);
+    try {
+      const results = await parts.sendTogether(call.map(({ request }) => request));
+      call.forEach((waiting, index) => {
+        const result = results[index] ?? 'alone';
+        if (result !== 'alone' && 'response' in result) waiting.resolve(result.response);
+        // A request may have failed here only because it was applied alone.
+        else if (isResent) return;
+        else if (result === 'alone') sendAlone(waiting);
+        else waiting.reject(result.error);
+      });
+    } catch (error) {
+      if (isResent) return;
+      if (parts.isDueToOne(error)) for (const half of halvesOf(call)) void send(half);
+      else for (const { reject } of call) reject(error);
+    } finally {
+      cancel?.();
+    }
+  };
+
+  const flush = () => {
+    const all = gathered;
+    gathered = [];
+    const calls = all.length === 1 ? [all] : callsOf(all, ({ request }) => parts.sizeOf(request), parts.limits);
+    for (const call of calls) void send(call);
+  };
+
+  return (request) => {
+    const waiting = { ...Promise.withResolvers<Response>(), request };
+    if (gathered.push(waiting) === 1) {
+      if (clock.afterTurn) clock.afterTurn(flush);
+      else queueMicrotask(flush);
+    }
+    return waiting.promise;
+  };
+}
+
+/** Cuts requests into calls, in their order. A request above the limits gets a call of its own. */
+function callsOf<T>(all: readonly T[], sizeOf: (one: T) => RequestSize, limits: Pick<RequestSize, 'items' | 'bytes'>): T[][] {
+  const calls: T[][] = [];
+  let last: { readonly call: T[]; items: number; bytes: number; readonly ids: Set<string> } | undefined;
+  for (const one of all) {
+    const { items, bytes, ids = [] } = sizeOf(one);
+    const taken = last?.ids;
+    if (!last || last.items + items > limits.items || last.bytes + bytes > limits.bytes || ids.some((id) => taken?.has(id))) {
+      last = { call: [], items: 0, bytes: 0, ids: new Set() };
+      calls.push(last.call);
+    }
+    last.call.push(one);
+    last.items += items;
+    last.bytes += bytes;
+    for (const id of ids) last.ids.add(id);
+  }
+  return calls;
+}

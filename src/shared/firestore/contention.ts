@@ -1,0 +1,24 @@
+/** A stream counts as uncontended again after this many commits without a conflict. */
+const calmCommits = 20;
+const mostStreams = 10_000;
+
+/** Remembers the streams whose counter others write or lock too. Their commits would make a shared commit fail or wait. */
+export function createContention() {
+  const commitsLeft = new Map<string, number>();
+  return {
+    isLikely: (stream: string): boolean => commitsLeft.has(stream),
+    /** After a conflict, or a read in a transaction. */
+    seen(stream: string): void {
+      commitsLeft.delete(stream);
+      commitsLeft.set(stream, calmCommits);
+      const [oldest] = commitsLeft.keys();
+      if (commitsLeft.size > mostStreams && oldest !== undefined) commitsLeft.delete(oldest);
+    },
+    /** After a commit without a conflict. */
+    eased(stream: string): void {
+      const left = commitsLeft.get(stream) ?? 0;
+      if (left > 1) commitsLeft.set(stream, left - 1);
+      else commitsLeft.delete(stream);
+    },
+  };
+}

@@ -1,0 +1,101 @@
+import type { DocumentReference, DocumentSnapshot, Firestore, WriteBatch } from '@google-cloud/firestore';
+import type { Version } from '../core/ports.ts';
+import { type SharedResult, type SharingClock, shareCalls } from '../core/shared-calls.ts';
+import { codeOf, grpcCode } from '../google/grpc.ts';
+import { isConflict } from './errors.ts';
+import { commitTogether, type EncodedWrite, encodedWritesOf, writeEach } from './internals.ts';
+import { committed, isInstantKnown } from './versions.ts';
+
+/** Reads and writes outside transactions. Those that a process makes at the same moment share a call, and each has the result that it would have alone. */
+export type SharedCalls = {
+  /** One snapshot of the documents, in their order. */
+  read(refs: readonly DocumentReference[]): Promise<readonly DocumentSnapshot[]>;
+  /**
+   * Applies all writes of the batch or none. They may be sent twice, so a conflict may be with this very commit.
+   * @param isContended a conflict is likely; writes that must be atomic then share no commit
+   * @returns the version of each write
+   */
+  commit(batch: WriteBatch, isContended?: boolean): Promise<readonly Version[]>;
+};
+
+/** A request holds 500 writes and 10 MiB, and 4 MiB in Google's emulator (`docs/facts.md` B.8). Smaller calls let client and server work side by side. */
+const limits = { items: 100, bytes: 2 * 1024 * 1024 };
+/** A write waits for a transaction that has locked its document, and so does the response to its call. This is a fifth of the default store timeout. */
+const resendAfterMs = 2_000;
+
+type Commit = { readonly batch: WriteBatch; readonly writes: readonly EncodedWrite[] };
+
+const byClient = new WeakMap<Firestore, WeakMap<SharingClock, SharedCalls>>();
+
+/** The same for all stores of one client and clock, so that a call is shared across collections. */
+export function sharedCallsOf(db: Firestore, clock: SharingClock): SharedCalls {
+  const byClock = byClient.get(db) ?? new WeakMap<SharingClock, SharedCalls>();
+  const calls = byClock.get(clock) ?? createSharedCalls(db, clock);
+  byClient.set(db, byClock.set(clock, calls));
+  return calls;
+}
+
+function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
+  const isInvalid = (error: unknown) => codeOf(error) === grpcCode.invalidArgument || codeOf(error) === undefined;
+  const readAlone = (refs: readonly DocumentReference[]) => db.getAll(...refs);
+  // Without a timer a locked document would hold up the others.
+  if (!clock.after) return { read: readAlone, commit: (batch) => committed(batch, db) };
+
+  const read = shareCalls({
+    ...{ clock, limits, isDueToOne: isInvalid, sendAlone: readAlone },
+    sizeOf: (refs) => ({ items: refs.length, bytes: 0 }),
+    async sendTogether(requests) {
+      const snapshots = await db.getAll(...requests.flat());
+      return requests.map((refs) => ({ response: snapshots.splice(0, refs.length) }));
+    },
+  });
+
+  const writing = {
+    ...{ clock, limits, resendAfterMs },
+    sizeOf: ({ writes }: Commit) => ({ items: writes.length, bytes: bytesOf(writes), ids: writes.map(({ path }) => path) }),
+    sendAlone: ({ batch }: Commit): Promise<readonly Version[]> => committed(batch, db),
+  };
+  const writesOf = (commits: readonly Commit[]) => commits.flatMap(({ writes }) => writes);
+
+  /** BatchWrite has a status for each write. */
+  const writeOne = shareCalls({
+    ...writing,
+    isDueToOne: (error) => isInvalid(error) || isConflict(error),
+    sendTogether: async (commits) => (await writeEach(db, writesOf(commits))).map(resultOf),
+  });
+
+  /** Only a commit is atomic. It fails as a whole, and is then bisected. */
+  const writeSeveral = shareCalls({
+    ...writing,
+    isDueToOne: (error) => isInvalid(error) || isConflict(error),
+    async sendTogether(commits) {
+      const versions = await commitTogether(db, writesOf(commits));
+      return commits.map(({ writes }) => ({ response: versions.splice(0, writes.length) }));
+    },
+  });
+
+  return {
+    read,
+    async commit(batch, isContended = false) {
+      const writes = isInstantKnown(db) ? encodedWritesOf(batch) : undefined;
+      if (!writes || (isContended && writes.length > 1)) return committed(batch, db);
+      return (writes.length === 1 ? writeOne : writeSeveral)({ batch, writes });
+    },
+  };
+}
+
+/** After any other error than a conflict the write goes alone, where the client retries it and names the fault as usual. */
+function resultOf(status: Version | Error): SharedResult<readonly Version[]> {
+  if (typeof status === 'string') return { response: [status] };
+  return isConflict(status) ? { error: status } : 'alone';
+}
+
+/** An upper bound of the encoded size. */
+function bytesOf(value: unknown): number {
+  if (typeof value === 'string') return 3 * value.length + 8;
+  if (typeof value !== 'object' || value === null) return 12;
+  if (value instanceof Uint8Array) return 2 * value.length + 8;
+  let bytes = 8;
+  for (const name in value) bytes += 3 * name.length + bytesOf(Reflect.get(value, name));
+  return bytes;
+}
