@@ -7,7 +7,7 @@ import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { quoted } from './command-line/quoted.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
-import { detailsOf, fixLines, instant } from './doctor/diagnosis-lines.ts';
+import { detailsOf, fixLines, instant, stateText } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
 
 /**
@@ -68,6 +68,6 @@ function explained(key: string, { consumer, place, topic, messageId, delayId, di
   ];
   return {
     json: { ...subject, sequence: place?.sequence, epoch: place?.epoch, messageId, delayId, diagnosis, steps, ...commands },
-    lines: [`${diagnosis.state}  ${quoted(key)}${where}: ${diagnosis.summary}`, ...fixLines({ details, ...commands })],
+    lines: [`${stateText(diagnosis)}  ${quoted(key)}${where}: ${diagnosis.summary}`, ...fixLines({ details, ...commands })],
   };
 }

@@ -13,8 +13,10 @@ export type Preset = {
   readonly defaults: Environment;
   /** Whether it takes its numeric options from the environment, and refuses an invalid variable that only other programs use. */
   readonly ownsEnvironment: boolean;
-  /** Whether a store must answer, and pass its self-test, when it is opened. */
+  /** Whether a store must answer when it is opened. */
   readonly checksStores: boolean;
+  /** Whether the store of dedup records must also pass its self-test, which writes a probe record. */
+  readonly writesProbes: boolean;
   /** Whether timers run the relay and other background work. A function has no CPU between requests. */
   readonly hasTimers: boolean;
   /** Whether it needs no setup on an emulator: it creates topics, subscriptions and a queue, and releases delayed messages itself. */
@@ -41,6 +43,7 @@ export const presets = {
     defaults: { DEDUP_MAX_RUN_MS: '3600000' },
     ownsEnvironment: true,
     checksStores: true,
+    writesProbes: true,
     hasTimers: false,
     setsUpEmulator: false,
     recordsDeadLetters: false,
@@ -56,6 +59,7 @@ export const presets = {
     defaults: { FIFO_HOLD_MS: '5000' },
     ownsEnvironment: false,
     checksStores: false,
+    writesProbes: false,
     hasTimers: true,
     setsUpEmulator: true,
     recordsDeadLetters: true,
@@ -110,11 +114,11 @@ export const programs: Readonly<Record<Program, { readonly preset: Preset; reado
     variables: [...command, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
   },
   statusCommand: {
-    preset: { ...presets.function, recordsDeadLetters: true },
+    preset: { ...presets.function, recordsDeadLetters: true, writesProbes: false },
     variables: [...command, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
   },
   // It reports a store that does not answer, and goes on.
-  doctor: { preset: { ...presets.function, checksStores: false }, variables: all },
+  doctor: { preset: { ...presets.function, checksStores: false, writesProbes: false }, variables: all },
   connect: {
     preset: presets.connect,
     variables: [

@@ -87,7 +87,7 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     /** The dedup records. @throws INVALID_SETTINGS */
     records: lazy(async () => {
       const records = await openRecords();
-      if (preset.checksStores) await checkStore(records, system);
+      if (preset.writesProbes) await checkStore(records, system);
       return records;
     }),
     /** Also counts duplicates beside the records, for the console. A user's own record store has no place for that. */

@@ -122,6 +122,10 @@ export type Peek = (subscription: string) => readonly Message['attributes'][];
 
 const peekedAtOnce = 100;
 
+/** A copy may outlive its record, or come from a service with another database. One read, so only the first copy is checked. */
+const lacksRecord = async (runtime: OpenRuntime, id: string | undefined): Promise<boolean> =>
+  id !== undefined && hasDeadLetterStore(runtime) && (await (await runtime.store()).deadLetters.get(id)) === undefined;
+
 /**
  * Looks for dead letters that exist only on a topic. It reads the registry unless that is given, and takes up to 1.5 s: it pulls one batch and nacks it, but only where that
  * neither hides a letter nor uses up a delivery attempt. It never rejects; if the subscriptions cannot be listed, `subscription` is empty.
@@ -134,10 +138,13 @@ export async function checkDeadLetterTopics(runtime: OpenRuntime, peek?: Peek, r
     try {
       const isImmediate = runtime.config.emulators.pubsub !== undefined;
       const seen = peek?.(name) ?? (await peekAt(await runtime.pubsub(), name, peekedAtOnce, isImmediate));
-      const atLeast = seen.filter((attributes) => recordIdOfCopy(attributes) === undefined).length;
+      const copied = seen.flatMap((attributes) => recordIdOfCopy(attributes) ?? []);
+      const atLeast = seen.length - copied.length || Number(await lacksRecord(runtime, copied[0]));
       if (atLeast > 0) return { subscription, kind: 'waiting', atLeast };
       if (peek || seen.length < peekedAtOnce) return { subscription, kind: 'none' };
-      return notChecked(`its first ${seen.length} letters are copies of stored ones, and others may wait behind them`);
+      return notChecked(
+        `its first ${seen.length} letters are already in the database, or were retried or discarded; new ones may wait behind them`,
+      );
     } catch (error) {
       return notChecked(isPermissionDenied(error) ? 'this account may not pull it (roles/pubsub.subscriber)' : textOf(error));
     }

@@ -110,7 +110,7 @@ export function openRuntime(config: Config, given: Given) {
     const { client, connect } = await openRedis(address, log);
     await reach('Redis', connect());
     closers.push(() => client.destroy());
-    const policy = preset.checksStores ? await checkRedis(client, `${prefix}ptk:check:`) : undefined;
+    const policy = preset.writesProbes ? await checkRedis(client, `${prefix}ptk:check:`) : undefined;
     if (policy !== undefined && policy !== 'noeviction')
       log.warn({ policy }, 'Redis evicts keys before their time when it is full: set maxmemory-policy to noeviction');
     return client;

@@ -209,6 +209,17 @@ describe('problems', () => {
     expect(answer.groups[0]?.problems[0]?.diagnosis).toMatchObject({ action: 'restart', process: 'web-1' });
   });
 
+  test('a message without a task that is less than a minute old is reported as not checked', async () => {
+    const { delays, sources } = open();
+    await delays().schedule({ key: 'new', data: '' }, { id: 'new', inMs: day });
+    const problems = (hasTasks: boolean) => {
+      const tasks = createTaskChecks(sources.store.delays, async () => hasTasks);
+      return readProblems({ ...sources, queues: { names: [], stateOf: async () => 'running', tasks } });
+    };
+    expect(await problems(true)).toMatchObject({ groups: [], notChecked: [] });
+    expect(await problems(false)).toMatchObject({ groups: [], notChecked: [{ what: 'tasks of new delayed messages' }] });
+  });
+
   test('an overdue message is blamed on its queue, its task or the release, and a queue that cannot be read is reported', async () => {
     const { delays, sources } = open();
     await delays().schedule({ key: 'due', data: '' }, { id: 'due', inMs: minute });

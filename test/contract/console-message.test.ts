@@ -271,3 +271,19 @@ if (onFirestore)
       lives: [{ consumer: 'billing', diagnosis: { cause: 'done' } }],
     });
   });
+
+test('with 40 consumers a page stays within its reads, and names the consumers that it did not check', async () => {
+  const { consumer, read, sources } = await published('a', 'b');
+  const consumers = Array.from({ length: 40 }, (_, n) => `c${String(n).padStart(2, '0')}`);
+  await Promise.all(consumers.map((name) => consumer(name, name === 'c39' ? failing : undefined).deliver('a')));
+  const page = (key: string, more: object = {}) =>
+    read(() => readMessage({ ...sources, consumers }, key, undefined, { reads: 190, ...more }));
+  for (const key of ['a', 'b', ' b ']) {
+    const { reads, lives, unchecked } = await page(key);
+    expect(reads).toBeLessThanOrEqual(190);
+    expect([...lives.flatMap((life) => life.consumer ?? []), ...unchecked].sort()).toEqual(consumers);
+  }
+  expect((await page('a')).lives).toContainEqual(expect.objectContaining({ consumer: 'c39' }));
+  expect(await page('b', { consumer: 'c38' })).toMatchObject({ lives: [{ consumer: 'c38' }], unchecked: [], hasMoreConsumers: false });
+  expect(await read(readMessage, 'b')).toMatchObject({ lives: { length: 40 }, unchecked: [] });
+});

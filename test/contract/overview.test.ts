@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { readRunning } from '../../src/console/reads/runs.ts';
 import { hash, shardOf } from '../../src/shared/core/message.ts';
 import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
 import { parkedId } from '../../src/shared/fifo/store.ts';
@@ -141,6 +142,38 @@ test('each subscription has its counts, and what cannot be counted is not 0', as
   const badges = { retrying: exactly(31), parked: exactly(3), delayed: exactly(2), deadLetters: exactly(3) };
   expect(totals).toEqual({ ...badges, running: exactly(1) });
   expect(await read(readTotals)).toMatchObject(badges);
+});
+
+test('dead letters whose retry was requested count as retrying, and are a problem once they are overdue', async () => {
+  const { plant, read } = open();
+  const requested = (consumer: string, id: string, minutes: number) =>
+    letter(consumer, id, { state: 'retrying', runId: '', attempts: 1, failure: null, deadAt: at(-60), dueAt: at(minutes) });
+  await plant([service('billing'), service('mail'), service('cached', { keys: 'redis' }), retrying('mail', 'm')]);
+  await plant([
+    requested('billing', 'late', -3),
+    requested('billing', 'new', -1),
+    requested('mail', 'waits', 5),
+    requested('cached', 'c', 0),
+  ]);
+  const { rows, totals } = await read(readOverview);
+  expect(rows.map(countsOf)).toEqual([
+    ['billing', '0', '2', '0', '0', '0'],
+    ['cached', undefined, '1+', '0', '0', '0'],
+    ['mail', '0', '2', '0', '0', '0'],
+  ]);
+  expect([totals.retrying, (await read(readTotals)).retrying]).toEqual([exactly(5), exactly(5)]);
+  const overdue = (await read(readProblems)).groups.find(({ cause }) => cause === 'retry-requested');
+  expect(overdue?.problems).toMatchObject([
+    { consumer: 'billing', key: 'late', diagnosis: { summary: expect.stringContaining('overdue') } },
+  ]);
+});
+
+test('the list of running handlers is filtered by consumer before it is cut', async () => {
+  const { plant, read } = open();
+  const latest = failed('billing', 'slow', 200, { state: 'running', renewedAt: at(1), firstSeenAt: at(-5) });
+  await plant([...times(30, (n) => running('a-crowd', `k${n}`)), latest]);
+  expect(await read(readRunning)).toMatchObject({ rows: { length: 20 }, isMore: true });
+  expect(await read(readRunning, 'billing')).toMatchObject({ rows: [{ consumer: 'billing', key: 'slow' }], isMore: false });
 });
 
 test('with 50 busy subscriptions each page stays within 300 reads, problems included, and the pages hold each row once', async () => {

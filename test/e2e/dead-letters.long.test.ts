@@ -4,10 +4,12 @@ import { describe, expect, test } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import type { ConsoleOptions } from '../../src/console/console.ts';
+import { copyMarkOf } from '../../src/shared/dead-letters/copies.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
 import { listedLetters } from '../support/listed-letters.ts';
 import { fetchPage, type PlainPage, pageSaying } from '../support/plain-page.ts';
+import { storeOf } from '../support/store-under-test.ts';
 
 const { connectedAnew, environment, emulator, backlog, waitingKeys } = connections({ strict: true });
 
@@ -246,6 +248,46 @@ describe('the commands', () => {
     await expect(command('dead-letters import --subscription billing')).rejects.toThrow('a service receives billing');
     await expect(command('dead-letters import --subscription unregistered')).rejects.toThrow('holds messages that are no dead letters');
     expect([['guarded', 'billing', 'unregistered'].map(backlog), await keysOf(ptk)]).toEqual([[1, 1, 1], ['a']]);
+  });
+
+  test('a copy whose record is not in this database waits to be imported', async () => {
+    const ptk = await connectedAnew();
+    const source = `projects/${ptk.projectId}/subscriptions/billing`;
+    const attributes = { 'ptk-dead-reason': 'attempts', 'ptk-dead-source': source, 'ptk-dead-record': copyMarkOf('a'.repeat(32), source) };
+    await ptk.pubsub.createTopic('dead-letters');
+    await ptk.pubsub.createSubscription('dead-letters', 'dead-letters');
+    await ptk.pubsub.topic('dead-letters').publishMessage({ data: Buffer.from('x'), attributes });
+    expect((await command('dead-letters groups --json')).last().deadLetters.topics).toMatchObject([{ kind: 'waiting', atLeast: 1 }]);
+    expect((await command('dead-letters import --json')).last().import).toMatchObject({ imported: 1 });
+    expect((await command('dead-letters groups --json')).last().deadLetters.topics).toMatchObject([{ kind: 'none' }]);
+  });
+
+  test('after a retry that no service runs, status and the console count the letters as retrying', async () => {
+    const { ptk, subscribed } = await afterOutage(['a', 'b']);
+    await subscribed.close();
+    await command('dead-letters retry --all');
+    expect((await command('status --json')).last().status.subscriptions).toMatchObject([
+      { retrying: { count: 2 }, deadLetters: { count: 0 } },
+    ]);
+    const { url } = await consoleOf(ptk);
+    const failures = await fetchPage(url.replace(/dead-letters$/, 'once?consumer=billing'));
+    expect(failures.html).not.toContain('No message is being retried');
+    expect((await fetchPage(linkOf(failures, '2 dead letters'))).links.map(({ text }) => text)).toEqual(expect.arrayContaining(['a', 'b']));
+  });
+
+  test('commands that change nothing write no probe record', async () => {
+    const { ptk } = await afterOutage(['a']);
+    const lines = [
+      'status',
+      'message a',
+      'message unknown --retry',
+      'dead-letters retry --all --dry-run',
+      'redrive --as accept-new --dry-run',
+    ];
+    for (const line of lines) {
+      await command(line);
+      expect([line, await storeOf(ptk).store.inspect.begin().recordConsumers(5)]).toEqual([line, ['billing']]);
+    }
   });
 
   test('a retry policy that hides letters is named, and redrive does not end as if there were none', async () => {

@@ -112,7 +112,7 @@ describe('pubsub-toolkit delay', () => {
     expect(await runCommand(['delay', 'status', '--hours', '1'], env)).toEqual([
       1,
       expect.stringMatching(
-        /^queue .*\/q: paused\nledger: 1 pending, 0 releasing, 0 fired, 0 cancelled; 1 overdue\nsince 20.*:00:00\.000Z: 0 published\n$/,
+        /^queue .*\/q: paused\nmessages: 1 pending, 0 being published, 0 published, 0 cancelled; 1 overdue\nsince 20.*:00:00\.000Z: 0 published\n$/,
       ),
       '',
     ]);

@@ -166,7 +166,7 @@ describe('delayed messages without a queue', () => {
     expect(backlog()).toBe(0);
     expect(await run(['relay', '--once'])).toEqual([0, 'published 1, failed 0, dead 0, of 0 streams']);
     expect(backlog()).toBe(1);
-    expect(await run(['delay', 'status'])).toContain('ledger: 0 pending, 0 releasing, 1 fired, 1 cancelled; 0 overdue');
+    expect(await run(['delay', 'status'])).toContain('messages: 0 pending, 0 being published, 1 published, 1 cancelled; 0 overdue');
   });
 
   test('a message in a Cloud Tasks queue is moved only by a command that knows the queue', async () => {

@@ -97,31 +97,36 @@ const emulatorEnvFlags = {
 } as const satisfies Flags;
 
 const redriveFlags = {
-  subscription: { type: 'string', value: 'NAME', about: 'the subscription of the dead letters; needed only if there are several' },
-  list: { type: 'boolean', about: 'shows them, and decides nothing' },
+  subscription: { type: 'string', value: 'NAME', about: 'the subscription that holds the dead letters; needed only if there are several' },
+  list: { type: 'boolean', about: 'list the dead letters, and change nothing' },
   as: {
     type: 'string',
     value: 'HOW',
     about:
-      'accept-new sends their messages again, each to run once: in its stream where it had a number, and in place of what is done under its key. keep-old drops conflicts and abandoned runs, so that the result under their key stands; a message that failed every attempt only with --reason attempts, --key or --message-id',
+      'accept-new retries each message once, in its stream if it has a sequence number, even if its key is already done. keep-old discards conflicts and abandoned runs, and keeps the stored result; it discards a message that failed all attempts only with --reason attempts, --key or --message-id',
     choices: ['accept-new', 'keep-old'],
   },
   reason: { ...repeatable, value: 'R', about: 'only letters with this reason; may be repeated' },
-  source: { ...repeatable, value: 'SUBSCRIPTION', about: 'only letters that come from it; may be repeated' },
+  source: { ...repeatable, value: 'SUBSCRIPTION', about: 'only letters from this subscription; may be repeated' },
   key: { ...repeatable, value: 'KEY', about: 'only letters with this key; may be repeated' },
-  'message-id': { ...repeatable, value: 'ID', about: 'of a letter, or of the message that it first was; may be repeated' },
-  'older-than': { type: 'string', value: 'AGE', about: 'since the message was first published, such as 90s, 15m, 2h or 3d' },
-  limit: { type: 'string', value: 'N', about: 'how many at most' },
+  'message-id': { ...repeatable, value: 'ID', about: 'only the letter with this message id, or original message id; may be repeated' },
+  'older-than': { type: 'string', value: 'AGE', about: 'only messages first published longer ago than this, such as 90s, 15m, 2h or 3d' },
+  limit: { type: 'string', value: 'N', about: 'at most this many letters' },
   topic: {
     type: 'string',
     value: 'TOPIC',
-    about: 'where the message is published; else on the topic that it came from, whose other subscribers get it too',
+    about: 'publish to this topic; by default the original topic, whose other subscribers also receive the message',
   },
-  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: whose attempts begin anew, where the letter does not say' },
-  store: { type: 'string', value: 'STORE', about: 'or STORE: where the keys are', choices: ['firestore', 'redis', 'two-tier', 'postgres'] },
+  consumer: { type: 'string', value: 'NAME', about: 'or CONSUMER: the consumer whose attempt count is reset, if the letter names none' },
+  store: {
+    type: 'string',
+    value: 'STORE',
+    about: 'or STORE: the store of the dedup records',
+    choices: ['firestore', 'redis', 'two-tier', 'postgres'],
+  },
   ...databaseFlags,
-  'dry-run': { type: 'boolean', about: 'prints what would become of each, and changes nothing' },
-  json: { ...json, about: 'a line of JSON for each letter' },
+  'dry-run': { type: 'boolean', about: 'print the action for each letter, and change nothing' },
+  json: { ...json, about: 'print one line of JSON for each letter' },
 } as const satisfies Flags;
 
 const deadLetterFilterFlags = {
@@ -171,7 +176,7 @@ const delayFlags = {
   state: {
     type: 'string',
     value: 'STATE',
-    about: 'which messages to list (pending)',
+    about: 'which messages to list: pending (the default), releasing (being published), fired (published) or cancelled',
     choices: ['pending', 'releasing', 'fired', 'cancelled'],
   },
   at: { type: 'string', value: 'INSTANT', about: 'now, or an RFC 3339 time such as 2026-01-31T09:30:00Z; required' },
@@ -185,40 +190,46 @@ export const orders = ['outbox', 'compact', 'direct'] as const;
 export const delays = ['ledger', 'no-ledger', 'handler-less'] as const;
 
 export const planFlags = {
-  rate: { type: 'string', value: 'R', about: 'messages a second, or such as 600/min or 2M/day; required' },
-  size: { type: 'string', default: '1kB', value: 'B', about: 'of a message, in bytes or such as 4kB' },
+  rate: { type: 'string', value: 'R', about: 'messages per second, or a rate such as 600/min or 2M/day; required' },
+  size: { type: 'string', default: '1kB', value: 'B', about: 'message size in bytes, or with a unit such as 4kB' },
   order: {
     type: 'string',
     bare: 'outbox',
     value: 'HOW',
-    about: 'in order: outbox (the default), compact or direct',
+    about: 'ordered delivery: outbox (the default), compact or direct',
     choices: orders,
   },
-  streams: { type: 'string', value: 'N', about: 'how many streams share the rate at a time (1)' },
-  delay: { type: 'string', bare: '1h', value: 'TIME', about: 'later: how long a message waits, such as 90s or 3d (1h)' },
-  'delay-mode': { type: 'string', value: 'HOW', about: 'ledger (the default), no-ledger or handler-less', choices: delays },
-  queues: { type: 'string', value: 'N', about: 'how many queues there are (1)' },
+  streams: { type: 'string', value: 'N', about: 'number of streams that are active at once (default: 1)' },
+  delay: { type: 'string', bare: '1h', value: 'TIME', about: 'delayed delivery: the delay, such as 90s or 3d (default: 1h)' },
+  'delay-mode': {
+    type: 'string',
+    value: 'HOW',
+    about:
+      'ledger (the default) records each delayed message in the database, no-ledger does not, and handler-less publishes without a release service',
+    choices: delays,
+  },
+  queues: { type: 'string', value: 'N', about: 'number of Cloud Tasks queues (default: 1)' },
   store: {
     type: 'string',
     default: 'firestore',
     value: 'STORE',
-    about: "of the keys: firestore, redis, two-tier, or inbox (the handler's transaction)",
+    about: "store of the dedup records: firestore, redis, two-tier, or inbox (the handler's transaction)",
     choices: stores,
   },
-  keep: { type: 'string', value: 'TIME', about: 'how long a key is kept (8d; with functions 39d, as Terraform has it)' },
+  keep: { type: 'string', value: 'TIME', about: 'retention of dedup records (default: 8d, or 39d with --via functions)' },
   via: {
     type: 'string',
     value: 'HOW',
-    about: 'connect, in processes of yours (the default), or functions',
+    about: 'connect (the default) in your own services, or the functions that Terraform deploys',
     choices: ['connect', 'functions'],
   },
-  handling: { type: 'string', default: '100ms', value: 'TIME', about: 'what one delivery takes, with your handler' },
-  duplicates: { type: 'string', default: '0%', value: 'SHARE', about: 'messages that are delivered a second time' },
-  early: { type: 'string', value: 'SHARE', about: 'messages that overtake one of their stream (0%)' },
-  together: { type: 'string', value: 'SHARE', about: 'messages that come in bursts of their stream (0%)' },
-  retries: { type: 'string', value: 'SHARE', about: 'messages that fail once, and wait in Firestore for their retry (0%)' },
-  prices: { type: 'string', value: 'FILE', about: 'JSON that replaces some or all of the list prices' },
-  'show-prices': { type: 'boolean', about: 'prints the prices as such a file, and no plan' },
+  handling: { type: 'string', default: '100ms', value: 'TIME', about: 'processing time of one message, including your handler' },
+  duplicates: { type: 'string', default: '0%', value: 'SHARE', about: 'share of messages that are delivered twice' },
+  early: { type: 'string', value: 'SHARE', about: 'share of messages that arrive out of sequence (default: 0%)' },
+  together: { type: 'string', value: 'SHARE', about: 'share of messages that arrive in bursts within their stream (default: 0%)' },
+  retries: { type: 'string', value: 'SHARE', about: 'share of messages that fail once and are stored for a retry (default: 0%)' },
+  prices: { type: 'string', value: 'FILE', about: 'JSON file that overrides some or all of the list prices' },
+  'show-prices': { type: 'boolean', about: 'print the list prices in the format of --prices, and exit' },
   json,
 } as const satisfies Flags;
 
@@ -412,13 +423,18 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     ],
   },
   demo: {
-    about: '329 real webhooks through the whole toolkit, with faults; only in a checkout of the repository',
+    about: 'sends 329 real webhooks through the toolkit with injected faults; needs a checkout of the repository',
     flags: {
       seed: { type: 'string', value: 'N', about: 'the same seed gives the same faults' },
-      chaos: { type: 'string', value: '0..1', about: 'how often something fails' },
-      rounds: { type: 'string', value: 'N', about: 'how often all webhooks are sent' },
-      keep: { type: 'boolean', about: 'keeps everything running in the end, with a web console of what was done' },
-      without: { type: 'string', value: 'LAYER', about: 'takes one layer away, and must fail', choices: ['dedup', 'fifo'] },
+      chaos: { type: 'string', value: '0..1', about: 'the rate of injected faults' },
+      rounds: { type: 'string', value: 'N', about: 'how many times the webhooks are sent' },
+      keep: { type: 'boolean', about: 'keep running afterwards, with the web console' },
+      without: {
+        type: 'string',
+        value: 'LAYER',
+        about: 'turn off deduplication or ordering; the run is then expected to fail',
+        choices: ['dedup', 'fifo'],
+      },
       store: {
         type: 'string',
         value: 'STORE',
@@ -426,8 +442,8 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
         choices: ['firestore', 'postgres'],
       },
     },
-    notes: `Exit code 0 if each had its effect once, in order, on time. EMULATORS=official runs it on Google's Pub/Sub and Firestore emulators, where they are installed.`,
-    examples: [['pubsub-toolkit demo --without dedup', 'shows what the layer is for']],
+    notes: `Exit code 0 if every webhook was handled exactly once, in order and on time. EMULATORS=official runs it on Google's Pub/Sub and Firestore emulators, if they are installed.`,
+    examples: [['pubsub-toolkit demo --without dedup', 'see the duplicates that occur without deduplication']],
   },
   'dead-letters': {
     about: 'lists, retries and discards the dead letters in the database',
@@ -482,13 +498,16 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     },
   },
   redrive: {
-    about: 'lists the dead letters of a topic, publishes them again or drops them',
+    about: 'lists, retries or discards the dead letters on a dead-letter topic',
     flags: redriveFlags,
-    notes: `It also finds the letters that were imported from that topic. Each letter that is left is printed with the reason. Exit code 1: it could not run, or found nothing on a subscription whose retry policy may hide letters. Keys are reached by the variables of the dedup function: GOOGLE_CLOUD_PROJECT, STORE, FIRESTORE_DATABASE, COLLECTION_PREFIX, DATABASE_URL, REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, DEDUP_KEY.`,
+    notes: `It includes letters that were imported from that topic; for all stored letters use dead-letters. A letter that cannot be retried or discarded is printed with the reason. Exit code 1: it could not run, or found nothing on a subscription whose retry policy may hide letters. The dedup store is chosen by GOOGLE_CLOUD_PROJECT, STORE, FIRESTORE_DATABASE, COLLECTION_PREFIX, DATABASE_URL, REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, DEDUP_KEY.`,
     examples: [
-      ['pubsub-toolkit redrive --list', 'the dead letters, and their reasons'],
-      ['pubsub-toolkit redrive --subscription letters --as accept-new --dry-run', 'what would become of each'],
-      ['pubsub-toolkit redrive --subscription letters --as accept-new --reason attempts --older-than 15m', 'sends those again'],
+      ['pubsub-toolkit redrive --list', 'list the dead letters with their reasons'],
+      ['pubsub-toolkit redrive --subscription letters --as accept-new --dry-run', 'preview a retry'],
+      [
+        'pubsub-toolkit redrive --subscription letters --as accept-new --reason attempts --older-than 15m',
+        'retry messages that failed all attempts',
+      ],
     ],
     activity: 'looking for dead letters',
   },
@@ -597,15 +616,15 @@ Exit code 0: the schema is current; 2: it could not run, or the schema is newer 
     },
   },
   plan: {
-    about: 'what a month costs, which limits are near, and which way of use is cheapest',
+    about: 'estimates the monthly cost, checks quotas, and finds the cheapest configuration',
     flags: planFlags,
     allowsDashValues: true,
     notes:
-      'Asks no service: an estimate from counted operations and list prices. Exit code 1: a hard limit is exceeded; 2: it could not run.',
+      'Calls no service: the estimate uses counted operations and list prices. Exit code 1: a hard limit is exceeded; 2: it could not run.',
     examples: [
-      ['pubsub-toolkit plan --rate 50 --size 2kB', 'each message once'],
-      ['pubsub-toolkit plan --rate 2M/day --order --streams 500 --delay 15m', 'in order and later too'],
-      ['pubsub-toolkit plan --show-prices > prices.json', 'to edit, for --prices'],
+      ['pubsub-toolkit plan --rate 50 --size 2kB', 'deduplication only'],
+      ['pubsub-toolkit plan --rate 2M/day --order --streams 500 --delay 15m', 'with ordering and delays'],
+      ['pubsub-toolkit plan --show-prices > prices.json', 'a price file to edit and pass to --prices'],
     ],
   },
   relay: {

@@ -11,12 +11,17 @@ export const commandLog = (projectId?: string) => stderrLog('warn', projectId);
 
 /**
  * The configuration of a command, on the database that its flags and variables choose. Its runtime fills the other missing settings from the registry:
- * see `resolveSettings`.
+ * see `resolveSettings`. A dry run writes no probe record.
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
-export async function commandConfig(program: Program, flags: DatabaseFlagValues, environment: Environment): Promise<Config> {
+export async function commandConfig(
+  program: Program,
+  flags: DatabaseFlagValues & { readonly 'dry-run'?: boolean },
+  environment: Environment,
+): Promise<Config> {
   const postgres = await choosePostgres(environment, databaseFlagsOf(flags), commandLog());
-  return configOf(program, await withRegisteredProject(environment, postgres, commandLog()), { postgres });
+  const config = configOf(program, await withRegisteredProject(environment, postgres, commandLog()), { postgres });
+  return flags['dry-run'] ? { ...config, preset: { ...config.preset, writesProbes: false } } : config;
 }
 
 /** Runs a command on a runtime, and closes the runtime. */

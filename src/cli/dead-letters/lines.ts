@@ -92,7 +92,10 @@ export function letterLines(letter: DeadLetterRow): string[] {
     ...{ id, state, key, subscription, consumer, stream: stream && `${stream}, sequence number ${seq}` },
     ...{ reason: `${reason}: ${reasonSentences[reason]}`, detail: evidence ? '' : detail },
     ...(evidence &&
-      reason === 'conflict' && { 'this content': evidence.fingerprint, handled: `${evidence.stored}, first seen ${evidence.firstSeenAt}` }),
+      reason === 'conflict' && {
+        'this message': `content hash ${evidence.fingerprint}`,
+        'handled first': `content hash ${evidence.stored}, received ${evidence.firstSeenAt}`,
+      }),
     ...{ attempts: String(attempts), 'dead since': instant(letter.deadAtMs), imported: letter.imported ? `from ${topic}` : '' },
     'last error': errorText(letter),
   };

@@ -20,9 +20,12 @@ export function linesOfStatus({ queues, ledger, tasks, lateness }: DelayStatus):
   const late = count === 0 ? '' : `, late by at most ${atMost(p50Ms)} (p50), ${atMost(p99Ms)} (p99), ${atMost(highestMs)} (max)`;
   return [
     ...queueLines(queues),
-    `ledger: ${pending} pending, ${releasing} releasing, ${fired} fired, ${cancelled} cancelled; ${overdue} overdue`,
+    `messages: ${pending} pending, ${releasing} being published, ${fired} published, ${cancelled} cancelled; ${overdue} overdue`,
     ...(overdue > 0 && releasing > 0 ? ['releases may be failing: "delay list --state releasing" shows the errors'] : []),
     ...(tasks?.missing ? [`tasks: missing for ${tasks.missing} of ${tasks.lookedFor} sampled messages; run "delay repair"`] : []),
+    ...(tasks?.tooNew
+      ? [`not checked: ${tasks.tooNew} sampled messages have no task yet, and are less than a minute old; run this again in a minute`]
+      : []),
     `since ${instant(fromMs)}: ${count} published${late}`,
   ];
 }

@@ -59,8 +59,12 @@ function commandOf(action: SafeAction, { consumer, stream, key, diagnosis }: Pro
   }
 }
 
+export const isRetriedLetter = ({ cause, deadLetter }: Problem['diagnosis']): boolean =>
+  cause === 'retry-requested' && deadLetter !== undefined;
+
 /** The command that shows the current state of a problem, and changes nothing. */
-export function inspectionOf({ consumer, stream, key }: Problem): string {
+export function inspectionOf({ consumer, stream, key, diagnosis }: Problem): string {
+  if (isRetriedLetter(diagnosis)) return toolkitCommand('dead-letters list', { retrying: true, consumer });
   if (stream && consumer) return toolkitCommand('fifo status', { consumer }, stream);
   return key ? toolkitCommand('message', { stream }, key) : toolkitCommand('status');
 }

@@ -6,7 +6,7 @@ import { titles } from '../../shared/diagnosis/titles.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText } from '../dead-letters/lines.ts';
-import { commandsOf, inspectionOf, type Shell, toolkitCommand } from './action-commands.ts';
+import { commandsOf, inspectionOf, isRetriedLetter, type Shell, toolkitCommand } from './action-commands.ts';
 import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type Finding, merged, type Outcome } from './facts.ts';
 import type { Attention } from './read-attention.ts';
@@ -54,6 +54,7 @@ function whatOf(problem: Problem): string {
   if (cause === 'queue-stopped') return `queue ${queue}`;
   if (cause === 'unpublished') return relay;
   if (cause === 'not-swept') return 'sweep';
+  if (isRetriedLetter(problem.diagnosis)) return 'retries of dead letters';
   return state === 'delayed' ? delayed : subjectText(problem);
 }
 
@@ -117,28 +118,31 @@ function findingOfGroup(group: DeadLetterGroup): Finding {
   };
 }
 
+const importOf = (subscription: string) => ({
+  details: [`Import them, so that they can be listed, retried or discarded. ${importWarning}`],
+  command: toolkitCommand('dead-letters import', { subscription }),
+});
+
 const unfinished = (count: DeadLetterGroup['count']) => ({
   what: `the retry of ${lettersText(count)}`,
   why: 'it was requested and has not finished. If this count does not fall, check that the service is running',
   command: toolkitCommand('dead-letters list', { retrying: true }),
 });
 
-function lettersOf({ letters, topics }: Attention, isAsked: IsAsked): Outcome {
+function lettersOf({ letters, topics, problems }: Attention, isAsked: IsAsked): Outcome {
   const findings = letters?.groups.filter(isAsked).map(findingOfGroup) ?? [];
   const more = { what: 'more dead letters', why: 'the list is cut, or its index is missing', command: toolkitCommand('dead-letters list') };
-  const notChecked = [...(letters?.isMore ? [more] : []), ...(letters?.retrying.count ? [unfinished(letters.retrying)] : [])];
-  const isNone = letters && findings.length === 0 && notChecked.length === 0;
+  const isOverdue = problems.groups.some((group) => group.problems.some((one) => isAsked(one) && isRetriedLetter(one.diagnosis)));
+  const notChecked = [...(letters?.isMore ? [more] : []), ...(letters?.retrying.count && !isOverdue ? [unfinished(letters.retrying)] : [])];
+  const isNone = letters && findings.length === 0 && notChecked.length === 0 && !isOverdue;
   const stored: Outcome = { findings, notChecked, checked: isNone ? [{ what: 'dead letters', found: 'none is stored' }] : [] };
   const onTopics = topics.map((check): Outcome => {
     const { subscription } = check;
     const what = `dead letters in ${subscription || 'topics'}`;
     if (check.kind === 'none') return { checked: [{ what, found: 'none waits to be imported' }] };
-    if (check.kind === 'not-checked')
-      return { notChecked: [{ what, why: check.why, command: toolkitCommand('redrive', { subscription, list: true }) }] };
-    const why = `at least ${lettersText(check.atLeast)} on the topic. This imports them, so that they can be listed, retried or discarded`;
-    return {
-      findings: [{ level: 'error', what, why, details: [importWarning], command: toolkitCommand('dead-letters import', { subscription }) }],
-    };
+    const fix = importOf(subscription);
+    if (check.kind === 'not-checked') return { notChecked: [{ what, why: check.why, ...fix }] };
+    return { findings: [{ level: 'error', what, why: `at least ${lettersText(check.atLeast)} on the topic`, ...fix }] };
   });
   return merged([stored, ...onTopics]);
 }

@@ -217,6 +217,7 @@ export function changeFor(
   return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, shortOf(topic))}`;
 }
 
+/** Without the database there is no import, and only `redrive` can show them. */
 function unpulled(topics: Facts['topics']): Unchecked[] {
   const boxes = topics.flatMap(({ isForLetters, subscriptions }) =>
     isForLetters && 'value' in subscriptions ? (subscriptions.value ?? []) : [],

@@ -5,6 +5,15 @@ import type { Commands } from './facts.ts';
 
 export const instant = (atMs: number): string => new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
+/** The state as a line begins with it. `hung` also covers a run whose process died. */
+export const stateText = ({ state, cause }: Problem['diagnosis']): string => (cause === 'process-died' ? 'process died' : state);
+
+/** How far a consumer has come in a stream. Without a cursor both numbers are 0. */
+export function positionText({ last, epoch }: { readonly last: number; readonly epoch: number }): string {
+  if (epoch === 0) return 'no message handled yet';
+  return `${last === 0 ? 'at the start' : `after sequence number ${last}`} (epoch ${epoch})`;
+}
+
 export function subjectText({ stream, key, queue }: Subject): string {
   if (stream) return `stream ${quoted(stream)}`;
   return key === undefined ? `queue ${queue}` : `message ${quoted(key)}`;

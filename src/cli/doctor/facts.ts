@@ -128,7 +128,7 @@ export type Finding = Partial<Problem> & {
 };
 
 /** What nobody may take for fine; the command, where there is one, shows it. */
-export type Unchecked = { readonly what: string; readonly why: string; readonly command?: string };
+export type Unchecked = { readonly what: string; readonly why: string; readonly details?: readonly string[]; readonly command?: string };
 
 /** Something that was read and is sound. */
 export type Checked = { readonly what: string; readonly found: string };

@@ -20,8 +20,12 @@ import { problemTable } from '../view/problems.ts';
 import { diagnosisBadge, legend } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
 import { duplicates } from './duplicates.ts';
+import { letters } from './letters-parts.ts';
 import { errorButton } from './message-actions.ts';
 import { remedies } from './remedies.ts';
+
+const onlyNote = (consumer: string | undefined, list?: string) =>
+  consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('once', { list }, 'Show all')}</p>`;
 
 const retrying: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
@@ -29,8 +33,9 @@ const retrying: Page = async (view, query) => {
   const groups = Map.groupBy(answer.rows, ({ failure }) => (failure ? textOfFailure(withoutDetails(failure)) : ''));
   const panels = [...groups].map(([name, rows]) => groupOf(view, name, rows, answer.nowMs));
   return html`
-${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('once', {}, 'Show all')}</p>`}
-${panels.length > 0 ? panels : empty('No message is being retried.')}
+${onlyNote(consumer)}
+${answer.letters.count > 0 && html`<section class="why wait" id="retried-letters"><p>A retry was requested for ${linkTo('dead-letters', { state: 'retrying', consumer }, letters(answer.letters))} and has not finished.</p><span class="hint">If this count does not fall, check that the service is running.</span></section>`}
+${panels.length > 0 ? panels : answer.letters.count === 0 && empty('No message is being retried.')}
 ${cutNote(answer)}
 <p class="hint">Messages that are no longer retried are among the ${linkTo('dead-letters', {}, 'dead letters')}, or ${linkTo('streams', { list: 'blocked' }, 'block their stream')}.</p>`;
 };
@@ -60,11 +65,14 @@ function rowOf(view: View, { consumer, key, stream, attempts, failure, diagnosis
   return { id: JSON.stringify([consumer, key]), cells };
 }
 
-const running: Page = async (view) => {
-  const answer = await view.read(readRunning);
+const running: Page = async (view, query) => {
+  const consumer = query.get('consumer') || undefined;
+  const answer = await view.read(readRunning, consumer);
+  const cut = html`<p class="cut">Too many handlers are running to search them all, so this consumer may have more.</p>`;
   return html`
-${answer.rows.length > 0 ? html`${problemTable(answer.rows, answer.nowMs)}${legend(['running', 'hung'])}` : empty('No long-running handlers.')}
-${cutNote(answer)}
+${onlyNote(consumer, 'running')}
+${answer.rows.length > 0 ? html`${problemTable(answer.rows, answer.nowMs)}${legend(['running', 'hung'])}` : !answer.isMore && empty('No long-running handlers.')}
+${consumer === undefined ? cutNote(answer) : answer.isMore && cut}
 <p class="hint">A first attempt is listed once it has run for a third of its lease: 20 s by default.</p>`;
 };
 

@@ -100,7 +100,7 @@ ${state === 'dead' && reason === 'conflict' && evidence && conflict(view, letter
     ['First failed', firstDeadAtMs === deadAtMs ? undefined : instant(firstDeadAtMs)],
     ['Detail', failure && !evidence ? detail : undefined],
     ['Imported from', imported ? topicName(topic) : undefined],
-    ['Id', named(id)],
+    ['Dead letter id', named(id)],
   ])}</section>`;
 }
 
@@ -108,7 +108,7 @@ type Evidence = NonNullable<ReturnType<typeof evidenceOf>>;
 
 function conflict(view: View, { deadAtMs }: DeadLetterRow, evidence: Evidence, handled: Handled | undefined): Html {
   const firstSeenAtMs = Date.parse(evidence.firstSeenAt);
-  const fingerprint = (digest: string) => html`<code title="${digest}">${digest.slice(0, 16)}</code>`;
+  const fingerprint = (digest: string) => html`<code title="${digest}">${digest.slice(0, 16)}</code> <small>a hash of the content</small>`;
   return html`
 <div class="sides">
 <section class="panel"><h2>Handled first</h2>
@@ -118,7 +118,7 @@ ${facts([
   ['Message id', handled?.messageId && named(handled.messageId)],
   ['Fingerprint', fingerprint(evidence.stored)],
 ])}
-<p class="hint">Deduplication keeps only the fingerprint of a handled message. Look up its content in your own data, by key or message id.</p>
+<p class="hint">The fingerprints differ, so the two messages have different content. Only the fingerprint of a handled message is kept. Look up its content in your own data, by key or message id.</p>
 <div class="buttons">${lookButton(view, handled?.body, 'Show handled body')}${lookButton(view, handled?.result, 'Show result')}</div>
 </section>
 <section class="panel"><h2>This dead letter</h2>

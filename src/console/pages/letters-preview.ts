@@ -115,7 +115,9 @@ export const redriveLetters =
     const { settings, system } = view;
     const owner = consumer || settings.CONSUMER;
     const outcomes: (readonly [DeadLetterInfo, string])[] = [];
-    const counts = await withCheckedRuntime(view, (runtime) =>
+    // The checks write a probe record, which a dry run must not.
+    const open: typeof withCheckedRuntime = dryRun ? ({ runtime }, work) => work(runtime) : withCheckedRuntime;
+    const counts = await open(view, (runtime) =>
       runtime.redrive({
         deadLetters: searched(deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }), mostPulls, ids),
         ...{ messageIds: new Set(ids), limit: ids.length, as, topic: topic || undefined, dryRun },

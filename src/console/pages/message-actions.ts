@@ -62,7 +62,7 @@ const showError: Action = async (view, form) => {
   const found =
     key === undefined
       ? [await view.read(readStream, consumer ?? '', stream ?? '')]
-      : (await view.read(readMessage, key, stream)).lives.filter((life) => life.consumer === consumer);
+      : (await view.read(readMessage, key, stream, { consumer })).lives.filter((life) => life.consumer === consumer);
   const failure = found.map(({ diagnosis }) => diagnosis.failure).find(hasDetails);
   if (!failure) return { kind: 'nothing', text: 'The error is no longer stored.', about };
   return { kind: 'done', text: failureDetails(view.redactError(failure)), about };

@@ -1,12 +1,17 @@
-import { type Life, readMessage } from '../../shared/diagnosis/read-message.ts';
+import { type Life, type MessageAnswer, readMessage } from '../../shared/diagnosis/read-message.ts';
 import { readStream, type StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
 import type { Step } from '../../shared/diagnosis/steps.ts';
+import { readRegistered } from '../reads/registered.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
 import { instant, lengthOf, linkTo, lookButton, named, streamLink, topicName } from '../view/parts.ts';
 import type { Page, Section, View } from '../view/view.ts';
 import { errorButton, messageActions, messageLooks } from './message-actions.ts';
 import { deadLetterLink, remedies } from './remedies.ts';
+
+/** What the badges and the worst diagnosis of a stream leave of a page's 300 reads. It includes the registry. */
+const pageReads = 240;
+const streamReads = 65;
 
 const page: Page = async (view, query) => {
   const [key, stream] = [query.get('key') ?? '', query.get('stream') ?? ''];
@@ -17,16 +22,26 @@ const page: Page = async (view, query) => {
 <button class="main">Find</button>
 </form>`;
   if (key === '') return html`<h1>Message</h1>${form}`;
-  const { lives, nowMs } = await view.read(readMessage, key, stream || undefined);
+  const consumer = query.get('consumer') || undefined;
+  const reads = pageReads - (await view.read(readRegistered)).registry.reads;
+  const answer = await view.read(readMessage, key, stream || undefined, { consumer, reads });
+  const { lives, nowMs } = answer;
   // One stream fits into the reads of a page. Any other has its buttons on its own page.
   const waiting = lives.filter(waitsInStream).find(({ diagnosis }) => diagnosis.level === 'problem') ?? lives.find(waitsInStream);
-  const inStream = waiting && (await view.read(readStream, waiting.consumer ?? '', waiting.place?.stream ?? ''));
+  const fits = waiting && answer.reads + streamReads <= reads;
+  const inStream = fits ? await view.read(readStream, waiting.consumer ?? '', waiting.place?.stream ?? '') : undefined;
   const panels = lives.map((life) => panelOf(view, key, life, nowMs, life === waiting ? inStream : undefined));
   return html`
 <h1>${named(key)}</h1>
-<div id="lives" data-live>${lives.length > 0 ? panels : notFound}</div>
+${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('message', { key, stream: stream || undefined }, 'Show all')}</p>`}
+<div id="lives" data-live>${lives.length > 0 ? panels : answer.unchecked.length === 0 && notFound}${notChecked(answer, stream || undefined)}</div>
 <details id="another"><summary>Find another message</summary>${form}</details>`;
 };
+
+function notChecked({ key, unchecked, hasMoreConsumers }: MessageAnswer, stream: string | undefined): Html {
+  const links = unchecked.map((consumer, index) => html`${index > 0 && ', '}${linkTo('message', { key, stream, consumer }, consumer)}`);
+  return html`${links.length > 0 && html`<p class="cut">Not checked, because there are too many consumers for one page: ${links}.</p>`}${hasMoreConsumers && html`<p class="cut">Some consumers that are not registered may be missing. <code>pubsub-toolkit message</code> checks more.</p>`}`;
+}
 
 const notFound = html`
 <section class="why plain"><p>Nothing is stored under this key.</p>

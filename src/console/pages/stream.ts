@@ -89,6 +89,7 @@ ${rows.length > 0 && html`<details id="parked"><summary>${count(parked)} parked<
 /** The next message shows the state of the diagnosis. Of a later one that has not arrived, nothing else is known. */
 function stateOf({ seq, state }: Square, { sequence: next, state: ofNext, cause }: Diagnosis): ShownState {
   if (seq !== next || cause === 'diverted' || cause === 'new-epoch' || cause === 'parked') return state;
+  if (cause === 'process-died') return 'retrying';
   return ofNext === 'done' || ofNext === 'unknown' ? state : ofNext;
 }
 

@@ -8,7 +8,7 @@ const columns = [
   'Subscription',
   'State',
   numberColumn('Running', 'Handlers that have run for 20 s or longer, and retries under way'),
-  numberColumn('Retrying', meanings.retrying),
+  numberColumn('Retrying', 'Failed messages that will be retried, and dead letters whose retry was requested'),
   numberColumn('Parked', meanings.parked),
   numberColumn('Delayed', 'Delayed messages for its topic'),
   numberColumn('Dead letters'),
@@ -42,7 +42,7 @@ function rowOf(row: OverviewRow, groups: readonly ProblemGroup[], nowMs: number)
     html`<b>${named(name)}</b><br><small>${details.filter(Boolean).map((detail, index) => html`${index > 0 && ' · '}${detail}`)}</small>`,
     // The problems are cut to a few rows, and the count is not.
     problem || (Boolean(row.retrying?.count) && stateBadge('retrying')),
-    countCell(row.running, { href: link('once', { list: 'running' }) }),
+    countCell(row.running, { href: link('once', { list: 'running', consumer }) }),
     countCell(row.retrying, { href: link('once', { consumer }), tone: 'wait' }),
     countCell(row.parked, { href: link('streams', { waiting: consumer }) }),
     countCell(row.delayed, { href: link('delayed', { topic: registered?.topic }) }),

@@ -11,7 +11,7 @@ export type Badges = Answer & Totals & { readonly [name in 'blocked' | 'overdue'
 /** These two have no count query, so their rows are read. */
 const mostListed = 5;
 
-/** About 12 reads, and 22 at most. @throws STORE_UNAVAILABLE */
+/** About 13 reads, and 23 at most. @throws STORE_UNAVAILABLE */
 export async function readBadges(sources: Sources): Promise<Badges> {
   const queries = sources.store.inspect.begin();
   const [totals, blocked] = await Promise.all([readTotals(sources), queries.blocked(mostListed)]);

@@ -3,19 +3,24 @@ import { hash } from '../../shared/core/message.ts';
 import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
-import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
-import type { RetryingRow, Some } from '../../shared/store/inspection.ts';
+import { type Answer, mostCounted, type Sources } from '../../shared/diagnosis/sources.ts';
+import type { Count, RetryingRow, Some } from '../../shared/store/inspection.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;
 export type Retrying = Problem & Pick<RetryingRow, 'consumer' | 'key' | 'attempts' | 'failure'>;
 
 const [mostRetrying, mostRunning] = [40, 20];
+/** No index has the long runs by consumer, because that would slow every message. So this many are searched for those of one. */
+const mostSearched = 100;
 
 const idOf = ({ consumer, key }: Run): string => recordIdOf(consumerScope(consumer), hash(key), 0);
 
-/** The messages that failed, or asked for a wait, and will run again; never a dead letter. @throws STORE_UNAVAILABLE */
-export async function readRetrying(sources: Sources, consumer?: string): Promise<Answer & Some<Retrying>> {
+/**
+ * The messages that failed, or asked for a wait, and will run again. Dead letters whose retry was requested are only counted, in `letters`.
+ * @throws STORE_UNAVAILABLE
+ */
+export async function readRetrying(sources: Sources, consumer?: string): Promise<Answer & Some<Retrying> & { readonly letters: Count }> {
   const reading = beginReading(sources);
   const { queries } = reading;
   // Only the list of all consumers has the records of version 0.2.0.
@@ -29,14 +34,16 @@ export async function readRetrying(sources: Sources, consumer?: string): Promise
     const problem = problems[index];
     return problem ? [{ ...problem, consumer, key, attempts, failure }] : [];
   });
-  return { rows, isMore: listed.isMore || distinct.length > mostRetrying, ...reading.summary() };
+  const letters = await queries.countDeadLetters({ state: 'retrying', ...(consumer !== undefined && { consumer }) }, mostCounted);
+  return { rows, letters, isMore: listed.isMore || distinct.length > mostRetrying, ...reading.summary() };
 }
 
 /** The long runs and the retries that are under way, and those whose process died. @throws STORE_UNAVAILABLE */
-export async function readRunning(sources: Sources): Promise<Answer & Some<Problem>> {
+export async function readRunning(sources: Sources, only?: string): Promise<Answer & Some<Problem>> {
   const reading = beginReading(sources);
-  const { rows, isMore } = await reading.queries.longRuns(mostRunning);
-  const runs = rows.map(({ record }) => record);
+  const found = await reading.queries.longRuns(only === undefined ? mostRunning : mostSearched);
+  const own = found.rows.map(({ record }) => record).filter(({ consumer }) => only === undefined || consumer === only);
+  const [runs, isMore] = [own.slice(0, mostRunning), found.isMore || own.length > mostRunning];
   // A stream has its own limit for a hung handler.
   const problems = await Promise.all(
     runs.map(async ({ consumer, key, stream }) =>

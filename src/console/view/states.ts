@@ -27,6 +27,7 @@ export const stateBadge = (state: ShownState, { label, isProblem }: { readonly l
 const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {
   skipped: 'skipped',
   cancelled: 'cancelled',
+  'process-died': 'process died',
   overdue: 'overdue',
   'release-failed': 'release failed',
   'queue-stopped': 'queue stopped',

@@ -204,16 +204,23 @@ const mostSearched = 20;
 const mostCauses = 3;
 
 /**
- * What a log tells of an error. Of one that the user's own code threw also its class, and in `stack_trace`, which Cloud Error Reporting reads, where
- * it was thrown. Causes are told without their text: a key function's may quote the payload.
+ * What a log tells of an error. Of one that the user's own code threw also its class, its code, the codes of its causes, and in `stack_trace`,
+ * which Cloud Error Reporting reads, where it was thrown. Causes are told without their text: a key function's may quote the payload.
  */
-export function failureOf(error: unknown): { readonly reason: string; readonly error?: string; readonly stack_trace?: string } {
+export function failureOf(error: unknown): {
+  readonly reason: string;
+  readonly error?: string;
+  readonly code?: string;
+  readonly causes?: readonly string[];
+  readonly stack_trace?: string;
+} {
   const reason = textOf(error);
   if (!(error instanceof Error) || (errorCodeOf(error) && !isHandlerFailure(error))) return { reason };
   const told = [[`${error.name}: ${reason}`, ...placesOf(error)].join('\n')];
   for (let { cause } = error; cause instanceof Error && told.length <= mostCauses; cause = cause.cause)
     told.push([`caused by ${cause.name}`, ...placesOf(cause)].join('\n'));
-  return { reason, error: error.name, stack_trace: told.join('\n') };
+  const [code, causes] = [wordOf(Object(error).code), causeCodesOf(error)];
+  return { reason, error: error.name, ...(code !== '' && { code }), ...(causes.length > 0 && { causes }), stack_trace: told.join('\n') };
 }
 
 /** Without the head of the stack, which repeats the message. */

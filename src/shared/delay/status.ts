@@ -159,9 +159,9 @@ export type DelayStatus = {
   readonly ledger: Readonly<Record<DelayState | 'overdue', number>>;
   /**
    * Of some of the pending entries, of all due times: for how many a task was looked for, and how many have none, as after their queue was purged. They do
-   * not come without a repair. Entries that were written in the last minute are not `missing`: their task may be under way.
+   * not come without a repair. Entries that were written in the last minute are `tooNew` instead of `missing`: their task may be under way.
    */
-  readonly tasks?: { readonly lookedFor: number; readonly missing: number };
+  readonly tasks?: { readonly lookedFor: number; readonly missing: number; readonly tooNew?: number };
   /**
    * How late the messages were that were published in the hours from `fromMs` on: upper bounds of their buckets, `Infinity` above a day;
    * null where there is no message.
@@ -215,7 +215,9 @@ export function createDelayStatus(parts: DelayStatusParts): (hours: number) => P
     return {
       queues: states,
       ledger: { pending, releasing, fired, cancelled, overdue: latePending + lateReleasing },
-      ...(tasks && { tasks: { lookedFor: tasks.lookedFor, missing: tasks.missing.length } }),
+      ...(tasks && {
+        tasks: { lookedFor: tasks.lookedFor, missing: tasks.missing.length, ...(tasks.tooNew > 0 && { tooNew: tasks.tooNew }) },
+      }),
       lateness: { fromMs, count: countOf(all), p50Ms: highest(50), p99Ms: highest(99), highestMs: highest(100) },
     };
   };

@@ -8,8 +8,11 @@ import { type DelayLedger, type DelayRecord, ledgerKeyOf } from './ledger.ts';
 export type TaskChecks = {
   isMissing(id: string): Promise<boolean>;
   /** Checks `size` messages at each of six due times. A purge removes every task of its queue, so a few tell; each takes a request. */
-  sample(nowMs: number, size: number): Promise<{ readonly lookedFor: number; readonly missing: readonly Stored<DelayRecord>[] }>;
+  sample(nowMs: number, size: number): Promise<Sample>;
 };
+
+/** `tooNew` counts those without a task that may still get one. They are not `missing`. */
+type Sample = { readonly lookedFor: number; readonly missing: readonly Stored<DelayRecord>[]; readonly tooNew: number };
 
 /** The task of a message that was written less than this long ago may still be on its way. */
 const graceMs = 60_000;
@@ -20,7 +23,7 @@ export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists'
   const lacksTask = async (key: string, stored: Stored<DelayRecord>) => {
     for (const name of taskNamesOf(stored.record, stored.nowMs)) if (await exists(name)) return false;
     // The task may have done its work since the first read.
-    return awaitsTask(stored, graceMs) && (await ledger.get(key))?.version === stored.version;
+    return awaitsTask(stored, 0) && (await ledger.get(key))?.version === stored.version;
   };
   return {
     async isMissing(id) {
@@ -34,8 +37,9 @@ export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists'
       );
       const entries = new Map((await Promise.all(pages)).flat().map((entry) => [entry.key, entry.stored]));
       const sampled = [...entries].filter(([, { record }]) => isReadable(record));
-      const missing = await Promise.all(sampled.map(async ([key, stored]) => ((await lacksTask(key, stored)) ? [stored] : [])));
-      return { lookedFor: sampled.length, missing: missing.flat() };
+      const found = await Promise.all(sampled.map(async ([key, stored]) => ((await lacksTask(key, stored)) ? [stored] : [])));
+      const missing = found.flat().filter((stored) => awaitsTask(stored, graceMs));
+      return { lookedFor: sampled.length, missing, tooNew: found.flat().length - missing.length };
     },
   };
 }

@@ -134,7 +134,7 @@ function ofParkedHead({ parkedAtMs: sinceMs, dueAtMs }: NonNullable<StreamFacts[
 /** The next message has a sequence number, and has not been delivered. @returns `undefined` if the stream may be another consumer's */
 function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   const { cursor, lowest, entry, delay, letter, resentAtMs = 0, isDelayUnknown, limits, nowMs } = facts;
-  if (letter && letter.state !== 'closed') return ofLetter(letter);
+  if (letter && letter.state !== 'closed') return ofLetter(letter, nowMs);
   const skip = { action: 'skip' } as const;
   const early = ofPublisher(facts);
   if (early?.cause === 'refused-by-topic') return { ...early, ...((cursor || lowest) && skip) };
@@ -172,7 +172,7 @@ function ofMessage(facts: MessageFacts): Finding {
   const isNext = next !== undefined && next.epoch === place?.epoch && next.seq === place.sequence;
   const isDead = run !== undefined && isGivenUp(run.record);
   const isRunning = run?.record.state === 'running' && !isDead;
-  if (letter && letter.state !== 'closed' && !(letter.state === 'retrying' && isRunning)) return ofLetter(letter);
+  if (letter && letter.state !== 'closed' && !(letter.state === 'retrying' && isRunning)) return ofLetter(letter, nowMs);
   if (run?.record.state === 'done') return { cause: 'done', level: 'ok' };
   if (stream && isNext) {
     const finding = ofStream(stream);
@@ -205,9 +205,13 @@ function ofRun(run: Stored<DedupRecord>): Finding {
   return ofRetry({ attempts, failure, dueAtMs, isStalled, sinceMs: firstSeenAtMs, action }, failure !== undefined);
 }
 
-function ofLetter({ id, state, reason, attempts, failure, deadAtMs }: LetterFacts): Finding {
+function ofLetter({ id, state, reason, attempts, failure, deadAtMs, dueAtMs }: LetterFacts, nowMs: number): Finding {
   const about = { deadLetter: { id, reason }, attempts, failure: failure ?? undefined, sinceMs: deadAtMs };
-  if (state === 'retrying') return { ...about, cause: 'retry-requested', level: 'waiting' };
+  if (state === 'retrying') {
+    // A push service may run it only with its next tick.
+    const isStalled = dueAtMs !== undefined && nowMs - dueAtMs >= sweepLateMs;
+    return { ...about, cause: 'retry-requested', level: levelIf(isStalled), isStalled, ...(isStalled && { dueAtMs }) };
+  }
   // A retry runs the second of two messages with one key. Whether that is right is for a person to judge.
   return { ...about, cause: 'dead-letter', level: 'problem', action: reason === 'conflict' ? undefined : 'retry' };
 }

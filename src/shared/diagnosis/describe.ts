@@ -61,10 +61,19 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
     `${subject} failed ${times(attempts)} and is being retried.`,
     isStalled ? stalled : `Fix the cause; it is retried automatically${action ? ', or you can retry it now' : ''}.`,
   ],
-  'retry-requested': ({ deadLetter, dueAtMs, isStalled }, subject) =>
-    deadLetter
-      ? [`${subject} is a dead letter whose retry was requested.`, 'It runs as soon as its service is running.']
-      : [`${subject} waits for the retry that its handler asked for${dueAtMs ? `, at ${instant(dueAtMs)}` : ''}.`, isStalled && stalled],
+  'retry-requested': ({ deadLetter, dueAtMs, isStalled }, subject) => {
+    if (!deadLetter)
+      return [
+        `${subject} waits for the retry that its handler asked for${dueAtMs ? `, at ${instant(dueAtMs)}` : ''}.`,
+        isStalled && stalled,
+      ];
+    return isStalled
+      ? [
+          `${subject} is a dead letter whose retry was requested and is overdue.`,
+          'Check that its service is running; a push service also needs a scheduled tick. If the retrying count is falling, the service is working through a backlog.',
+        ]
+      : [`${subject} is a dead letter whose retry was requested.`, 'It runs as soon as its service is running.'];
+  },
   'attempts-exhausted': ({ attempts }, subject) => [
     `${subject} failed ${times(attempts)} and blocks the stream.`,
     'Fix the cause, then retry it. Skipping it makes it a dead letter.',

@@ -21,7 +21,11 @@ export type DelayFacts = Pick<DelayRow, 'id' | 'generation' | 'state' | 'dueAtMs
   readonly isTaskMissing?: boolean | undefined;
 };
 
-export type LetterFacts = Pick<DeadLetterRecord, 'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs'> & { readonly id: string };
+export type LetterFacts = Pick<DeadLetterRecord, 'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs'> & {
+  readonly id: string;
+  /** While it is `retrying`. A run that is under way keeps it in the future. */
+  readonly dueAtMs?: number;
+};
 
 /** What is stored about one message. A member is absent if nothing is stored, or if it was not read. */
 type Traces = {

@@ -4,7 +4,7 @@ import type { Version } from '../core/ports.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../store/inspection.ts';
 import { diagnose, isWaiting, passedBy } from './decide.ts';
-import { consumersIn } from './read-consumers.ts';
+import { searchConsumers } from './read-consumers.ts';
 import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
 import { beginReading, mostOfKey, type Reading } from './reading.ts';
 import type { Answer, Sources } from './sources.ts';
@@ -34,27 +34,51 @@ export type Life = {
 };
 
 /** `lives` is empty where nothing is stored under the key. */
-export type MessageAnswer = Answer & { readonly key: string; readonly lives: readonly Life[] };
+export type MessageAnswer = Answer & {
+  readonly key: string;
+  readonly lives: readonly Life[];
+  /** The consumers for which the reads did not suffice. */
+  readonly unchecked: readonly string[];
+  /** There may be unregistered consumers that were not found. */
+  readonly hasMoreConsumers: boolean;
+};
+
+export type MessageOptions = {
+  /** Read only this consumer. */
+  readonly consumer?: string | undefined;
+  /** Consumers are left out to stay within this many reads. The diagnosis of one stream may go beyond it. */
+  readonly reads?: number;
+};
 
 /**
  * What became of a message, by its key or its delay id. Until a consumer has handled it, a message that an earlier version stored needs its stream too;
  * a message in direct mode appears only on its stream's page.
  * @throws MALFORMED_MESSAGE for an invalid key; STORE_UNAVAILABLE
  */
-export async function readMessage(sources: Sources, key: string, stream?: string): Promise<MessageAnswer> {
+export async function readMessage(sources: Sources, key: string, stream?: string, options: MessageOptions = {}): Promise<MessageAnswer> {
+  const { consumer: only, reads = 5_000 } = options;
   const reading = beginReading(sources);
   const { queries } = reading;
   const asked = checkedKey(key, 'the key');
-  const [consumers, byId] = await Promise.all([consumersIn(queries, sources.consumers), queries.delayById(key)]);
+  /** How many things at this cost can still be read, besides the reserve. */
+  const affordable = (cost: number, reserve = 0) => Math.max(Math.floor((reads - reading.summary().reads - reserve) / cost), 0);
+  // The search for consumers gets a fifth of the reads.
+  const [all, byId] = await Promise.all([
+    only === undefined ? searchConsumers(queries, sources.consumers ?? [], affordable(3 * 5)) : { rows: [only], isMore: false },
+    queries.delayById(key),
+  ]);
   // A pasted key often has white space around it.
   const keys = [...new Set([asked, asked.trim(), ...(byId ? [byId.key] : [])])];
-  const firstRounds = consumers.map((consumer) => ({ consumer, round: 0 }));
-  const [entries, delays, records, dead] = await Promise.all([
+  const [entries, delays, dead] = await Promise.all([
     queries.entriesOfKeys(keys, mostOfKey, stream),
     delaysOf(queries, keys, byId),
-    recordsOf(reading, keys, firstRounds),
     lettersOf(reading, ['dead', 'retrying'], keys),
   ]);
+  // A record that is not done takes a second read.
+  const recordReads = 2 * keys.length;
+  const looked = withFirst(all.rows, dead).slice(0, Math.max(affordable(recordReads, reads / 4), 1));
+  const firstRounds = looked.map((consumer) => ({ consumer, round: 0 }));
+  const records = await recordsOf(reading, keys, firstRounds);
   const hasFailed = records.some(({ record }) => record.state === 'failed');
   const letters = [...dead, ...(hasFailed ? await lettersOf(reading, ['closed'], keys) : [])];
   const isAsked = (place: SequenceRef | null | undefined): place is SequenceRef => !!place && (!stream || place.stream === stream);
@@ -63,12 +87,15 @@ export async function readMessage(sources: Sources, key: string, stream?: string
       .filter(isAsked)
       .map((place) => [placeKey(place), place]),
   );
-  const known = [...places.values()].slice(0, Math.max(Math.floor(mostPositions / Math.max(consumers.length, 1)), 1));
+  const known = [...places.values()].slice(0, Math.max(Math.floor(mostPositions / Math.max(looked.length, 1)), 1));
+  const unfinished = [...dead, ...records.filter(({ record }) => record.state !== 'done')];
+  const fitting = known.length === 0 ? looked.length : Math.max(affordable(2 * known.length, 3 * headReads), 1);
+  const consumers = withFirst(withFirst(looked, records), unfinished).slice(0, fitting);
+  const unchecked = new Set(all.rows.filter((consumer) => !consumers.includes(consumer)));
   const positions = await positionsOf(queries, known, consumers);
   const nowMs = queries.nowMs();
 
   const lives: Life[] = [];
-  let heads = 0;
   for (const place of [...known, ...(stream ? [] : [undefined])]) {
     const isHere = (other: SequenceRef | null | undefined) => placeKey(other) === placeKey(place);
     const entry = entries.find((one) => isHere(placeOf(one)));
@@ -76,6 +103,7 @@ export async function readMessage(sources: Sources, key: string, stream?: string
     const positionOf = (consumer: string) => place && positions.get(`${placeKey(place)} ${consumer}`);
     const rounds = consumers.map((consumer) => ({ consumer, round: positionOf(consumer)?.cursor?.record.round ?? 0 }));
     const laterRounds = rounds.filter(({ round }) => round > 0);
+    for (const { consumer } of laterRounds.splice(Math.max(affordable(recordReads), 1))) unchecked.add(consumer);
     const replayed = await recordsOf(reading, keys, laterRounds);
     const seen = rounds.flatMap(({ consumer, round }): Seen[] => {
       const position = positionOf(consumer);
@@ -87,13 +115,15 @@ export async function readMessage(sources: Sources, key: string, stream?: string
     const lettersHere = letters.filter((letter) => isHere(placeOf(letter)));
     // A message that could not be parsed, or that Pub/Sub's own policy took, has no dedup record.
     for (const { consumer, state } of lettersHere)
-      if (consumer !== '' && state !== 'closed' && !seen.some((one) => one.consumer === consumer)) seen.push({ consumer });
+      if (consumer !== '' && consumer === (only ?? consumer) && state !== 'closed' && !seen.some((one) => one.consumer === consumer))
+        seen.push({ consumer });
     if (!entry && !delay && seen.length === 0) continue;
     const queued = delay && (await reading.withQueue(delay));
     for (const { consumer, record, cursor, parked } of seen.length > 0 ? seen : [{ consumer: undefined } as Seen]) {
       const isOpen = consumer !== undefined && place && !(cursor && passedBy(cursor.record, place)) && record?.record.state !== 'done';
-      const head =
-        isOpen && heads++ < mostHeads ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable) : undefined;
+      if (isOpen && lives.length > 0 && affordable(headReads) === 0) unchecked.add(consumer);
+      if (consumer !== undefined && unchecked.has(consumer)) continue;
+      const head = isOpen ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable) : undefined;
       const letter = lettersHere.find((one) => one.consumer === (consumer ?? '') || one.consumer === '');
       const facts = { place, entry, delay: queued, run: record, cursor: head?.cursor ?? cursor, parked, letter, stream: head, nowMs };
       const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
@@ -111,13 +141,19 @@ export async function readMessage(sources: Sources, key: string, stream?: string
       });
     }
   }
-  return { key, lives, ...reading.summary() };
+  return { key, lives, unchecked: [...unchecked], hasMoreConsumers: all.isMore, ...reading.summary() };
 }
 
 /** How many pairs of cursor and parked message are looked up. */
 const mostPositions = 50;
-/** For how many of them the stream is diagnosed too. */
-const mostHeads = 8;
+/** What the diagnosis of a stream usually takes at most. */
+const headReads = 12;
+
+/** Moves the consumers of the rows to the front. */
+function withFirst(consumers: readonly string[], rows: readonly { readonly consumer: string }[]): readonly string[] {
+  const first = consumers.filter((consumer) => rows.some((row) => row.consumer === consumer));
+  return [...new Set([...first, ...consumers])];
+}
 
 const placeKey = (place: SequenceRef | null | undefined): string =>
   place ? JSON.stringify([place.stream, place.epoch, place.sequence]) : '';

@@ -4,6 +4,7 @@ import { loadMessage } from '../dead-letters/messages.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
 import { redeliveryMs } from '../dedup/retrying.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import type { Some } from '../store/inspection.ts';
 import { diagnose } from './decide.ts';
 import type { Reading } from './reading.ts';
 
@@ -35,4 +36,17 @@ async function overdueOf(reading: Reading, owner: RetryOwner): Promise<readonly 
     'the oldest is overdue; a push service runs them only when a task or a scheduled tick calls it',
   );
   return problems;
+}
+
+/** The first dead letters whose retry was requested. Their messages are acked and their dedup records are given up, so no other list has them. */
+export async function readRequestedRetries({ queries, notChecked }: Reading, most: number): Promise<Some<Problem>> {
+  const { rows, isMore } = await queries.deadLetters({ state: 'retrying' }, most);
+  const problems = rows.map(({ consumer, key, ...letter }) => ({
+    consumer,
+    key,
+    diagnosis: diagnose({ of: 'message', letter, nowMs: queries.nowMs() }),
+  }));
+  if (isMore && !problems.some(({ diagnosis }) => diagnosis.level === 'problem'))
+    notChecked.set('more retries of dead letters', `only ${most} were checked`);
+  return { rows: problems, isMore };
 }

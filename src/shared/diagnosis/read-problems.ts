@@ -5,7 +5,7 @@ import type { ConsumerStream, DelayRow, EntryRow, Some } from '../store/inspecti
 import { diagnose, graceMs } from './decide.ts';
 import type { DelayFacts } from './facts.ts';
 import { readHead, unlessUnreadable } from './read-head.ts';
-import { readOverdueRetries } from './read-overdue.ts';
+import { readOverdueRetries, readRequestedRetries } from './read-overdue.ts';
 import { streamsWithParked } from './read-parked.ts';
 import { beginReading, type Reading } from './reading.ts';
 import type { Answer, Sources } from './sources.ts';
@@ -114,6 +114,7 @@ async function readRuns(reading: Reading, { rows }: Depth): Promise<Found & { re
     return diagnosis && diagnosis.state !== 'dead' ? [{ consumer, key, diagnosis }] : [];
   });
   const overdue = await readOverdueRetries(reading, 2 * rows);
+  const requested = await readRequestedRetries(reading, Math.ceil(rows / 2));
   const isNew = ({ consumer, key }: Problem) => !problems.some((one) => one.consumer === consumer && one.key === key);
   // A list of failures that is cut says so itself.
   const isKnownCut = retrying.isMore && retrying.rows.some(({ failure }) => failure);
@@ -121,8 +122,12 @@ async function readRuns(reading: Reading, { rows }: Depth): Promise<Found & { re
   if (whyHidden) reading.notChecked.set('some failing messages', whyHidden);
   if (long.isMore) reading.notChecked.set('more long-running handlers', `only ${rows} were checked`);
   return {
-    problems: [...problems, ...overdue.filter(isNew)],
-    cut: [...(retrying.isMore ? (['retrying'] as const) : []), ...(long.isMore ? (['hung'] as const) : [])],
+    problems: [...problems, ...[...overdue, ...requested.rows].filter(isNew)],
+    cut: [
+      ...(requested.isMore ? (['retry-requested'] as const) : []),
+      ...(retrying.isMore ? (['retrying'] as const) : []),
+      ...(long.isMore ? (['hung'] as const) : []),
+    ],
     streams: all.flatMap(({ consumer, stream }) => (stream === undefined ? [] : [{ consumer, stream }])),
   };
 }
@@ -169,7 +174,12 @@ async function readDelays(reading: Reading, { rows, tasks: size }: Depth): Promi
 
   const sample =
     first.rows.length > 0 && (await reading.ofTasks('tasks of delayed messages', () => sources.queues?.tasks?.sample(nowMs, size)));
-  if (sample) reading.countReads(6 * size + sample.missing.length);
+  if (sample) reading.countReads(6 * size + sample.missing.length + sample.tooNew);
+  if (sample && sample.tooNew > 0 && sample.missing.length === 0)
+    reading.notChecked.set(
+      'tasks of new delayed messages',
+      'some have no task, but are less than a minute old and may still get one. Check again in a minute: their queue may have been purged',
+    );
   const problemOf = ({ key, id, target }: Pick<DelayRow, 'key' | 'id' | 'target'>, delay: DelayFacts) => ({
     key: key || id,
     topic: target,

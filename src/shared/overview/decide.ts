@@ -57,6 +57,12 @@ export const countOf = ({ rows, isMore }: Some<unknown>): Count => ({ count: row
 export const largerOf = (counted: Count | undefined, listed: Count): Count | undefined =>
   counted && (listed.count > counted.count ? listed : counted);
 
+/** Adds the dead letters whose retry was requested. Where the other retrying messages cannot be counted, these are a lower bound. */
+export function withRequested(retrying: Count | undefined, requested: Count | undefined): Count | undefined {
+  if (!isAny(requested)) return retrying;
+  return { count: (retrying?.count ?? 0) + requested.count, isMore: (retrying?.isMore ?? true) || requested.isMore };
+}
+
 export function earliestOf(times: readonly (number | undefined)[]): number | undefined {
   const known = times.filter((atMs) => atMs !== undefined);
   return known.length === 0 ? undefined : Math.min(...known);

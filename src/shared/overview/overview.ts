@@ -4,7 +4,10 @@ import type { Count } from '../store/inspection.ts';
 
 /** A count with `isMore` is a lower bound. One that cannot be had is `undefined`, never 0: its index is missing, or what it counts is not in the database. */
 export type Totals = {
-  /** Messages that failed, or asked for a wait, and are expected to run again. Neither dead letters nor the heads of blocked streams are among them. */
+  /**
+   * Messages that failed, or asked for a wait, and are expected to run again, and dead letters whose retry was requested. The heads of blocked streams are
+   * not among them.
+   */
   readonly retrying: Count | undefined;
   /** Messages of streams that wait in the database for their turn. */
   readonly parked: Count | undefined;

@@ -13,6 +13,7 @@ import {
   type Subject,
   shareOf,
   subjectsOf,
+  withRequested,
 } from './decide.ts';
 import type { Overview, OverviewRow, Totals } from './overview.ts';
 
@@ -29,22 +30,27 @@ export type OverviewOptions = {
 const listed = 10;
 const mostRows = 50;
 
-/** The totals alone, for badges: 5 reads with the default limit. @throws STORE_UNAVAILABLE */
+/** The totals alone, for badges: 6 reads with the default limit. @throws STORE_UNAVAILABLE */
 export async function readTotals(sources: Sources, limit = countedInOneRead): Promise<Totals & Answer> {
   const queries = sources.store.inspect.begin();
-  return { ...(await totalsOf(sources, queries, limit)), ...queries.summary() };
+  const { requested, ...totals } = await totalsOf(sources, queries, limit);
+  return { ...totals, retrying: withRequested(totals.retrying, requested), ...queries.summary() };
 }
 
-async function totalsOf({ redis }: Sources, queries: Queries, limit: number): Promise<Totals> {
+/** `requested`: the dead letters whose retry was requested, which are not yet in `retrying`. */
+type Stock = Totals & { readonly requested: Count };
+
+async function totalsOf({ redis }: Sources, queries: Queries, limit: number): Promise<Stock> {
   // This count comes first, because only the summary tells whether its index is missing.
   const dead = await queries.countDeadLetters({ state: 'dead' }, limit);
   const deadLetters = queries.summary().lacksIndex ? undefined : dead;
-  const [retrying, parked, delayed] = await Promise.all([
+  const [retrying, requested, parked, delayed] = await Promise.all([
     redis ? undefined : queries.countRetrying(limit),
+    queries.countDeadLetters({ state: 'retrying' }, limit),
     queries.countAllParked(limit),
     queries.countDelayed(limit),
   ]);
-  return { retrying, parked, delayed, deadLetters };
+  return { retrying, requested, parked, delayed, deadLetters };
 }
 
 type Run = { readonly consumer: string; readonly firstSeenAtMs: number };
@@ -66,7 +72,7 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
   const { after, reads = 140 } = options;
   const afterConsumer = after === undefined ? undefined : consumerOfPage(after);
   const [queries, runQueries] = [store.inspect.begin(), store.inspect.begin()];
-  const [registry, totals, running] = await Promise.all([
+  const [registry, { requested, ...totals }, running] = await Promise.all([
     options.registry ?? readRegistry(store),
     totalsOf(sources, queries, mostCounted),
     redis ? undefined : readRunning(runQueries),
@@ -74,7 +80,9 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
   const retrying = totals.retrying ? await queries.retryingRuns(listed) : { rows: [], isMore: false };
   const used = () => registry.reads + runQueries.summary().reads + queries.summary().reads;
 
-  const counted = [retrying.isMore ? totals.retrying : undefined, totals.parked, totals.delayed, totals.deadLetters].filter(isAny);
+  const counted = [retrying.isMore ? totals.retrying : undefined, requested, totals.parked, totals.delayed, totals.deadLetters].filter(
+    isAny,
+  );
   const oldestReads = Number(isAny(totals.parked));
   // Finding a consumer in the store takes two reads.
   const size = Math.min(Math.max(Math.floor((reads - used() - 2) / (2 + counted.length + oldestReads)), 1), mostRows);
@@ -84,12 +92,16 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
   const counts = subjects.flatMap(() => counted);
   const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, mostCounted);
 
-  const rowOf = createRows({ queries, registry, totals, running, retrying, limit });
+  const rowOf = createRows({ queries, registry, totals: { ...totals, requested }, running, retrying, limit });
   const rows = await Promise.all(subjects.filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer)).map(rowOf));
   const next = all.length > size ? subjects.at(-1)?.id : undefined;
   return {
     rows: rows.sort((a, b) => a.name.localeCompare(b.name, 'en')),
-    totals: { ...totals, retrying: largerOf(totals.retrying, countOf(retrying)), running: running && countOf(running) },
+    totals: {
+      ...totals,
+      retrying: withRequested(largerOf(totals.retrying, countOf(retrying)), requested),
+      running: running && countOf(running),
+    },
     next,
     isMore: next !== undefined || registry.isMore,
     reads: used(),
@@ -101,7 +113,7 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
 type RowParts = {
   readonly queries: Queries;
   readonly registry: Registry;
-  readonly totals: Totals;
+  readonly totals: Stock;
   readonly running: Some<Run> | undefined;
   readonly retrying: Some<Run>;
   readonly limit: number;
@@ -131,8 +143,9 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
     const { topic = '', keys = 'database' } = registered ?? {};
     const hasRecords = keys === 'database' || keys === 'two-tier';
     const topics = [topic, topic.slice(topic.lastIndexOf('/') + 1)];
-    const [retries, parked, delayed, deadLetters] = await Promise.all([
+    const [retries, requested, parked, delayed, deadLetters] = await Promise.all([
       hasRecords ? countRetrying(consumer) : undefined,
+      part(totals.requested, () => queries.countDeadLetters({ state: 'retrying', consumer }, limit)),
       part(totals.parked, () => queries.countAllParked(limit, { consumer })),
       part(totals.delayed, async () => (topic === '' ? undefined : queries.countDelayed(limit, { topics }))),
       countDeadLetters(subject),
@@ -140,6 +153,16 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
     const runs = hasRecords && running ? shareOf(running, consumer) : undefined;
     const seenAtMs = [...(runs?.rows ?? []), ...shareOf(retrying, consumer).rows].map(({ firstSeenAtMs }) => firstSeenAtMs);
     const oldestAtMs = earliestOf([...seenAtMs, isAny(parked) ? await queries.firstParkedAtMs(consumer) : undefined]);
-    return { consumer, name, registered, running: runs && countOf(runs), retrying: retries, parked, delayed, deadLetters, oldestAtMs };
+    return {
+      consumer,
+      name,
+      registered,
+      running: runs && countOf(runs),
+      retrying: withRequested(retries, requested),
+      parked,
+      delayed,
+      deadLetters,
+      oldestAtMs,
+    };
   };
 }

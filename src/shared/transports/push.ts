@@ -90,7 +90,7 @@ export async function answerPush(
     }
     return { status: statusOfVerdict(verdict) };
   } catch (error) {
-    log.error({ ...about, ...failureOf(error), code: errorCodeOf(error) }, 'delivery failed');
+    log.error({ ...about, code: errorCodeOf(error), ...failureOf(error) }, 'delivery failed');
     return { status: 500 };
   }
 }

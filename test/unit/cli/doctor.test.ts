@@ -151,7 +151,7 @@ describe('doctor', () => {
     ]);
     expect(seen(attending({ topics: [{ kind: 'not-checked', subscription: 'box', why: '' }] }))).toMatchObject({
       findings: [],
-      notChecked: [{ what: 'dead letters in box', command: 'npx pubsub-toolkit redrive --subscription box --list' }],
+      notChecked: [{ what: 'dead letters in box', command: 'npx pubsub-toolkit dead-letters import --subscription box' }],
     });
   });
 
@@ -224,6 +224,14 @@ describe('doctor', () => {
       command: 'npx pubsub-toolkit dead-letters list --retrying',
     });
     expect(checked).not.toContainEqual(expect.objectContaining({ what: 'dead letters' }));
+  });
+
+  test('overdue retries of dead letters are one finding', () => {
+    const subjects = ['a', 'b'].map((key) => ({ consumer: 'billing', key }));
+    const overdue = withProblems(subjects, { cause: 'retry-requested', isStalled: true, deadLetter: { id: 'ab', reason: 'attempts' } });
+    expect(seen(attending(overdue)).findings).toMatchObject([
+      { what: 'retries of dead letters', command: 'npx pubsub-toolkit dead-letters list --retrying --consumer billing' },
+    ]);
   });
 
   test('a consumer narrows it to its own problems', () => {

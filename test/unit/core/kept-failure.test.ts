@@ -95,3 +95,10 @@ test.each([
 ])('%j is one line', (failure, line) => {
   expect(failureLine(failure)).toBe(line);
 });
+
+test('a log line has the codes of an error and of its causes, and not the text of a cause', () => {
+  const refused = Object.assign(new Error('s3cret'), { code: 'ECONNREFUSED' });
+  const fields = failureOf(Object.assign(new TypeError('fetch failed', { cause: new AggregateError([refused]) }), { code: 'E_PAY' }));
+  expect(fields).toMatchObject({ error: 'TypeError', code: 'E_PAY', causes: ['ECONNREFUSED'] });
+  expect(JSON.stringify(fields)).not.toContain('s3cret');
+});

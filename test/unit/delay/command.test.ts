@@ -96,7 +96,7 @@ describe('what pubsub-toolkit delay prints', () => {
   };
   const ofStatus = [
     `queue ${queue}: running`,
-    'ledger: 3 pending, 1 releasing, 5 fired, 2 cancelled; 1 overdue',
+    'messages: 3 pending, 1 being published, 5 published, 2 cancelled; 1 overdue',
     expect.stringContaining('delay list --state releasing'),
   ];
 
@@ -108,6 +108,9 @@ describe('what pubsub-toolkit delay prints', () => {
       'since 2026-01-01T00:00:00.000Z: 7 published, late by at most 5 ms (p50), 86400000 ms (p99), more than a day (max)',
     ]);
     expect(linesOfStatus({ ...status, tasks: { lookedFor: 3, missing: 0 } })).toEqual(linesOfStatus(status));
+    expect(linesOfStatus({ ...status, tasks: { lookedFor: 3, missing: 0, tooNew: 2 } })).toContainEqual(
+      expect.stringMatching(/^not checked: 2 sampled messages have no task yet/),
+    );
     expect(linesOfStatus({ ...status, tasks: { lookedFor: 3, missing: 2 } })).toContain(
       'tasks: missing for 2 of 3 sampled messages; run "delay repair"',
     );

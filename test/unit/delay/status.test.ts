@@ -71,7 +71,7 @@ describe('the status of the delay layer', () => {
     const purged = await status(24);
     expect([purged.tasks, isOnTime(purged)]).toEqual([{ lookedFor: 28, missing: 27 }, false]);
     tasks.clear();
-    expect((await status(24)).tasks).toMatchObject({ missing: 27 });
+    expect((await status(24)).tasks).toMatchObject({ missing: 27, tooNew: 1 });
     await system.time.advance(minute);
     expect((await status(24)).tasks).toMatchObject({ missing: 28 });
     await repair();

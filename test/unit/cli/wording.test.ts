@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import { letterLines } from '../../../src/cli/dead-letters/lines.ts';
+import { positionText } from '../../../src/cli/doctor/diagnosis-lines.ts';
+import { diagnosisBadge } from '../../../src/console/view/states.ts';
+import type { DeadLetterRow } from '../../../src/shared/dead-letters/inspection.ts';
+import { described } from '../../../src/shared/diagnosis/describe.ts';
+
+test.each([
+  [0, 0, 'no message handled yet'],
+  [0, 100, 'at the start (epoch 100)'],
+  [4, 100, 'after sequence number 4 (epoch 100)'],
+])('the position %i of epoch %i', (last, epoch, text) => {
+  expect(positionText({ last, epoch })).toBe(text);
+});
+
+test('a process that died is not called hung', () => {
+  expect(String(diagnosisBadge(described({ cause: 'process-died', level: 'problem' })))).toContain('>process died<');
+});
+
+test('the hashes of a conflict say what they are', () => {
+  const [fingerprint, stored] = ['a'.repeat(64), 'b'.repeat(64)];
+  const detail = JSON.stringify({ consumer: 'c', keyHash: 'c'.repeat(64), fingerprint, stored, firstSeenAt: '2026-01-01T00:00:00.000Z' });
+  const letter = { id: 'l', state: 'dead', key: 'k', consumer: 'c', subscription: 's', stream: '', reason: 'conflict', attempts: 0 };
+  const lines = letterLines({ ...letter, detail, deadAtMs: 0 } as DeadLetterRow);
+  expect(lines.filter((line) => /[ab]{64}/.test(line))).toEqual([
+    `this message  content hash ${fingerprint}`,
+    `handled first content hash ${stored}, received 2026-01-01T00:00:00.000Z`,
+  ]);
+});
