@@ -8,7 +8,7 @@ import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { quoted } from './command-line/quoted.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
-import { detailsOf, fixLines, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
+import { detailsOf, fixLines, positionText, stateText, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
 
 /** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
@@ -105,7 +105,7 @@ const statusWithoutDetails = (status: StreamStatus): StreamStatus => ({
 });
 
 const headOf = ({ stream, consumer, state, diagnosis }: StreamStatus): string =>
-  `${quoted(stream)}: ${diagnosis?.state ?? state}, consumer ${quoted(consumer)}. ${diagnosis?.summary ?? ''}`;
+  `${quoted(stream)}: ${diagnosis ? stateText(diagnosis) : state}, consumer ${quoted(consumer)}. ${diagnosis?.summary ?? ''}`;
 
 /** One line for each stream, so that the list can be counted and filtered. */
 function listLineOf(status: StreamStatus): string {
@@ -117,7 +117,7 @@ function listLineOf(status: StreamStatus): string {
 function statusLinesOf(status: StreamStatus, shell: Shell | undefined): string[] {
   const { consumer, stream, last, epoch, heldMs, parked, lowestParked, skipped, round, diagnosis } = status;
   const position = [
-    `Position: sequence number ${last} of epoch ${epoch}`,
+    `Position: ${positionText({ last, epoch })}`,
     parked > 0 && `${parked} parked from ${lowestParked?.seq}${lowestParked?.epoch === epoch ? '' : ` of epoch ${lowestParked?.epoch}`}`,
     heldMs > 0 && `lease ends in ${Math.ceil(heldMs / 1_000)} s`,
     skipped > 0 && `${skipped} skipped`,

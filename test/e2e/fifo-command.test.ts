@@ -75,7 +75,7 @@ test('an operator finds a blocked stream, skips its poison, and what is behind i
   const [, status] = await told('status', 'orders/17');
   expect(status.split('\n')).toEqual([
     'orders/17: blocked, consumer c. Sequence number 1 failed once and blocks the stream.',
-    '  Position: sequence number 0 of epoch 100, 3 parked from 1',
+    '  Position: at the start (epoch 100), 3 parked from 1',
     expect.stringMatching(/^ {2}since 20/),
     expect.stringMatching(/^ {2}Last error: Error at e2e.fifo-command/),
     expect.stringContaining('Fix the cause'),
@@ -174,7 +174,7 @@ describe('without a consumer', () => {
     const parked = parkedFor(place, testMessage(), 'early', system.clock.nowMs() - 1_200_000, 60_000);
     await opened.store.cursors.park({ ...parked, dueAtMs: system.clock.nowMs() + 600_000 });
     const skip = ['skip', 'late', '--number', '1', '--consumer', 'four'];
-    expect(await unnamed(...skip)).toEqual([0, expect.stringMatching(/^late: .*Position: sequence number 1 /s)]);
+    expect(await unnamed(...skip)).toEqual([0, expect.stringMatching(/^late: .*Position: after sequence number 1 /s)]);
     expect(await unnamed(...skip)).toEqual([1, expect.stringContaining('is not the next one')]);
   });
 });
