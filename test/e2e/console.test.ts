@@ -210,7 +210,7 @@ describe('a redrive with keys in Redis', () => {
     const log = { ...silentLog, warn: (fields: object) => void warnings.push(fields) };
     const environment = { GOOGLE_CLOUD_PROJECT: ptk.projectId, STORE: 'redis', REDIS_URL: redis.url };
     const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId, environment, log });
-    await fetchPage(`${url}dead-letters`, {}, { action: 'letters.try', as: 'keep-old', ids: messageId, subscription: 'dead' });
+    await fetchPage(`${url}dead-letters`, {}, { action: 'letters.redrive', as: 'keep-old', ids: messageId, subscription: 'dead' });
     expect(warnings).toContainEqual({ policy: 'allkeys-lru' });
   });
 });

@@ -271,7 +271,7 @@ describe('the commands', () => {
     ]);
     const { url } = await consoleOf(ptk);
     const failures = await fetchPage(url.replace(/dead-letters$/, 'once?consumer=billing'));
-    expect(failures.html).not.toContain('No message is being retried');
+    expect(failures.markup).not.toContain('No message is being retried');
     expect((await fetchPage(linkOf(failures, '2 dead letters'))).links.map(({ text }) => text)).toEqual(expect.arrayContaining(['a', 'b']));
   });
 

@@ -184,7 +184,8 @@ test('streams that wait for a relay, a sweep, an operator or a lost number go on
   const { streams } = opened.store;
   const sequencer = createSequencer({ streams, publisher, system, log: silentLog, topicOrder: 'strict' });
   await sequencer.publish({ stream: 'left', topic: 'steps', key: 'a', data: Buffer.from('a') });
-  const longAgoMs = system.clock.nowMs() - 600_000;
+  // Skip is offered after three gap timeouts.
+  const longAgoMs = system.clock.nowMs() - 1_200_000;
   await opened.change('ptk-outbox', { nextAttemptAt: new Date(longAgoMs) });
 
   const store = opened.store.cursors;
