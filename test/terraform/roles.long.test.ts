@@ -113,3 +113,14 @@ test.each(Object.entries(rows))('%s needs the roles of its row in docs/deploy.md
   const used = emulator.permissionsUsed().filter(({ account }) => account === email);
   expect(roles.filter((role) => !used.some(({ permission }) => rolePermissions.get(role)?.has(permission)))).toEqual([]);
 });
+
+test.each(Object.entries(rows).filter(([who]) => who.startsWith('`fifo')))('%s works without the optional role', async (who, use) => {
+  const { emulator, letter } = await populated();
+  const roles = rolesOf(who).filter((role) => role !== 'roles/cloudtasks.viewer');
+  const { env } = await emulator.account(
+    'operator@shop.iam.gserviceaccount.com',
+    roles.map((role) => ({ role })),
+  );
+  await use({ ...variables, ...env }, letter);
+  expect(new Set(emulator.permissionsDenied().map(({ permission }) => permission))).toEqual(new Set(['cloudtasks.queues.get']));
+});
