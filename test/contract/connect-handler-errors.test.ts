@@ -1,9 +1,8 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Toolkit, TransactionHandler } from '../../src/connect/api.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { connections } from '../support/connected.ts';
-import { onPostgres } from '../support/database-under-test.ts';
-import { failStatements } from '../support/store-faults.ts';
+import { failCounterReads } from '../support/store-faults.ts';
 
 const { connectedAnew } = connections();
 
@@ -45,23 +44,10 @@ describe('a failure of the handler, and no dead letter, is', () => {
   ])('%s', async (_, fail) => expect(await fateOf(fail, true)).toBe('failure'));
 });
 
-/** The counter of one stream cannot be read. @returns ends the fault */
-function failCounter(ptk: Toolkit, stream: string): () => void {
-  if (onPostgres) return failStatements(/\.streams\b/, { value: stream }).mend;
-  const unavailable = Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
-  const getAll = ptk.firestore.getAll.bind(ptk.firestore);
-  const reads = vi
-    .spyOn(ptk.firestore, 'getAll')
-    .mockImplementation((...refs) =>
-      refs.some((ref) => 'id' in ref && ref.id === stream) ? Promise.reject(unavailable) : getAll(...refs),
-    );
-  return () => reads.mockRestore();
-}
-
 test("STORE_UNAVAILABLE of a handler's own publish uses up an attempt", async () => {
   const codes: unknown[] = [];
   const fail: Failing = async (ptk) => {
-    const mend = failCounter(ptk, 'invoice-17');
+    const mend = failCounterReads(ptk, 'invoice-17');
     await ptk.publish('invoices', { key: 'i', stream: 'invoice-17', json: {} }).catch((error: ToolkitError) => {
       mend();
       codes.push(error.code);

@@ -5,7 +5,7 @@ import type { Outgoing, Published } from '../../src/runtime/message.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { upTo } from '../support/emulator-sequencing.ts';
-import { failStatements } from '../support/store-faults.ts';
+import { failCounterReads, failStatements } from '../support/store-faults.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { userData } from '../support/user-data.ts';
 
@@ -26,10 +26,6 @@ const failNextTransaction = (ptk: Toolkit) =>
   onPostgres
     ? failStatements(/^INSERT INTO \S+\.delays\b/, { times: 1 })
     : vi.spyOn(ptk.firestore, 'runTransaction').mockRejectedValueOnce(quotaExceeded());
-const failNextCounterRead = (ptk: Toolkit) =>
-  onPostgres
-    ? failStatements(/^SELECT.*\.streams\b/s, { times: 1 })
-    : vi.spyOn(ptk.firestore, 'getAll').mockRejectedValueOnce(quotaExceeded());
 
 describe('sequence numbers follow', () => {
   test('the order of a list with delayed messages', async () => {
@@ -45,7 +41,7 @@ describe('sequence numbers follow', () => {
 
   test('the order of a list of 500 that is retried after its first part failed', async () => {
     const ptk = await connectedAnew();
-    failNextCounterRead(ptk);
+    failCounterReads(ptk, 's', { times: 1, error: quotaExceeded() });
     const list = upTo(500).map((n) => step(`k${n}`));
     expect(await codeOf(ptk.publish('orders', list))).toBe('STORE_UNAVAILABLE');
     expect(sequencesOf(await ptk.publish('orders', list))).toEqual(upTo(500));

@@ -1,5 +1,6 @@
 import pg from 'pg';
 import { onTestFinished, vi } from 'vitest';
+import type { Toolkit } from '../../src/connect/api.ts';
 import type { Emulator } from '../../src/entry/emulator.ts';
 import { onPostgres } from './database-under-test.ts';
 
@@ -31,3 +32,21 @@ export function failStatements(pattern: RegExp, { times = Number.POSITIVE_INFINI
 /** Every write to the database fails. @returns ends the fault */
 export const failWrites = ({ faults }: Emulator): (() => void) =>
   onPostgres ? failStatements(/\b(INSERT|UPDATE|DELETE)\b/).mend : faults.add({ kind: 'fail-before', rpc: 'Firestore.Commit' });
+
+const unavailable = Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
+
+/**
+ * Reads of one stream's counter fail, on Firestore with `error`. Other reads pass, so the service's registration in the background cannot use up `times`.
+ * @returns ends the fault
+ */
+export function failCounterReads(ptk: Toolkit, stream: string, { times = Number.POSITIVE_INFINITY, error = unavailable } = {}): () => void {
+  if (onPostgres) return failStatements(/^SELECT.*\.streams\b/s, { times, value: stream }).mend;
+  const getAll = ptk.firestore.getAll.bind(ptk.firestore);
+  let left = times;
+  const reads = vi.spyOn(ptk.firestore, 'getAll').mockImplementation((...refs) => {
+    if (left === 0 || !refs.some((ref) => 'path' in ref && ref.path === `ptk-streams/${stream}`)) return getAll(...refs);
+    left -= 1;
+    return Promise.reject(error);
+  });
+  return () => reads.mockRestore();
+}
