@@ -23,6 +23,7 @@ test('no page reads more than 300 documents, and none reads more in a database t
   // Each list is full, or this would tell nothing.
   expect(costs).toMatchObject({ 'Delayed, two pages': 2 * (onPostgres ? 51 : 52), Outbox: onPostgres ? 52 : 53, 'Outbox, dead': 51 });
   expect(costs.Retrying).toBeGreaterThan(80);
+  expect(costs.Running).toBeGreaterThan(40);
   expect(costs.Now).toBeGreaterThan(100);
 });
 

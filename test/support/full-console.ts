@@ -77,6 +77,9 @@ export function* documentsOf({ streams, parked, delayed, many = 300 }: Size, now
     const retrying = { consumer, shard: 0, untilAt: at(-14) };
     const record = { v: 1, state: 'failed', key, attempts: 3, firstSeenAt: at(2), failure, retrying };
     yield [`ptk-dedup/${consumer}~${hash(key)}`, record];
+    // A run in a stream costs the most reads.
+    const run = { v: 1, state: 'running', key: `run-${n}`, attempts: 1, leaseMs: minute, seqRef: { stream, epoch, sequence: 2 } };
+    yield [`ptk-dedup/${consumer}~${hash(run.key)}`, { ...run, firstSeenAt: at(30), renewedAt: new Date(nowMs - many + n) }];
     yield [`ptk-duplicates/${n}`, { v: 1, hourAt: at(n), counts: { [`${consumer}~hop`]: 1 } }];
     yield [`ptk-lateness/${n}`, { v: 1, hourAt: at(0), counts: { 20: 1 } }];
   }
