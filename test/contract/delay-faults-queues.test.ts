@@ -146,7 +146,9 @@ describe.each([
     await scheduled(stack, id);
     await tasks.deleteQueue({ name: queue });
     await stack.pass(minute);
-    expect(await repair()).toEqual(repaired(stack, 'missing', { checked: 1, failed: 1, failure: expect.stringMatching(/^Cloud Tasks: /) }));
+    const reason = expect.stringMatching(/^Cloud Tasks: /);
+    const failures = [{ id: ledgerAll ? expect.stringMatching(/^[0-9a-f]{64}$/) : 'order-7', reason }];
+    expect(await repair()).toEqual(repaired(stack, 'missing', { checked: 1, failed: 1, failure: reason, failures }));
     expect(await repair()).toEqual(repaired(stack, 'missing', { checked: 1, tooNew: 1 }));
     // Its name is taken for 7 days.
     await stack.pass(7 * day);

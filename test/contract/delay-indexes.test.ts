@@ -7,6 +7,7 @@ import { startEmulator } from '../../src/emulator/server.ts';
 import { fired, neverScheduled, recurring } from '../../src/shared/delay/decide.ts';
 import { type DelayLedger, type DelayRecord, endedKeepMs, ledgerKeyOf } from '../../src/shared/delay/ledger.ts';
 import { firestoreDelayLedger } from '../../src/shared/firestore/delays.ts';
+import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { patientSystem as system } from '../support/patient-system.ts';
 import { firestoreClient } from '../support/targets.ts';
 
@@ -53,12 +54,33 @@ describe('terraform/firestore.indexes.json', () => {
     expect(await refusedBy(await databaseWith(shipped))).toEqual([]);
   });
 
-  test('holds nothing for show: its one index of the ledger serves every query, and without it each is refused', async () => {
+  const databaseWithout = (field: string) =>
+    databaseWith({
+      ...shipped,
+      indexes: indexes.filter((one) => !isOurs(one) || one.fields.every(({ fieldPath }) => fieldPath !== field)),
+    });
+
+  test('has two composite indexes of ptk-delays', () => {
     expect(indexes.filter(isOurs).map(({ fields }) => fields.map(({ fieldPath, order }) => `${fieldPath} ${order}`))).toEqual([
       ['state ASCENDING', 'shard ASCENDING', 'dueAt ASCENDING'],
+      ['state ASCENDING', 'target ASCENDING'],
     ]);
-    const left = { ...shipped, indexes: indexes.filter((index) => !isOurs(index)) };
-    expect(await refusedBy(await databaseWith(left))).toEqual(Object.keys(queries));
+  });
+
+  test('needs the index by due time: without it every query of the ledger is refused', async () => {
+    expect(await refusedBy(await databaseWithout('dueAt'))).toEqual(Object.keys(queries));
+  });
+
+  // Firestore could merge the single-field indexes for two equality filters, but both fields are exempt from those.
+  test('needs the index by topic: without it the delayed messages of a topic are neither listed nor counted', async () => {
+    const askedOf = async (db: Firestore) => {
+      const { inspect } = firestoreStore(db, system.clock);
+      const [list, count] = [inspect.begin(), inspect.begin()];
+      await list.delaysOfTopic(['orders'], 10);
+      return { lacksIndex: list.summary().lacksIndex, counted: await count.countDelayed(10, { topics: ['orders'] }) };
+    };
+    expect(await askedOf(await databaseWith(shipped))).toEqual({ lacksIndex: false, counted: { count: 0, isMore: false } });
+    expect(await askedOf(await databaseWithout('target'))).toEqual({ lacksIndex: true, counted: undefined });
   });
 
   test('indexes no field of ptk-delays by itself: one that only grows would cap its writes', async () => {

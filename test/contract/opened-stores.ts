@@ -13,7 +13,9 @@ export async function claimedWith(environment: Environment, warnings: object[] =
     const store = await records();
     const record = dedupRecord();
     await store.put('c~k', record, 'absent', 60_000);
-    expect((await store.get('c~k'))?.record).toEqual(record);
+    // This record is a renewed claim, which the runtime marks as a long run.
+    const marks = { renewedAtMs: expect.any(Number), process: expect.stringContaining(`pid ${process.pid}`) };
+    expect((await store.get('c~k'))?.record).toEqual({ ...record, ...marks });
   } finally {
     await close();
   }

@@ -145,7 +145,7 @@ const planted: Readonly<Record<string, Planted>> = {
   },
   'a dead-letter topic without a subscription': {
     plant: ({ pubsub }) => pubsub.subscription('letters').delete(),
-    fails: ['topics', /^topic letters.*each dead letter is lost/],
+    fails: ['topics', /^topic letters: it has no subscription.*createSubscription/],
   },
   'a dead-letter policy that Pub/Sub may not follow': {
     serviceHas: readsPolicies,

@@ -33,9 +33,10 @@ async function conflict() {
 describe('dead letters, from their page', () => {
   test('are grouped by reason, source and consumer, and stay where they are', async () => {
     const { letters, pages } = await conflict();
-    expect(await pages.text('dead-letters')).toContain('\ndead-letters\n');
-    const fetched = await pages.press(page, 'Fetch up to 50');
-    expect(fetched.text).toContain('conflict\n1 letter of\nbilling\n, known to consumer\nbilling');
+    // The form offers the dead-letter subscription.
+    const fetched = await pages.press('dead-letters', 'Fetch up to 50');
+    expect(fetched.text).toContain('1 letter fetched from\ndead-letters\n');
+    expect(fetched.text).toContain('billing\nconflict\n1 letter.');
     expect(fetched.text).toContain('order-17');
     expect(fetched.text).not.toContain('EUR');
     expect(letters()).toBe(1);
@@ -55,10 +56,10 @@ describe('dead letters, from their page', () => {
     expect([letters(), got]).toEqual([0, ['20 EUR', '21 EUR']]);
   });
 
-  test('are dropped where what is done is to stand', async () => {
+  test('are discarded after a trial, and the handler does not run again', async () => {
     const { got, letters, pages } = await conflict();
     const { markup } = await pages.press(page, 'Fetch up to 50');
-    const trial = await pages.pressOn(markup, page, 'Keep what is done …');
+    const trial = await pages.pressOn(markup, page, 'Discard …');
     expect(trial.text).toContain('would be dropped');
     expect(await pages.pressOn(trial.markup, page, 'Drop them')).toMatchObject({
       kind: 'done',
@@ -67,7 +68,7 @@ describe('dead letters, from their page', () => {
     expect([letters(), got]).toEqual([0, ['20 EUR']]);
   });
 
-  test('are not looked for where each look would be a delivery that failed', async () => {
+  test('are not fetched from a subscription with a dead-letter policy, where that would use up a delivery attempt', async () => {
     const ptk = await connectedAnew();
     const [topic] = await ptk.pubsub.createTopic('payments');
     const [letters] = await ptk.pubsub.createTopic('given-up');
@@ -76,7 +77,7 @@ describe('dead letters, from their page', () => {
     await topic.publishMessage({ data: Buffer.from('20 EUR') });
     const pages = consolePages(`http://${emulator().tasks.address}/console/`);
     const fetched = await pages.press('dead-letters?subscription=billing', 'Fetch up to 50');
-    expect(fetched).toMatchObject({ kind: 'refused', text: expect.stringContaining('after 5 deliveries') });
+    expect(fetched).toMatchObject({ kind: 'refused', text: expect.stringContaining('uses up one of its 5 delivery attempts') });
     expect(emulator().pubsub.messages(subscription.name)).toMatchObject([{ deliveryAttempts: 0 }]);
   });
 });

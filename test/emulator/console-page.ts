@@ -39,8 +39,12 @@ export function consolePages(base: string): ConsolePages {
   };
 }
 
-export function pressedIn(markup: string): Pressed {
-  const [, kind, outcome = ''] = /<div class="outcome (\w+)" role="status">(.*?)<\/div>\s*<main>/s.exec(markup) ?? [];
+/** An outcome stands above the page, or as a sentence under its heading. */
+function pressedIn(markup: string): Pressed {
+  const [, kind, outcome = ''] =
+    /<div class="outcome (\w+)" role="status">(.*?)<\/div>\s*<main>/s.exec(markup) ??
+    /<div class="outcome (\w+)" role="status">([^<]*)<\/div>/.exec(markup) ??
+    [];
   return { kind, text: textIn(outcome), markup: outcome };
 }
 

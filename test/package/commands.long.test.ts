@@ -93,7 +93,17 @@ test('from the archive the console serves its pages', async () => {
 });
 
 test('a command that keeps keys in Redis names the package that is not installed', async () => {
-  expect(await told('redrive --subscription dead --as keep-old --store redis', { REDIS_URL: `redis://${nobody}` })).toContain(
+  // redrive checks its subscription before it opens the store.
+  const pubsub = `http://${env.PUBSUB_EMULATOR_HOST}/v1`;
+  for (const [name, fields] of [
+    ['topics/letters', {}],
+    ['subscriptions/letters', { topic: 'projects/shop/topics/letters' }],
+  ]) {
+    const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: JSON.stringify(fields) };
+    const response = await fetch(`${pubsub}/projects/shop/${name}`, request);
+    expect(response.status, await response.text()).toBe(200);
+  }
+  expect(await told('redrive --subscription letters --as keep-old --store redis', { REDIS_URL: `redis://${nobody}` })).toContain(
     'keys in Redis need the package redis, which is not installed: npm install redis',
   );
 });

@@ -194,7 +194,7 @@ test.each<{ what: string; conditions: readonly Fields[]; findings: readonly stri
 test.each([
   {
     command: 'pubsub-toolkit redrive',
-    findings: ['pubsub-toolkit redrive: --subscription is missing; it names the subscription of the dead letters'],
+    findings: ['pubsub-toolkit redrive: --as is missing; it must be accept-new or keep-old'],
   },
   { command: "export GOOGLE_CLOUD_PROJECT='p'\npubsub-toolkit redrive --subscription dead --list", findings: [] },
 ])('an alert that names $command', ({ command, findings }) => {
