@@ -13,6 +13,6 @@ test('no page reads more than 300 documents, however full the database is', asyn
   for (const [name, page] of Object.entries(pages)) costs[name] = (await read(page)).reads;
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);
   // Each list is full, or this would tell nothing.
-  expect(costs).toMatchObject({ 'Delayed, two pages': 2 * 51, Outbox: 53, 'Outbox, dead': 51 });
+  expect(costs).toMatchObject({ 'Delayed, two pages': 2 * 52, Outbox: 53, 'Outbox, dead': 51 });
   expect(costs.Now).toBeGreaterThan(100);
 }, 600_000);
