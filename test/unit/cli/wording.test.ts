@@ -1,20 +1,13 @@
 import { expect, test } from 'vitest';
 import { letterLines } from '../../../src/cli/dead-letters/lines.ts';
-import { positionText } from '../../../src/cli/doctor/diagnosis-lines.ts';
+import { stateText } from '../../../src/cli/doctor/diagnosis-lines.ts';
 import { diagnosisBadge } from '../../../src/console/view/states.ts';
 import type { DeadLetterRow } from '../../../src/shared/dead-letters/inspection.ts';
 import { described } from '../../../src/shared/diagnosis/describe.ts';
 
-test.each([
-  [0, 0, 'no message handled yet'],
-  [0, 100, 'at the start (epoch 100)'],
-  [4, 100, 'after sequence number 4 (epoch 100)'],
-])('the position %i of epoch %i', (last, epoch, text) => {
-  expect(positionText({ last, epoch })).toBe(text);
-});
-
 test('a process that died is not called hung', () => {
-  expect(String(diagnosisBadge(described({ cause: 'process-died', level: 'problem' })))).toContain('>process died<');
+  const died = described({ cause: 'process-died', level: 'problem' });
+  expect([stateText(died), String(diagnosisBadge(died))]).toEqual(['process died', expect.stringContaining('>process died<')]);
 });
 
 test('the hashes of a conflict say what they are', () => {
