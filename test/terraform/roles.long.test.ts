@@ -121,6 +121,8 @@ test.each(Object.entries(rows).filter(([who]) => who.startsWith('`fifo')))('%s w
     'operator@shop.iam.gserviceaccount.com',
     roles.map((role) => ({ role })),
   );
+  const [, status] = await runCommand(['fifo', 'status', 'order-17'], { ...variables, ...env });
+  expect(status).toMatch(/Not checked: queue .*cloudtasks/);
   await use({ ...variables, ...env }, letter);
   expect(new Set(emulator.permissionsDenied().map(({ permission }) => permission))).toEqual(new Set(['cloudtasks.queues.get']));
 });

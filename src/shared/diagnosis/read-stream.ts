@@ -40,8 +40,12 @@ export type StreamAnswer = Answer & {
 const [before, behind] = [20, 50];
 
 /** Why a stream does not advance. @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE */
-export const diagnoseStream = async (sources: Sources, consumer: string, stream: string): Promise<Diagnosis> =>
-  diagnose(await readHead(beginReading(sources), { consumer, stream }));
+export async function diagnoseStream(sources: Sources, consumer: string, stream: string): Promise<Diagnosis> {
+  const reading = beginReading(sources);
+  const diagnosis = diagnose(await readHead(reading, { consumer, stream }));
+  const notChecked = [...reading.notChecked].map(([what, why]) => ({ what, why }));
+  return notChecked.length > 0 ? { ...diagnosis, notChecked } : diagnosis;
+}
 
 /**
  * A consumer's position in a stream, and why it does not advance: about 65 reads at most.
