@@ -90,7 +90,8 @@ export function planOf(seed: number): Plan {
   const troubledMs = (2 + choicesOf(seed, 'length').below(4)) * minute;
   const setup = setupOf(choicesOf(seed, 'setup'), troubledMs);
   const publishings = publishingsOf(choicesOf(seed, 'publishings'), setup, troubledMs);
-  const straggler = stragglerOf(choicesOf(seed, 'straggler'), publishings);
+  // A straggler may become a dead letter, which needs a place.
+  const straggler = setup.stores.shipping === 'redis' ? undefined : stragglerOf(choicesOf(seed, 'straggler'), publishings);
   return {
     seed,
     troubledMs,
