@@ -23,11 +23,13 @@ const beganAtThaw = ({ machine, beganAtMs }: Run): boolean => machine.thaws.incl
 function mayBeUnrecorded({ runs }: Outcome, run: Run, next: Run): boolean {
   const { machine, beganAtMs, endedAtMs = 0, subscriber } = run;
   if (wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) return true;
+  // Its transaction was open before the freeze, and cannot commit.
+  if (subscriber.transaction && beganAtThaw(next)) return true;
   const isBeside = (other: Run) =>
     other !== run &&
     (other.transactionAtMs ?? other.beganAtMs) <= endedAtMs + recordedMs &&
     (other.endedAtMs ?? beganAtMs) + recordedMs >= beganAtMs;
-  return subscriber.transaction && next.stream === undefined && (runs.filter(isOf(run)).some(isBeside) || [run, next].some(beganAtThaw));
+  return subscriber.transaction && next.stream === undefined && (runs.filter(isOf(run)).some(isBeside) || beganAtThaw(run));
 }
 
 /** The least wait after the failure of an attempt; 0 where the subscription's own policy decides. */

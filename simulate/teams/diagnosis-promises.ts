@@ -44,7 +44,8 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   done: isFinished,
   'handler-failed': hasFailed,
   'attempts-exhausted': hasFailed,
-  'process-died': hasBeenTroubled,
+  // A process that is closing stops renewing the note of a long transaction.
+  'process-died': (outcome, look) => hasBeenTroubled(outcome, look) || look.runs.some(({ isStopped }) => isStopped),
   'handler-hung': (outcome, look) => look.runs.some(({ end }) => !end) || hasBeenTroubled(outcome, look),
   'not-due': (outcome, look) => copiesOf(outcome, look).every(({ atMs }) => atMs >= look.atMs) || hasBeenTroubled(outcome, look),
   'not-delivered': (outcome, look) =>

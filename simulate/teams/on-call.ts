@@ -9,7 +9,7 @@ import type { Dice } from '../chance.ts';
 import { documentsClient } from '../documents.ts';
 import { minute } from '../plan.ts';
 import { gapTimeoutMs } from '../shop.ts';
-import type { Look, Unblocking } from './outcome.ts';
+import type { Look, Run, Unblocking } from './outcome.ts';
 import type { Subscriber } from './plan.ts';
 import type { World } from './world.ts';
 
@@ -38,9 +38,11 @@ type Looking = (world: World, sources: Sources, dice: Dice) => Promise<Look[]>;
 
 const anyOf = <T>(all: readonly T[], dice: Dice): T | undefined => all[dice.below(all.length)];
 
-function lookOf({ seen, sinceMs }: World, subscriber: Subscriber, about: Pick<Look, 'stream' | 'id' | 'key'>, diagnosis: Diagnosis): Look {
+function lookOf({ seen, sinceMs, openApps }: World, subscriber: Subscriber, about: Pick<Look, 'stream' | 'id' | 'key'>, diagnosis: Diagnosis): Look {
   const runs = seen.runs.filter((run) => run.subscriber === subscriber && (about.id ? run.id === about.id : run.stream === about.stream));
-  return { ...about, subscriber, diagnosis, atMs: sinceMs(), runs: runs.map((run) => ({ ...run, isStopped: run.signal.aborted })) };
+  const isClosing = ({ machine }: Run) => machine.isAlive() && !openApps(subscriber.service).some((app) => app.machine === machine);
+  const withState = runs.map((run) => ({ ...run, isStopped: run.signal.aborted || (!run.end && isClosing(run)) }));
+  return { ...about, subscriber, diagnosis, atMs: sinceMs(), runs: withState };
 }
 
 const lookAtStream: Looking = async (world, sources, dice) => {
