@@ -4,12 +4,14 @@ import { readBody } from '../../src/console/reads/body.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
+import { startConsole } from '../support/console-world.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { consoleWorlds, minute, redisSources, shippedIndexes } from '../support/emulator-console.ts';
 import { draft } from '../support/emulator-sequencing.ts';
+import { fetchPage } from '../support/plain-page.ts';
 import { newKeyPrefix } from '../support/unique-names.ts';
 
-const { open, time } = await consoleWorlds();
+const { open, time, emulator } = await consoleWorlds();
 const second = 1_000;
 const failing = () => Promise.reject(Object.assign(new TypeError('card 4111 refused'), { code: 'CARD_REFUSED' }));
 
@@ -273,7 +275,7 @@ if (onFirestore)
   });
 
 test('with 40 consumers a page stays within its reads, and names the consumers that it did not check', async () => {
-  const { consumer, read, sources } = await published('a', 'b');
+  const { consumer, read, sources, projectId } = await published('a', 'b');
   const consumers = Array.from({ length: 40 }, (_, n) => `c${String(n).padStart(2, '0')}`);
   await Promise.all(consumers.map((name) => consumer(name, name === 'c39' ? failing : undefined).deliver('a')));
   const page = (key: string, more: object = {}) =>
@@ -286,4 +288,11 @@ test('with 40 consumers a page stays within its reads, and names the consumers t
   expect((await page('a')).lives).toContainEqual(expect.objectContaining({ consumer: 'c39' }));
   expect(await page('b', { consumer: 'c38' })).toMatchObject({ lives: [{ consumer: 'c38' }], unchecked: [], hasMoreConsumers: false });
   expect(await read(readMessage, 'b')).toMatchObject({ lives: { length: 40 }, unchecked: [] });
+
+  const { url } = await startConsole({ emulator, project: projectId });
+  const before = emulator.firestore.documentReads();
+  const { markup } = await fetchPage(`${url}message?key=b`);
+  expect(emulator.firestore.documentReads() - before).toBeLessThanOrEqual(300);
+  expect(markup).toContain('Some consumers that are not registered may be missing');
+  expect((await fetchPage(`${url}message?key=b&consumer=c38`)).markup).toContain('has not been delivered yet');
 });

@@ -132,7 +132,7 @@ test('reschedule checks the generation and names a paused queue; the release cou
   expect(await delay(['status'])).toEqual([
     0,
     `queue ${queue}: running`,
-    expect.stringContaining('1 fired'),
+    expect.stringContaining('1 published, 0 cancelled'),
     expect.stringContaining(': 1 published'),
   ]);
 });
