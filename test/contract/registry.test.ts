@@ -85,7 +85,7 @@ test('skip finds the consumer of a stream, and the dead-letter topic of that con
 
   const runtime = await operator();
   expect(await findConsumer(runtime, 's')).toBe('billing');
-  await expect(findConsumer(runtime, 'other')).rejects.toThrow('("billing", "shipping"): give --consumer');
+  await expect(findConsumer(runtime, 'other')).rejects.toThrow('("billing", "shipping"): check its name');
   expect(await findConsumer(await operator({ CONSUMER: 'shipping' }), 's')).toBe('shipping');
   expect(await (await runtime.streamCommands('billing')).skip('s', 1)).toMatchObject({ kind: 'done' });
   expect(waitingKeys('watch')).toEqual(['pay-1']);
