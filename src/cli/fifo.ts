@@ -8,7 +8,7 @@ import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { quoted } from './command-line/quoted.ts';
 import { commandsOf, type Shell } from './doctor/action-commands.ts';
-import { detailsOf, fixLines, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
+import { detailsOf, fixLines, stateText, withoutErrorDetails } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/session.ts';
 
 /** Shows and changes a consumer's position in its streams. Resolves to the exit code: 1 if the command was refused. */
@@ -104,7 +104,7 @@ const statusWithoutDetails = (status: StreamStatus): StreamStatus => ({
 });
 
 const headOf = ({ stream, consumer, state, diagnosis }: StreamStatus): string =>
-  `${quoted(stream)}: ${diagnosis?.state ?? state}, consumer ${quoted(consumer)}. ${diagnosis?.summary ?? ''}`;
+  `${quoted(stream)}: ${diagnosis ? stateText(diagnosis) : state}, consumer ${quoted(consumer)}. ${diagnosis?.summary ?? ''}`;
 
 /** One line for each stream, so that the list can be counted and filtered. */
 function listLineOf(status: StreamStatus): string {
@@ -122,7 +122,8 @@ function statusLinesOf(status: StreamStatus, shell: Shell | undefined): string[]
     skipped > 0 && `${skipped} skipped`,
     round > 0 && `replay ${round}`,
   ];
-  const details = [position.filter(Boolean).join(', ')];
+  const notChecked = diagnosis?.notChecked?.map(({ what, why }) => `Not checked: ${what}: ${why}`) ?? [];
+  const details = [position.filter(Boolean).join(', '), ...notChecked];
   if (!shell || !diagnosis) return [headOf(status), ...fixLines({ details })];
   const commands = commandsOf({ consumer, stream, diagnosis }, shell);
   return [headOf(status), ...fixLines({ details: [...details, ...detailsOf({ diagnosis })], ...commands })];

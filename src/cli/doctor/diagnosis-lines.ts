@@ -5,6 +5,9 @@ import type { Commands } from './facts.ts';
 
 export const instant = (atMs: number): string => new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
+/** The state as a line begins with it. `hung` also covers a run whose process died. */
+export const stateText = ({ state, cause }: Problem['diagnosis']): string => (cause === 'process-died' ? 'process died' : state);
+
 export function subjectText({ stream, key, queue }: Subject): string {
   if (stream) return `stream ${quoted(stream)}`;
   return key === undefined ? `queue ${queue}` : `message ${quoted(key)}`;
