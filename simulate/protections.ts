@@ -104,10 +104,10 @@ const shopProtections: readonly Protection[] = [
     without: "(await writeEach(db, writesOf(commits))).map((_, __, [first = '']) => resultOf(first))",
   },
   {
-    name: 'a shared commit that fails has applied none of its writes',
+    name: 'a write that fails in a shared call is sent again',
     file: 'shared/firestore/shared-calls.ts',
-    line: 'await commitTogether(db, writesOf(commits));',
-    without: "(await writeEach(db, writesOf(commits))).map((status) => (typeof status === 'string' ? status : '0.0'));",
+    line: "{ error: status } : 'alone';",
+    without: "{ error: status } : { response: ['0.0'] };",
   },
   {
     name: 'a record is written over the version that was read',
