@@ -10,8 +10,6 @@ import { inTurn, medianRatio } from './measure/rounds.ts';
 const targets = {
   redisFirstRatioToFloor: { atLeast: 0.55 },
   redisDuplicateRatioToFloor: { atLeast: 0.5 },
-  redisFirstRatioToPowertools: { atLeast: 1.5 },
-  redisDuplicateRatioToPowertools: { atLeast: 2 },
   redisRoundTripsFirst: { atMost: 2 },
   redisRoundTripsDuplicate: { atMost: 1 },
   firestoreFirstRatioToFloor: { atLeast: 0.85 },
@@ -32,12 +30,9 @@ const parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>> = {
     return {
       redisFirstRatioToFloor: medianRatio(first.ours, first.floor),
       redisDuplicateRatioToFloor: medianRatio(duplicate.ours, duplicate.floor),
-      redisFirstRatioToPowertools: medianRatio(first.ours, first.powertools),
-      redisDuplicateRatioToPowertools: medianRatio(duplicate.ours, duplicate.powertools),
       redisRoundTripsFirst: load.roundTrips.first,
       redisRoundTripsDuplicate: load.roundTrips.duplicate,
       redisFloorPerSecond: median(first.floor),
-      redisPowertoolsPerSecond: median(first.powertools),
     };
   },
 
@@ -65,7 +60,7 @@ const parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>> = {
   },
 };
 
-/** What our code costs a message, beside the bare calls and beside another library. */
+/** What our code costs a message, beside the bare calls. */
 export const benchmark: Benchmark = async (args) => {
   const { values } = parseArgs({
     args: [...args],

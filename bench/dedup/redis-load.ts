@@ -1,14 +1,12 @@
 import { createClient } from 'redis';
 import type { Message } from '../../src/shared/core/message.ts';
-import { dedupOptions } from '../../src/shared/dedup/options.ts';
 import { redisRecordStore } from '../../src/shared/redis/records.ts';
 import { startRedisServer } from '../../test/support/redis-server.ts';
 import { type Measure, passesPerSecond } from '../measure/rounds.ts';
 import { consumerOn, deliver, lanes, nextMessage } from './consumer.ts';
-import { powertoolsOn } from './powertools.ts';
 import { type Call, recorded, sent } from './recorded-calls.ts';
 
-type Side = 'powertools' | 'floor' | 'ours';
+type Side = 'floor' | 'ours';
 
 export type RedisLoad = {
   /** Messages a second that are new to the store. */
@@ -33,7 +31,7 @@ const onePass = { settleMs: 0, measuredMs: 1 };
 /**
  * A Redis of its own, and for each side a client of its own. The bare side's is without that timer, as our adapter sends without it.
  *
- * @param timed whether the other two get a client as it comes, or one without the timer too
+ * @param timed whether our side gets a client as it comes, or one without the timer too
  */
 export async function openRedisLoad({
   timed,
@@ -44,11 +42,10 @@ export async function openRedisLoad({
 }): Promise<RedisLoad> {
   const server = await startRedisServer();
   const open = (timer: boolean) => createClient({ url: server.url, ...(!timer && { commandOptions: { timeout: 0 } }) }).connect();
-  const [client, bareClient, powertoolsClient] = await Promise.all([open(timed), open(false), open(timed)]);
+  const [client, bareClient] = await Promise.all([open(timed), open(false)]);
   const flush = () => bareClient.flushAll();
 
   const consumer = consumerOn(redisRecordStore(client, prefix));
-  const powertools = powertoolsOn(powertoolsClient, dedupOptions.ttlSeconds.default);
   // Its scripts are known to the server from here on.
   await deliver(consumer, nextMessage(), 'processed');
   const seen = recorded(client);
@@ -65,9 +62,7 @@ export async function openRedisLoad({
   const [item = { message: nextMessage(), calls: [] }] = items;
   const roundTrips = { first: item.calls.length, duplicate: (await callsOf(item.message, 'duplicate')).length };
 
-  const byPowertools: Handled = ({ message }) => powertools(message.messageId);
   const sides: Readonly<Record<Side, { readonly first: Handled; readonly again: Handled }>> = {
-    powertools: { first: byPowertools, again: byPowertools },
     floor: {
       first: async ({ calls }) => {
         for (const call of calls) await sent(bareClient, call);
@@ -85,11 +80,11 @@ export async function openRedisLoad({
     return passesPerSecond({ lanes, items, once: sides[side].again, ...times });
   };
   return {
-    first: { powertools: first('powertools'), floor: first('floor'), ours: first('ours') },
-    duplicate: { powertools: duplicate('powertools'), floor: duplicate('floor'), ours: duplicate('ours') },
+    first: { floor: first('floor'), ours: first('ours') },
+    duplicate: { floor: duplicate('floor'), ours: duplicate('ours') },
     roundTrips,
     async close() {
-      for (const each of [client, bareClient, powertoolsClient]) each.destroy();
+      for (const each of [client, bareClient]) each.destroy();
       await server.kill();
     },
   };

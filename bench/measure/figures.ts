@@ -21,8 +21,9 @@ export function quantile(values: readonly number[], part: number): number {
   return sorted[Math.ceil(sorted.length * part) - 1] ?? Number.NaN;
 }
 
-/** Two decimals below 100, whole numbers from there. */
+/** Three decimals below 1, two below 100, whole numbers from there. */
 function rounded(value: number): number {
+  if (Math.abs(value) < 1) return Math.round(value * 1_000) / 1_000;
   return value < 100 ? Math.round(value * 100) / 100 : Math.round(value);
 }
 

@@ -1,4 +1,4 @@
-import { median } from './figures.ts';
+import { type Figures, median } from './figures.ts';
 
 /** Runs `once` in so many lanes side by side until the time is over; how many a second were done. */
 export async function ratePerSecond(lanes: number, durationMs: number, once: () => Promise<void>): Promise<number> {
@@ -75,6 +75,12 @@ export async function inTurn<Side extends string>(
 /** The median of the repeats' ratios. */
 export const medianRatio = (values: readonly number[], others: readonly number[]): number =>
   median(values.map((value, repeat) => value / (others[repeat] ?? Number.NaN)));
+
+/** The median, the lowest and the highest of the repeats' ratios, as the figures `name`, `nameMin` and `nameMax`. */
+export function ratioWithSpread(name: string, values: readonly number[], others: readonly number[]): Figures {
+  const ratios = values.map((value, repeat) => value / (others[repeat] ?? Number.NaN));
+  return { [name]: median(ratios), [`${name}Min`]: Math.min(...ratios), [`${name}Max`]: Math.max(...ratios) };
+}
 
 export type Sides = { readonly ours: Measure; readonly official?: Measure | undefined };
 export type Compared = { readonly ours: number; readonly ratio: number | null };

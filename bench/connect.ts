@@ -1,0 +1,144 @@
+import { parseArgs } from 'node:util';
+import { startPostgresServer } from '../demo/postgres-server.ts';
+import { startRedisServer } from '../test/support/redis-server.ts';
+import { bullmq, graphileWorker, pgBoss } from './connect/peers.ts';
+import { loneMs, type Side, throughput } from './connect/round.ts';
+import { bareClient as bare, toolkit } from './connect/sides.ts';
+import { slowLink, slowUrl } from './connect/slow-link.ts';
+import { startOurs } from './emulator/servers.ts';
+import { type Benchmark, type Figures, measureParts, median, type Target } from './measure/figures.ts';
+import { printOwnProfile } from './measure/own-profile.ts';
+import { inTurn, ratioWithSpread } from './measure/rounds.ts';
+
+const targets = {
+  onceRatio: { atLeast: 0.25 },
+  orderedRatio: { atLeast: 0.1 },
+  orderedTransactionRatio: { atLeast: 0.1 },
+  redisRatio: { atLeast: 0.6 },
+  redisRatioToBullmq: { atLeast: 1 },
+  postgresRatio: { atLeast: 2 },
+  postgresOrderedRatio: { atLeast: 2 },
+} satisfies Record<string, Target>;
+
+type Setup = {
+  readonly repeats: number;
+  readonly messages: number;
+  readonly streams: number;
+  readonly latencyMs: number;
+  readonly profile: boolean;
+};
+
+/** A round of the bare client would otherwise be over in a fraction of a second. */
+const bareFactor = 4;
+
+/** Measures the sides in turn. @returns their rounds, and each side's median as a figure */
+async function rates<Name extends string>({ repeats, messages, streams, profile }: Setup, sides: Readonly<Record<Name, Side>>) {
+  const measures = Object.entries<Side>(sides).map(
+    ([name, side]) => [name, () => throughput(side, messages * (side === bare ? bareFactor : 1), streams)] as const,
+  );
+  const rounds = await inTurn('messages a second', repeats, Object.fromEntries(measures));
+  for (const [name, measure] of profile ? measures : []) await printOwnProfile(name, measure);
+  const medians = Object.fromEntries(Object.entries(rounds).map(([name, values]) => [`${name}PerSecond`, median(values)]));
+  return { rounds: rounds as Record<Name, readonly number[]>, medians };
+}
+
+const faster = (one: readonly number[], other: readonly number[]) => (median(one) > median(other) ? one : other);
+
+const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
+  async firestore(setup) {
+    const ordered = toolkit({ isOrdered: true });
+    const orderedTransaction = toolkit({ isOrdered: true, transaction: true });
+    const { rounds, medians } = await rates(setup, { bare, once: toolkit({}), ordered, orderedTransaction });
+    return {
+      ...medians,
+      ...ratioWithSpread('onceRatio', rounds.once, rounds.bare),
+      ...ratioWithSpread('orderedRatio', rounds.ordered, rounds.bare),
+      ...ratioWithSpread('orderedTransactionRatio', rounds.orderedTransaction, rounds.bare),
+    };
+  },
+
+  async redis(setup) {
+    const server = await startRedisServer();
+    try {
+      const redisUrl = await slowUrl(server.url, setup.latencyMs);
+      const sides = { bareBesideRedis: bare, redis: toolkit({ redisUrl }), bullmq: bullmq(redisUrl) };
+      const { rounds, medians } = await rates(setup, sides);
+      return {
+        ...medians,
+        ...ratioWithSpread('redisRatio', rounds.redis, rounds.bareBesideRedis),
+        ...ratioWithSpread('redisRatioToBullmq', rounds.redis, rounds.bullmq),
+      };
+    } finally {
+      await server.kill();
+    }
+  },
+
+  async postgres(setup) {
+    const server = await startPostgresServer({ durable: true });
+    try {
+      const postgresUrl = await slowUrl(server.url, setup.latencyMs);
+      const { rounds, medians } = await rates(setup, {
+        postgres: toolkit({ postgresUrl, transaction: true }),
+        pgBoss: pgBoss(postgresUrl, false),
+        graphile: graphileWorker(postgresUrl, false),
+        postgresOrdered: toolkit({ postgresUrl, transaction: true, isOrdered: true }),
+        pgBossOrdered: pgBoss(postgresUrl, true),
+        graphileOrdered: graphileWorker(postgresUrl, true),
+      });
+      return {
+        ...medians,
+        ...ratioWithSpread('postgresRatio', rounds.postgres, faster(rounds.pgBoss, rounds.graphile)),
+        ...ratioWithSpread('postgresOrderedRatio', rounds.postgresOrdered, faster(rounds.pgBossOrdered, rounds.graphileOrdered)),
+      };
+    } finally {
+      await server.stop();
+    }
+  },
+
+  async lone({ repeats }) {
+    const ms = await inTurn('ms for a lone message', repeats, {
+      bare: () => loneMs(bare),
+      once: () => loneMs(toolkit({})),
+      ordered: () => loneMs(toolkit({ isOrdered: true })),
+    });
+    return {
+      ...{ loneBareMs: median(ms.bare), loneOnceMs: median(ms.once), loneOrderedMs: median(ms.ordered) },
+      ...ratioWithSpread('loneOnceRatio', ms.once, ms.bare),
+      ...ratioWithSpread('loneOrderedRatio', ms.ordered, ms.bare),
+    };
+  },
+};
+
+function whole(flag: string, text: string, least: number): number {
+  if (/^\d+$/.test(text) && Number(text) >= least) return Number(text);
+  throw new Error(`--${flag} is "${text}"; it must be a whole number from ${least}`);
+}
+
+/** From `publish` to the handler with default settings, beside Google's bare client and beside other job queues. */
+export const benchmark: Benchmark = async (args) => {
+  const options = {
+    only: { type: 'string', multiple: true, default: Object.keys(parts) },
+    repeats: { type: 'string', default: '5' },
+    messages: { type: 'string', default: '4000' },
+    streams: { type: 'string', default: '64' },
+    'latency-ms': { type: 'string', default: '0' },
+    profile: { type: 'boolean', default: false },
+  } as const;
+  const { values } = parseArgs({ args: [...args], options });
+  const streams = whole('streams', values.streams, 1);
+  const setup: Setup = {
+    repeats: whole('repeats', values.repeats, 1),
+    messages: Math.max(whole('messages', values.messages, 1), streams),
+    streams,
+    latencyMs: whole('latency-ms', values['latency-ms'], 0),
+    profile: values.profile,
+  };
+  const emulator = await startOurs();
+  process.env.PUBSUB_EMULATOR_HOST = await slowLink(emulator.addresses.pubsub, setup.latencyMs);
+  process.env.FIRESTORE_EMULATOR_HOST = await slowLink(emulator.addresses.firestore, setup.latencyMs);
+  try {
+    return await measureParts(parts, values.only, setup, targets);
+  } finally {
+    await emulator.stop();
+  }
+};

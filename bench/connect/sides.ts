@@ -1,0 +1,45 @@
+import { PubSub } from '@google-cloud/pubsub';
+import pg from 'pg';
+import { createClient } from 'redis';
+import type { Toolkit } from '../../src/connect/api.ts';
+import { connect } from '../../src/entry/index.ts';
+import { postgres } from '../../src/entry/postgres.ts';
+import type { Job, Side } from './round.ts';
+
+const projectId = 'bench';
+
+/** Google's client alone. Its default batch waits for 10 ms, which would cap 64 publishers at 6,400 messages a second. */
+export const bareClient: Side = {
+  isOrdered: false,
+  async open(name, handle) {
+    const pubsub = new PubSub({ projectId });
+    await pubsub.createTopic(name);
+    const topic = pubsub.topic(name, { batching: { maxMilliseconds: 1 } });
+    const [subscription] = await topic.createSubscription(name);
+    subscription.on('message', (message) => {
+      message.ack();
+      handle(JSON.parse(message.data.toString()));
+    });
+    return { send: (json) => topic.publishMessage({ json }), close: () => subscription.close().then(() => pubsub.close()) };
+  },
+};
+
+type Mode = { readonly isOrdered?: boolean; readonly transaction?: boolean; readonly redisUrl?: string; readonly postgresUrl?: string };
+
+/** `connect` with default settings, and with clients as their packages create them. */
+export const toolkit = ({ isOrdered = false, transaction = false, redisUrl, postgresUrl }: Mode): Side => ({
+  isOrdered,
+  async open(name, handle) {
+    const redis = redisUrl === undefined ? undefined : await createClient({ url: redisUrl }).connect();
+    const pool = postgresUrl === undefined ? undefined : new pg.Pool({ connectionString: postgresUrl });
+    const ptk: Toolkit<never> = await (pool ? connect({ projectId, database: postgres(pool) }) : connect({ projectId, redis }));
+    await ptk.subscribe(name, (message) => handle(message.json() as Job), { topic: name, transaction });
+    return {
+      send: (job) => ptk.publish(name, { key: `${name}-${job.index}`, json: job, ...(isOrdered && { stream: job.stream }) }),
+      async close() {
+        await ptk.close();
+        await Promise.all([redis?.close(), pool?.end()]);
+      },
+    };
+  },
+});
