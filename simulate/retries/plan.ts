@@ -56,7 +56,7 @@ export function planOf(seed: number): Plan {
   const troubledMs = (2 + below(4)) * minute;
   const places = some(2, 3, (place) => place);
   const setup = setupOf(choicesOf(seed, 'setup'));
-  const items = itemsOf(choicesOf(seed, 'items'), setup, troubledMs);
+  const items = choicesOf(seed, 'rare').isBelow(0.02) ? copyBehindWait(setup) : itemsOf(choicesOf(seed, 'items'), setup, troubledMs);
   // Most pauses begin while messages are being handled.
   const pauseAtMs = () => (items[below(items.length)]?.atMs ?? 0) + below(pick(100, 1_000, minute));
   const pause = (): Pause => ({ atMs: pauseAtMs(), place: below(places.length), forMs: below(pick(2_000, minute)) });
@@ -85,6 +85,15 @@ function setupOf({ pick, isBelow }: Choices): Setup {
     storeTimeoutMs: leaseMs === 60_000 ? pick(1_000, 10_000) : 1_000,
     awakeMs: isBelow(0.1) ? 3 * hour : 15 * minute,
   };
+}
+
+/** The copy of a finished message waits behind another message of its ordering key, for longer than dedup remembers it. */
+function copyBehindWait({ subscribers }: Setup): Item[] {
+  const inAll = (...steps: Step[]) => Object.fromEntries(subscribers.map(({ name }) => [name, steps]));
+  return [
+    { id: 'a1', atMs: 10_000, orderingKey: 'k', againAfterMs: 20_000, steps: inAll() },
+    { id: 'a2', atMs: 13_000, orderingKey: 'k', steps: inAll({ kind: 'wait', ms: 30 * day, by: 'delayMs' }) },
+  ];
 }
 
 function itemsOf({ pick, some, isBelow, below }: Choices, { subscribers }: Setup, troubledMs: number): Item[] {

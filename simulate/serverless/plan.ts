@@ -76,7 +76,7 @@ export function planOf(seed: number): Plan {
     ...{ ...plan, setup, items, pauses: [] },
     struckRequests: pick(0, 0.05, isSparse ? 0.6 : 0.25),
     crashes: { collections: storedWork.filter(() => isBelow(0.5)), chance: chance(0, 0.1, isSparse ? 0.6 : 0.2) },
-    failures: { tasks: chance(0, 0, 0.5), pubsub: isCarried ? chance(0.9) : chance(0, 0, 0.5, 0.9) },
+    failures: { tasks: isSparse ? chance(0, 0.5, 0.9) : chance(0, 0, 0.5), pubsub: isCarried ? chance(0.9) : chance(0, 0, 0.5, 0.9) },
   };
 }
 
