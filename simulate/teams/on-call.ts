@@ -38,7 +38,12 @@ type Looking = (world: World, sources: Sources, dice: Dice) => Promise<Look[]>;
 
 const anyOf = <T>(all: readonly T[], dice: Dice): T | undefined => all[dice.below(all.length)];
 
-function lookOf({ seen, sinceMs, openApps }: World, subscriber: Subscriber, about: Pick<Look, 'stream' | 'id' | 'key'>, diagnosis: Diagnosis): Look {
+function lookOf(
+  { seen, sinceMs, openApps }: World,
+  subscriber: Subscriber,
+  about: Pick<Look, 'stream' | 'id' | 'key'>,
+  diagnosis: Diagnosis,
+): Look {
   const runs = seen.runs.filter((run) => run.subscriber === subscriber && (about.id ? run.id === about.id : run.stream === about.stream));
   const isClosing = ({ machine }: Run) => machine.isAlive() && !openApps(subscriber.service).some((app) => app.machine === machine);
   const withState = runs.map((run) => ({ ...run, isStopped: run.signal.aborted || (!run.end && isClosing(run)) }));

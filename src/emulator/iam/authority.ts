@@ -1,9 +1,9 @@
 import { RpcError, status } from '../core/grpc.ts';
 import type { Binding } from '../core/iam.ts';
+import type { Lookups, Need } from '../core/methods.ts';
 import type { Identity } from '../core/oidc.ts';
 import { isAllowed } from './decide.ts';
 import type { Grant } from './grants.ts';
-import type { Lookups, Need } from '../core/methods.ts';
 import { refusalOf } from './refusal.ts';
 
 /** The account of the emulator's own ports. It has every permission. */

@@ -1,6 +1,6 @@
 import type { Binding } from '../core/iam.ts';
-import type { Grant } from './grants.ts';
 import type { Need } from '../core/methods.ts';
+import type { Grant } from './grants.ts';
 import { rolePermissions } from './roles.ts';
 
 /** Whether an account's grants, or the bindings of the resource's policy, give it a permission. */

@@ -1,8 +1,8 @@
 import type { EventEmitter } from 'node:events';
 import type { StatusObject, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { type ProtoMethod, type Registry, RpcError, rpcNameOf, unimplemented, wireError } from '../core/grpc.ts';
-import { type Authority, owner } from './authority.ts';
 import { methodRules } from '../core/methods.ts';
+import { type Authority, owner } from './authority.ts';
 
 type Register = (server: Registry) => void;
 type Call = EventEmitter & { readonly request: object; readonly authorization?: string | undefined; write(response: object): void };

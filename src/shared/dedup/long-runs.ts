@@ -23,7 +23,11 @@ export function markIfLong(record: DedupRecord, nowMs: number, processName: stri
  * index cost.
  * @param processName names this process for an operator
  */
-export function notingLongRuns(store: RecordStore<DedupRecord>, clock: Pick<Clock, 'nowMs'>, processName: string): RecordStore<DedupRecord> {
+export function notingLongRuns(
+  store: RecordStore<DedupRecord>,
+  clock: Pick<Clock, 'nowMs'>,
+  processName: string,
+): RecordStore<DedupRecord> {
   /** A retry after a lost response must send an identical record. */
   const sent = new WeakMap<DedupRecord, LongRun>();
   return {

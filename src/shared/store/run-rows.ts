@@ -39,7 +39,12 @@ export function runningRowOf(id: string, stored: Stored<DedupRecord>): RunningRo
   const { leaseMs, firstSeenAtMs, startedAtMs = firstSeenAtMs, process: processName } = record;
   const run = runOf(id, record);
   if (!run || record.state !== 'running' || isGivenUp(record)) return undefined;
-  return { record: { ...run, leaseMs, firstSeenAtMs, startedAtMs, ...(processName && { process: processName }) }, version, writtenAtMs, nowMs };
+  return {
+    record: { ...run, leaseMs, firstSeenAtMs, startedAtMs, ...(processName && { process: processName }) },
+    version,
+    writtenAtMs,
+    nowMs,
+  };
 }
 
 /** Shows a key whose handler is in a long transaction as running. That costs a second read for each key that is not done. */
@@ -53,7 +58,13 @@ export const withOpenRuns =
       const [found, open] = [records[index], runOfNote(notes[unfinished.indexOf(key)])];
       if (!open || !found) return open ?? found;
       const { attempts, leaseMs, startedAtMs, process: processName } = open.record;
-      const run = { state: 'running', attempts, leaseMs, ...(startedAtMs && { startedAtMs }), ...(processName && { process: processName }) } as const;
+      const run = {
+        state: 'running',
+        attempts,
+        leaseMs,
+        ...(startedAtMs && { startedAtMs }),
+        ...(processName && { process: processName }),
+      } as const;
       return { ...found, writtenAtMs: open.writtenAtMs, record: { ...found.record, ...run } };
     });
   };
