@@ -32,14 +32,13 @@ export const toolkit = ({ isOrdered = false, transaction = false, redisUrl, post
   async open(name, handle) {
     const redis = redisUrl === undefined ? undefined : await createClient({ url: redisUrl }).connect();
     const pool = postgresUrl === undefined ? undefined : new pg.Pool({ connectionString: postgresUrl });
-    const ptk: Toolkit<never> = await (pool ? connect({ projectId, database: postgres(pool) }) : connect({ projectId, redis }));
-    await ptk.subscribe(name, (message) => handle(message.json() as Job), { topic: name, transaction });
-    return {
-      send: (job) => ptk.publish(name, { key: `${name}-${job.index}`, json: job, ...(isOrdered && { stream: job.stream }) }),
-      async close() {
-        await ptk.close();
-        await Promise.all([redis?.close(), pool?.end()]);
-      },
+    const start = async <Transaction>(ptk: Toolkit<Transaction>) => {
+      await ptk.subscribe(name, (message) => handle(message.json() as Job), { topic: name, transaction });
+      return {
+        send: (job: Job) => ptk.publish(name, { key: `${name}-${job.index}`, json: job, ...(isOrdered && { stream: job.stream }) }),
+        close: () => ptk.close().then(() => Promise.all([redis?.close(), pool?.end()])),
+      };
     };
+    return pool ? start(await connect({ projectId, database: postgres(pool) })) : start(await connect({ projectId, redis }));
   },
 });

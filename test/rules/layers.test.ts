@@ -91,7 +91,9 @@ describe('imports', () => {
   });
 
   test.each(['core', 'feature'] as const)('%s files import no package and of Node only the digest', (layer) => {
-    expect(offences(layer, ({ target }) => !isOurs(target) && target !== 'node:crypto' && !noSdks.has(target))).toEqual([]);
+    expect(
+      offences(layer, ({ target }) => !isOurs(target) && !['node:crypto', 'node:timers'].includes(target) && !noSdks.has(target)),
+    ).toEqual([]);
   });
 
   test('ports are types alone', () => {

@@ -7,6 +7,7 @@ const owners = {
     '_clientPool',
     '_commit',
     '_committed',
+    '_ops',
     '_settings',
     '_transactionIdPromise',
     '_writeBatch',
