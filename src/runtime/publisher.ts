@@ -9,6 +9,7 @@ import { createCallOrder, type Run } from '../shared/outbox/call-order.ts';
 import { createLimiter } from '../shared/outbox/limiter.ts';
 import { isHopeless } from '../shared/outbox/publishing.ts';
 import { createSequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
+import { sharedPublisher } from '../shared/outbox/shared-publisher.ts';
 import type { Context } from './context.ts';
 import type { Outgoing, Published } from './message.ts';
 import { createOrderingKeys } from './ordering-keys.ts';
@@ -55,7 +56,15 @@ export function createPublishing<Transaction>(
     };
     return {
       store,
-      sequencer: createSequencer({ streams: store.streams, leases: store.relayLeases, publisher, system, log, mode, onLeft }),
+      sequencer: createSequencer({
+        streams: store.streams,
+        leases: store.relayLeases,
+        publisher: sharedPublisher(publisher, clock),
+        system,
+        log,
+        mode,
+        onLeft,
+      }),
     };
   });
   const orderingKeys = createOrderingKeys(context);

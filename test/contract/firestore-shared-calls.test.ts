@@ -2,6 +2,8 @@ import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { realTime } from '../../src/emulator/core/time.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
 import { sharedCallsOf } from '../../src/shared/firestore/shared-calls.ts';
+import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
+import { planNumbers } from '../../src/shared/outbox/decide.ts';
 import { embeddedFirestore } from '../emulator/firestore-targets.ts';
 import { gate, manualSystem } from '../support/manual-system.ts';
 import { firestoreClient, googleTarget } from '../support/targets.ts';
@@ -74,6 +76,28 @@ test('atomic writes share a commit, and a conflict leaves out only its own', asy
   const results = await Promise.allSettled([create('c1', 'c2'), create('d1', 'a2'), create('e1', 'e2')]);
   expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
   expect(await stored()).toEqual(['a1', 'a2', 'b1', 'b2', 'c1', 'c2', 'e1', 'e2']);
+});
+
+test('a counter without entries shares no call, and neither does one that has had a conflict', async () => {
+  const { db, time, rpcs } = opened();
+  const streams = firestoreStreamStore(db, time);
+  const append = (stream: string, hasEntry: boolean) => {
+    const message = { data: Buffer.from('x'), attributes: {} };
+    const planned = planNumbers({ absentAtMs: 1 }, [{ stream, key: 'k', topic: 't', message, keepBody: false }], {
+      nowMs: 1,
+      handoffMs: 1,
+    });
+    return streams.append(stream, hasEntry ? planned : { ...planned, entries: [] });
+  };
+  const callsOf = async (...appends: Promise<unknown>[]) => {
+    const before = rpcs().length;
+    await Promise.all(appends);
+    return rpcs().slice(before);
+  };
+  expect(await callsOf(append('direct-1', false), append('direct-2', false))).toEqual(['Commit', 'Commit']);
+  expect(await callsOf(append('a', true), append('b', true))).toEqual(['Commit']);
+  expect(await append('a', true)).toBeUndefined();
+  expect(await callsOf(append('a', true), append('c', true), append('d', true))).toEqual(['Commit', 'Commit']);
 });
 
 test('a document that a transaction has locked holds up no other write for longer than 2 s', async () => {

@@ -90,7 +90,7 @@ describe('imports', () => {
     expect(offences(layer, (imported) => isOurs(imported.target) && !mayImport(imported))).toEqual([]);
   });
 
-  test.each(['core', 'feature'] as const)('%s files import no package and of Node only the digest', (layer) => {
+  test.each(['core', 'feature'] as const)('%s files import no package and of Node only the digest and the timers', (layer) => {
     expect(
       offences(layer, ({ target }) => !isOurs(target) && !['node:crypto', 'node:timers'].includes(target) && !noSdks.has(target)),
     ).toEqual([]);

@@ -31,31 +31,42 @@ export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Re
   const { clock, resendAfterMs } = parts;
   let gathered: Waiting[] = [];
 
-  const sendAlone = ({ request, resolve, reject }: Waiting): void => void (async () => parts.sendAlone(request))().then(resolve, reject);
+  const afterTurn = (run: () => void) => (clock.afterTurn ? clock.afterTurn(run) : void Promise.resolve().then(run));
+  const callAlone = async ({ request }: Waiting) => parts.sendAlone(request);
+  const sendAlone = (waiting: Waiting): void => void callAlone(waiting).then(waiting.resolve, waiting.reject);
 
   const send = async (call: readonly Waiting[]): Promise<void> => {
     if (call.length < 2) return call.forEach(sendAlone);
-    let isResent = false;
+    const ended = Promise.withResolvers<void>();
+    let state = 'sent' as 'sent' | 'resent' | 'ended';
     const resend = () => {
-      isResent = true;
-      call.forEach(sendAlone);
+      if (state === 'ended') return;
+      state = 'resent';
+      // A copy that gets no answer says nothing: the shared call may still succeed.
+      for (const waiting of call)
+        callAlone(waiting).then(waiting.resolve, (error: unknown) =>
+          parts.isDueToOne(error) ? waiting.reject(error) : ended.promise.then(() => waiting.reject(error)),
+        );
     };
-    const cancel = resendAfterMs === undefined ? undefined : clock.after?.(resendAfterMs, resend);
+    // After a pause of the process, the response may be ready when the timer fires.
+    const cancel = resendAfterMs === undefined ? undefined : clock.after?.(resendAfterMs, () => afterTurn(resend));
     try {
       const results = await parts.sendTogether(call.map(({ request }) => request));
       call.forEach((waiting, index) => {
         const result = results[index] ?? 'alone';
         if (result !== 'alone' && 'response' in result) waiting.resolve(result.response);
         // A request may have failed here only because it was applied alone.
-        else if (isResent) return;
+        else if (state === 'resent') return;
         else if (result === 'alone') sendAlone(waiting);
         else waiting.reject(result.error);
       });
     } catch (error) {
-      if (isResent) return;
+      if (state === 'resent') return;
       if (parts.isDueToOne(error)) for (const half of halvesOf(call)) void send(half);
       else for (const { reject } of call) reject(error);
     } finally {
+      state = 'ended';
+      ended.resolve();
       cancel?.();
     }
   };
@@ -69,10 +80,7 @@ export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Re
 
   return (request) => {
     const waiting = { ...Promise.withResolvers<Response>(), request };
-    if (gathered.push(waiting) === 1) {
-      if (clock.afterTurn) clock.afterTurn(flush);
-      else queueMicrotask(flush);
-    }
+    if (gathered.push(waiting) === 1) afterTurn(flush);
     return waiting.promise;
   };
 }

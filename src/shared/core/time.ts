@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { setImmediate } from 'node:timers';
+import { clearImmediate, setImmediate } from 'node:timers';
 import { ToolkitError } from './errors.ts';
 import type { Clock, System } from './ports.ts';
 
@@ -16,8 +16,13 @@ export const system: System = {
       const timer = setTimeout(run, delayMs);
       return () => clearTimeout(timer);
     },
-    // Imported, so that it still runs in a test that fakes the global timers.
-    afterTurn: (run) => void setImmediate(run),
+    afterTurn(run) {
+      const immediate = setImmediate(run);
+      if (Object(immediate).constructor.name === 'Immediate') return;
+      // A test faked the timers before it imported the toolkit, and may never advance them.
+      clearImmediate(immediate);
+      void Promise.resolve().then(run);
+    },
   },
   randomId() {
     processId ??= randomUUID();

@@ -7,7 +7,7 @@ export function createContention() {
   const commitsLeft = new Map<string, number>();
   return {
     isLikely: (stream: string): boolean => commitsLeft.has(stream),
-    /** After a conflict, or a read in a transaction. */
+    /** After a conflict, a slow commit, or a read in a transaction. */
     seen(stream: string): void {
       commitsLeft.delete(stream);
       commitsLeft.set(stream, calmCommits);

@@ -1,7 +1,7 @@
 import type { DocumentReference, DocumentSnapshot, Firestore, WriteBatch } from '@google-cloud/firestore';
 import type { Version } from '../core/ports.ts';
 import { type SharedResult, type SharingClock, shareCalls } from '../core/shared-calls.ts';
-import { codeOf, grpcCode } from '../google/grpc.ts';
+import { codeOf, grpcCode, isUnwritable } from '../google/grpc.ts';
 import { isConflict } from './errors.ts';
 import { commitTogether, type EncodedWrite, encodedWritesOf, writeEach } from './internals.ts';
 import { committed, isInstantKnown } from './versions.ts';
@@ -12,16 +12,15 @@ export type SharedCalls = {
   read(refs: readonly DocumentReference[]): Promise<readonly DocumentSnapshot[]>;
   /**
    * Applies all writes of the batch or none. They may be sent twice, so a conflict may be with this very commit.
-   * @param isContended a conflict is likely; writes that must be atomic then share no commit
    * @returns the version of each write
    */
-  commit(batch: WriteBatch, isContended?: boolean): Promise<readonly Version[]>;
+  commit(batch: WriteBatch): Promise<readonly Version[]>;
 };
 
 /** A request holds 500 writes and 10 MiB, and 4 MiB in Google's emulator (`docs/facts.md` B.8). Smaller calls let client and server work side by side. */
 const limits = { items: 100, bytes: 2 * 1024 * 1024 };
 /** A write waits for a transaction that has locked its document, and so does the response to its call. This is a fifth of the default store timeout. */
-const resendAfterMs = 2_000;
+export const slowWriteMs = 2_000;
 
 type Commit = { readonly batch: WriteBatch; readonly writes: readonly EncodedWrite[] };
 
@@ -36,7 +35,7 @@ export function sharedCallsOf(db: Firestore, clock: SharingClock): SharedCalls {
 }
 
 function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
-  const isInvalid = (error: unknown) => codeOf(error) === grpcCode.invalidArgument || codeOf(error) === undefined;
+  const isInvalid = (error: unknown) => codeOf(error) === grpcCode.invalidArgument || isUnwritable(error);
   const readAlone = (refs: readonly DocumentReference[]) => db.getAll(...refs);
   // Without a timer a locked document would hold up the others.
   if (!clock.after) return { read: readAlone, commit: (batch) => committed(batch, db) };
@@ -51,7 +50,7 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
   });
 
   const writing = {
-    ...{ clock, limits, resendAfterMs },
+    ...{ clock, limits, resendAfterMs: slowWriteMs },
     sizeOf: ({ writes }: Commit) => ({ items: writes.length, bytes: bytesOf(writes), ids: writes.map(({ path }) => path) }),
     sendAlone: ({ batch }: Commit): Promise<readonly Version[]> => committed(batch, db),
   };
@@ -76,9 +75,9 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
 
   return {
     read,
-    async commit(batch, isContended = false) {
+    async commit(batch) {
       const writes = isInstantKnown(db) ? encodedWritesOf(batch) : undefined;
-      if (!writes || (isContended && writes.length > 1)) return committed(batch, db);
+      if (!writes) return committed(batch, db);
       return (writes.length === 1 ? writeOne : writeSeveral)({ batch, writes });
     },
   };

@@ -19,7 +19,7 @@ import { createContention } from './contention.ts';
 import { guarded, unlessConflict } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { attributesOf, fieldsOf, storedAttributes, storedOf } from './records.ts';
-import { sharedCallsOf } from './shared-calls.ts';
+import { sharedCallsOf, slowWriteMs } from './shared-calls.ts';
 import { instantOfCommit, storeClock } from './store-clock.ts';
 import { committed, unchangedSince } from './versions.ts';
 
@@ -105,8 +105,11 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       else batch.update(counterOf(stream), fields, unchangedSince(db, expected));
       const stored = (entry: Entry) => (keepMs === undefined ? fieldsOfEntry(entry) : fieldsOfPublished(entry, null, keepMs));
       for (const entry of entries) batch.create(entryOf(stream, entry.key), stored(entry));
-      const versions = await unlessConflict(() => calls.commit(batch, contention.isLikely(stream)));
-      if (versions) contention.eased(stream);
+      // Without an entry, nothing would tell a publisher that a resent commit has conflicted with its own first copy.
+      const isAlone = entries.length === 0 || contention.isLikely(stream);
+      const sentAtMs = clock.nowMs();
+      const versions = await unlessConflict(async () => (isAlone ? committed(batch, db) : calls.commit(batch)));
+      if (versions && clock.nowMs() - sentAtMs < slowWriteMs) contention.eased(stream);
       else contention.seen(stream);
       return versions && { counter, version: versions[0] ?? '' };
     },

@@ -39,3 +39,6 @@ export async function untilConnected(client: { initialize(): Promise<unknown> },
     stub.waitForReady(clock.nowMs() + connectMs, (error) => (error ? reject(error) : resolve())),
   );
 }
+
+/** Whether a client could not serialize a request, which it reports under several codes. The request was not sent, and never will be. */
+export const isUnwritable = (error: unknown): boolean => /Request message serialization failure/.test(String(Object(error).message));

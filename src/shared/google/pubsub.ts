@@ -4,11 +4,8 @@ import { checkParts } from '../core/guards.ts';
 import { fullTopicName, type OutgoingMessage } from '../core/message.ts';
 import { checkedMessage, checkedText, typeNameOf } from '../core/message-limits.ts';
 import type { Publisher } from '../core/ports.ts';
-import { codeOf, grpcCode } from './grpc.ts';
+import { codeOf, grpcCode, isUnwritable } from './grpc.ts';
 import { type PublishingClient, publisherClientOf, publishingClient } from './pubsub-internals.ts';
-
-/** The client's text, under several codes, for a request that it cannot write: it was not sent, and never will be. */
-const unwritable = /Request message serialization failure/;
 
 /** Longest that the client tries one request, its own retries included; its default is 600 s. */
 const publishTimeoutMs = 15_000;
@@ -66,7 +63,7 @@ function checkedRequest(topic: unknown, messages: unknown): OutgoingMessage[] {
 
 function publishError(error: unknown, topic: string): ToolkitError {
   // A missing topic or permission may be there later, so it is no refusal.
-  const isRefused = codeOf(error) === grpcCode.invalidArgument || unwritable.test(textOf(error));
+  const isRefused = codeOf(error) === grpcCode.invalidArgument || isUnwritable(error);
   // An error without a code is never about the message, which was checked: the client is closed or has no credentials.
   return isRefused
     ? new ToolkitError('REFUSED', `topic ${topic} refused the message: ${textOf(error)}`, error)

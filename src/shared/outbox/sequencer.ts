@@ -13,7 +13,6 @@ import { type DraftParts, keyed, listed, type SequencedDraft, sequenced, writeWi
 import { markDead, publishInOrder } from './publish-group.ts';
 import { createMarker, fitting, patientPublisher } from './publishing.ts';
 import { createStreamRelay, type RelayParts } from './relay-turns.ts';
-import { sharedPublisher } from './shared-publisher.ts';
 import { entryIdOf, type StreamStore } from './store.ts';
 
 export type SequencerParts<Transaction = unknown> = Pick<RelayParts, 'publisher' | 'log' | 'options'> &
@@ -101,7 +100,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     isDirect,
   });
   const streams = timed(parts.streams, clock, storeTimeoutMs);
-  const publishing = { publisher: sharedPublisher(publisher, clock), system, log, timeoutMs: handoffMs / 2, isDirect };
+  const publishing = { publisher, system, log, timeoutMs: handoffMs / 2, isDirect };
   const keepMs = stubTtlSeconds * 1000;
   const mark = createMarker(streams, keepMs);
   const limited = createLimiter(clock, streamsAtOnce, storeTimeoutMs);

@@ -1,3 +1,5 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { shareCalls } from '../../../src/shared/core/shared-calls.ts';
 import { system } from '../../../src/shared/core/time.ts';
@@ -83,6 +85,24 @@ test('a slow request holds up the others only until they are resent, and the lat
   expect(await quick).toBe('A');
   slow.open();
   expect([await late, await down]).toEqual(['SLOW', 'Error: down']);
+});
+
+test('a resent request that gets no answer waits for the shared call', async () => {
+  const { send, time, slow } = service({ resendAfterMs: 1_000, sendAlone: () => Promise.reject(new Error('closed')) });
+  const both = Promise.all([send('a'), send('slow')]);
+  await time.advance(0);
+  await time.advance(1_000);
+  slow.open();
+  expect(await both).toEqual(['A', 'SLOW']);
+});
+
+test('requests are sent in a program that faked the timers before it imported the toolkit', async () => {
+  const program = `import { mock } from 'node:test';
+    mock.timers.enable();
+    const { system } = await import(${JSON.stringify(new URL('../../../src/shared/core/time.ts', import.meta.url))});
+    system.clock.afterTurn(() => console.log('sent'));`;
+  const { stdout } = await promisify(execFile)(process.execPath, ['--no-warnings', '--input-type=module', '-e', program]);
+  expect(stdout).toBe('sent\n');
 });
 
 test('a call that has answered is not resent', async () => {
