@@ -178,7 +178,7 @@ describe('without a consumer', () => {
     await opened.store.cursors.park(
       parkedFor({ consumer: 'five', stream: 'backing-off', epoch: 100, seq: 2 }, testMessage(), 'early', system.clock.nowMs(), 60_000),
     );
-    expect(await unnamed('resume', 'backing-off')).toEqual([0, expect.stringMatching(/^warning: .*equence number 1 /)]);
+    expect(await unnamed('resume', 'backing-off')).toEqual([0, expect.stringMatching(/^warning: Sequence number 1 did not run/)]);
 
     await failing('five', 1)(numbered('parked', 1), context());
     expect(await unnamed('resume', 'parked')).toEqual([0, expect.stringMatching(/^parked: /)]);

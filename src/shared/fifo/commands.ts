@@ -186,6 +186,16 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     return lowest && lowest.epoch === epoch && seq !== undefined && seq < lowest.seq ? { epoch, seq } : undefined;
   };
 
+  /** The cursor of a stream whose next message is not parked, so that no command can run it. */
+  const unparkedNext = async (stream: string): Promise<Stored<Cursor> | undefined> => {
+    const key = cursorKeyOf(consumer, stream);
+    const current = await settledGet(storeParts, key);
+    if (!current) return undefined;
+    const record = cursorOf(current.record, `of stream ${stream}`);
+    const { parked } = await store.look(key, { consumer, stream, epoch: record.epoch, seq: record.last + 1 });
+    return parked ? undefined : { ...current, record };
+  };
+
   const change = async (
     stream: string,
     force: boolean | undefined,
@@ -273,14 +283,12 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     async resume(stream, { force } = {}) {
       let inLane: InLane | undefined;
       let hasCursor = true;
-      let warning: string | undefined;
-      const lowest = await store.lowest(consumer, stream);
+      const unparked = await unparkedNext(stream);
       const outcome = await change(stream, force, (cursor) => {
         hasCursor = cursor !== undefined;
         if (!cursor) return `stream ${stream} has no cursor of consumer ${consumer}`;
         const { blocked, last } = cursor;
         if (blocked?.lane !== undefined && blocked.seq <= last) inLane = { topic: blocked.lane, from: blocked.seq, to: last };
-        warning = resumeWarningOf(cursor, lowest);
         return resumed;
       });
       // The first message of a stream can be parked before there is a cursor.
@@ -288,7 +296,10 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
         await wake(stream);
         return { kind: 'done', status: await statusNow(stream) };
       }
-      return outcome.kind === 'done' ? { ...outcome, ...(inLane && { inLane }), ...(warning && { warning }) } : outcome;
+      if (outcome.kind !== 'done') return outcome;
+      const isStill = unparked?.record.last === outcome.status.last && outcome.status.state !== 'held';
+      const warning = unparked && isStill ? resumeWarningOf(unparked, outcome.status.parked > 0) : undefined;
+      return { ...outcome, ...(inLane && { inLane }), ...(warning && { warning }) };
     },
 
     async reset(stream, { epoch: asked, to: given, force }) {

@@ -109,13 +109,14 @@ const longestRetryMs = 1_800_000;
 export const isUnderWay = ({ attempts, started, last }: Cursor, waitingMs: number): boolean =>
   (attempts > 0 || started > last) && waitingMs < longestRetryMs;
 
-/** Why `resume` cannot run the next message now, if it cannot: only a parked message is in the store. @param lowest the first parked message */
-export function resumeWarningOf(cursor: Cursor, lowest: Pick<Place, 'epoch' | 'seq'> | undefined): string | undefined {
+/** Why `resume` cannot run the next message, given that it is not parked. @param hasParked whether other messages of the stream are */
+export function resumeWarningOf({ record: cursor, writtenAtMs, nowMs }: Stored<Cursor>, hasParked: boolean): string | undefined {
   const next = cursor.last + 1;
-  if (isDiverted(cursor) || (lowest?.epoch === cursor.epoch && lowest.seq === next)) return undefined;
-  if (isUnderWay(cursor, 0))
+  if (isDiverted(cursor)) return undefined;
+  if (isUnderWay(cursor, nowMs - writtenAtMs))
     return `Sequence number ${next} did not run, because only Pub/Sub has it. Pub/Sub redelivers it within 10 minutes of its failure; its attempts now count from 0.`;
-  return lowest && !cursor.blocked ? `Nothing ran, because sequence number ${next} has not been delivered.` : undefined;
+  const isAwaited = isUnderWay(cursor, 0) || (hasParked && !cursor.blocked);
+  return isAwaited ? `Sequence number ${next} did not run, because it is missing. The status of the stream says why.` : undefined;
 }
 
 /** For how long the number at the head has been tried: its handler runs, or fails again and again. A stored wait does not count. */

@@ -12,7 +12,15 @@ import {
   skippedNext,
   stopped,
 } from '../../../src/shared/fifo/cursor.ts';
-import { type Arrival, arrivalOf, decideNewEpoch, decideSequence, earlyRetryMs, type StartAt } from '../../../src/shared/fifo/decide.ts';
+import {
+  type Arrival,
+  arrivalOf,
+  decideNewEpoch,
+  decideSequence,
+  earlyRetryMs,
+  resumeWarningOf,
+  type StartAt,
+} from '../../../src/shared/fifo/decide.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 const cursor = (changes: Partial<Cursor> = {}): Cursor => ({
@@ -205,4 +213,11 @@ test('what arrives is told from another message by the first digits of its hashe
 
 test('an early message that is given back waits the longer the further ahead it is, a second at most', () => {
   expect([2, 3, 11, 12, 500].map(earlyRetryMs)).toEqual([100, 200, 1_000, 1_000, 1_000]);
+});
+
+test('resume promises a redelivery only while Pub/Sub may still make one', () => {
+  const failedAgo = (agoMs: number) => ({ record: { ...freshCursor(1, 4), attempts: 2 }, version: 'v', writtenAtMs: 0, nowMs: agoMs });
+  expect(resumeWarningOf(failedAgo(60_000), false)).toMatch(/^Sequence number 4 .*redelivers it/);
+  expect(resumeWarningOf(failedAgo(86_400_000), false)).toMatch(/^Sequence number 4 .*is missing/);
+  expect(resumeWarningOf({ ...failedAgo(0), record: freshCursor(1, 4) }, false)).toBeUndefined();
 });
