@@ -75,7 +75,7 @@ const withTexts = (code: string, folder: string, files: string[]): string =>
  * neither. Digests and ids are first asked for when one is needed: Node's cryptography takes as long to load as all of the library.
  */
 const late = (code: string): string =>
-  code.replace(/^import \{ ([^}]*) \} from "(node:(?:buffer|crypto|sqlite))";$/gm, (_, list: string, module: string) => {
+  code.replace(/^import \{ ([^}]*) \} from "(node:(?:buffer|crypto|sqlite|timers))";$/gm, (_, list: string, module: string) => {
     const load = `process.getBuiltinModule("${module}")`;
     const names = list.split(', ').map((name) => name.split(' as '));
     if (!names.every(([name = '']) => ['hash', 'randomUUID'].includes(name)))

@@ -41,7 +41,9 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
   };
   /** @throws SERVICE_UNAVAILABLE */
   const restore = () => (restoring ??= createAll());
+  let lossCount = 0;
   const restoreFor = (name: string) => {
+    if (!restoring) lossCount += 1;
     if (!restoring) log.warn({ name }, 'a topic, subscription or queue is gone, with its messages; creating it again');
     return restore();
   };
@@ -54,7 +56,15 @@ export function restoringResources(config: Config, ports: Omit<Ports<unknown>, '
 
   const topicOf = (name: string) => fullTopicName(String(name), config.projectId);
   const publisher: Broker['publisher'] = {
-    publish: (topic, messages) => retried(topicOf(topic), () => broker.publisher.publish(topic, messages)),
+    publish: (topic, messages) =>
+      retried(topicOf(topic), async () => {
+        const before = lossCount;
+        const messageIds = await broker.publisher.publish(topic, messages);
+        if (lossCount === before) return messageIds;
+        // It may have reached the new topic before the subscriptions were there. If not, subscribers drop the second copy.
+        await restoring;
+        return broker.publisher.publish(topic, messages);
+      }),
   };
   const pull: Broker['pull'] = async (name) => {
     const pulled = await broker.pull(name);

@@ -4,14 +4,15 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../demo/processes.ts';
 import { openToolkit } from '../../src/connect/open.ts';
-import { startEmulator } from '../../src/entry/emulator.ts';
+import { manualTime, startEmulator } from '../../src/entry/emulator.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { databaseOptions } from '../support/database-under-test.ts';
 import { stretchSystemTimeouts } from '../support/patient-system.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
-const { connectedAnew } = connections();
+const time = manualTime();
+const { connectedAnew, emulator } = connections({ time });
 
 test.each(['empty', 'from its data folder'])(
   'after its emulator has restarted %s, an app publishes, subscribes and delays again',
@@ -44,6 +45,26 @@ test.each(['empty', 'from its data folder'])(
       .toEqual(['after delayed', 'after in order', 'after plain']);
   },
 );
+
+test('a publish that is under way while its topic is created again reaches the subscription', async () => {
+  const ptk = await connectedAnew();
+  const { got, handle } = recorder();
+  await ptk.subscribe('billing', handle, { topic: 'orders' });
+  const { faults } = emulator();
+  const slow = (rpc: string, delayMs: number) => onTestFinished(faults.add({ kind: 'slow-call', rpc, delayMs, times: 1 }));
+  const isSlowed = () => expect.poll(() => faults.rules()).toEqual([]);
+  slow('Publisher.Publish', 1_000);
+  const published = ptk.publish('orders', { text: 'under way' });
+  await isSlowed();
+  slow('Subscriber.CreateSubscription', 2_000);
+  await ptk.pubsub.topic('orders').delete();
+  await ptk.pubsub.subscription('billing').delete();
+  await isSlowed();
+  await time.advance(1_000);
+  await time.advance(1_000);
+  await published;
+  await expect.poll(() => got).toEqual(['under way']);
+});
 
 test('a topic that is gone is not created again without create', async () => {
   const ptk = await connectedAnew({ create: false });
