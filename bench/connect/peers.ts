@@ -4,7 +4,7 @@ import { Redis } from 'ioredis';
 import { PgBoss } from 'pg-boss';
 import type { Job, Side } from './round.ts';
 
-// Other job queues, tuned by the options that their documentation gives for throughput. Each deduplicates by the job's id or key, as `connect` does.
+// Other job queues, tuned by the options that their documentation gives for throughput.
 
 /** The default of `subscribe`. */
 const concurrency = 100;
@@ -44,7 +44,7 @@ export const pgBoss = (url: string, isOrdered: boolean): Side => ({
   },
 });
 
-/** With its local queue and batched completions. Named queues, which give the order, run without the local queue: it may lock several jobs of one. */
+/** With its local queue and batched completions. Named queues, which give the order, run without the local queue. */
 export const graphileWorker = (url: string, isOrdered: boolean): Side => ({
   isOrdered,
   async open(name, handle) {

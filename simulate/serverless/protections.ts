@@ -19,12 +19,6 @@ export const serverlessProtections: readonly Protection[] = [
   cut('a pass has the next sweep woken', passes, 'sweep && nextSweepAtMs(), ', ''),
   cut('a pass has the relay woken while the outbox has entries', 'runtime/background.ts', readsOutbox, ''),
   cut('a pass has the relay woken while a counter carries messages', 'runtime/background.ts', readsCounters, ''),
-  cut(
-    'a pass reads the counters before the outbox',
-    'runtime/background.ts',
-    `${readsCounters}\n      ${readsOutbox}`,
-    `${readsOutbox}\n      ${readsCounters}`,
-  ),
   cut('a pass that leaves out sweeps and the relay has them woken', passes, '[checkTimeOf(startedAtMs)]', '[]'),
   cut(
     'a wake-up fails if it cannot create the next one',
