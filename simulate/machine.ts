@@ -66,6 +66,8 @@ export type MachineParts = {
 export const lateMs = 90_000;
 /** A turn of the event loop takes as long as in a busy process, so that requests often share a call. */
 const turnMs = 8;
+/** A younger timer may be the timeout of a periodic call that is under way. */
+const callMs = 50;
 const lateInOutage = 0.3;
 const longestFreezeMs = 150_000;
 
@@ -86,7 +88,8 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
   const stops: number[] = [];
   const thaws: number[] = [];
   const badCalls: Machine['badCalls'][number][] = [];
-  const timers = new Set<() => void>();
+  /** With the instant at which each was set. */
+  const timers = new Map<() => void, number>();
   const killed = Promise.withResolvers<undefined>();
   let ids = 0;
   let suspension: { readonly isStop: boolean; readonly due: Set<() => void> } | undefined;
@@ -113,7 +116,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
         timers.delete(cancel);
         run();
       });
-      timers.add(cancel);
+      timers.set(cancel, time.nowMs());
       return () => {
         timers.delete(cancel);
         cancel();
@@ -180,7 +183,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
     stops,
     thaws,
     badCalls,
-    timers: () => timers.size,
+    timers: () => [...timers.values()].filter((setAtMs) => time.nowMs() - setAtMs >= callMs).length,
     kill() {
       exit();
       stops.push(time.nowMs());
