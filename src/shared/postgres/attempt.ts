@@ -13,7 +13,12 @@ export type Loan<Client> = {
   finish(): Promise<void>;
   /** After this the client refuses statements: they would land in a later transaction. */
   end(): Promise<void>;
+  /** False if a statement of the user's has failed, is still running, or reports its result to a callback or stream. */
+  haveAllSucceeded(): boolean;
 };
+
+/** `opening`: statements without parameters that are sent together with BEGIN. */
+export type Beginning = { readonly owner: Owner; readonly opening?: string };
 
 export type Attempt<Client> = Pick<Within, 'run'> & {
   script(text: string): Promise<void>;
@@ -34,7 +39,7 @@ export type Outcome<T> = { readonly result: T } | { readonly error: unknown; rea
  */
 export async function attempt<Client extends Queryable, T>(
   server: Server<Client>,
-  owner: Owner,
+  { owner, opening }: Beginning,
   work: (attempt: Attempt<Client>) => Promise<T>,
   awaitsHooks = false,
 ): Promise<Outcome<T>> {
@@ -71,6 +76,11 @@ export async function attempt<Client extends Queryable, T>(
     const lend = (): Loan<Client> => {
       const calls = createCalls();
       let isEnded = false;
+      let unconfirmed = 0;
+      const onStatement = (result: unknown) => {
+        unconfirmed += 1;
+        if (typeof Object(result).then === 'function') Object(result).then(() => (unconfirmed -= 1), record);
+      };
       const inside: Within = {
         calls,
         run: (statement) => (isEnded ? Promise.reject(endedError()) : run(statement)),
@@ -79,7 +89,8 @@ export async function attempt<Client extends Queryable, T>(
         afterCommit: (hook) => void hooks.push(hook),
       };
       return {
-        transaction: guarded(session.client, inside, () => isEnded, record),
+        transaction: guarded(session.client, inside, () => isEnded, onStatement),
+        haveAllSucceeded: () => unconfirmed === 0,
         finish: calls.finish,
         async end() {
           await calls.finish().catch(() => {});
@@ -115,11 +126,12 @@ export async function attempt<Client extends Queryable, T>(
   };
 
   try {
-    const result = await server.driver.transaction(owner, async (session) => {
+    const inside = async (session: Session<Client>) => {
       const done = await work(attemptIn(session)).catch((error: unknown) => Promise.reject(orOutage(error)));
       isCommitting = true;
       return done;
-    });
+    };
+    const result = await server.driver.transaction(owner, inside, opening);
     await afterCommit();
     return { result };
   } catch (error) {
@@ -138,12 +150,12 @@ const deniedError = (cause: unknown) =>
 
 const endedError = () => new Error('the transaction has ended: await every statement before the handler returns');
 
-/** The client, with its failures recorded, and without what would end the transaction behind the toolkit's back. */
+/** The client, with its statements reported, and without what would end the transaction behind the toolkit's back. */
 function guarded<Client extends Queryable>(
   client: Client,
   inside: Within,
   isEnded: () => boolean,
-  onFailure: (error: unknown) => void,
+  onStatement: (result: unknown) => void,
 ): Client {
   const refusalOf = (name: PropertyKey, first: unknown): Error | undefined => {
     if (isEnded()) return endedError();
@@ -164,7 +176,7 @@ function guarded<Client extends Queryable>(
         if (refusal && typeof args.at(-1) === 'function') throw refusal;
         if (refusal) return Promise.reject(refusal);
         const result: unknown = member.apply(target, args);
-        if (typeof Object(result).then === 'function') Object(result).then(undefined, onFailure);
+        onStatement(result);
         return result;
       };
     },

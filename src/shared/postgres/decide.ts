@@ -30,6 +30,9 @@ export const isContention = (state: string | undefined): boolean => state === sq
 export const isOutage = (state: string | undefined): boolean =>
   state !== undefined && /^(?!08P01|53400|XX000)(08|53|57P|58|XX|25006)/.test(state);
 
+/** The server has refused the statement and applied nothing, perhaps because of one of its rows. */
+export const isDueToStatement = (state: string | undefined): boolean => state !== undefined && !isOutage(state) && !state.startsWith('08');
+
 export function storeError(error: unknown): ToolkitError {
   if (errorCodeOf(error) === 'STORE_UNAVAILABLE') return error as ToolkitError;
   // A refused connection to a host with two addresses is an AggregateError without a message.

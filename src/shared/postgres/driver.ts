@@ -25,9 +25,10 @@ export interface Driver<Client extends Queryable = Queryable> {
   query(statement: Statement): Promise<readonly Row[]>;
   /**
    * Commits if `work` resolves, and rolls back otherwise. A transaction that a failed statement has aborted is rejected with 25P02.
+   * @param opening statements without parameters to run first, if possible in the round trip of BEGIN
    * @throws the error of `work` or of a refused commit; STORE_UNAVAILABLE without a connection, and then the commit may have been applied
    */
-  transaction<T>(owner: Owner, work: (session: Session<Client>) => Promise<T>): Promise<T>;
+  transaction<T>(owner: Owner, work: (session: Session<Client>) => Promise<T>, opening?: string): Promise<T>;
   /** Whether handlers are using the connections, so that another one's wait is no sign of an outage. */
   isBusy?(): boolean;
   /** Reports the payloads of a channel until `close`, and `undefined` whenever some may have been missed. Called at most once. */

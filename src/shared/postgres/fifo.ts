@@ -2,7 +2,7 @@ import { encodeName, hash, type Message } from '../core/message.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
 import { type CursorWrite, type FifoStore, type Parked, type Place, parkedId } from '../fifo/store.ts';
 import { storedName } from './decide.ts';
-import { postgresRecordStore } from './records.ts';
+import { extendedRecordStore, postgresRecordStore } from './records.ts';
 import { impatient, type Server } from './server.ts';
 import { instant, millis, raw, type Sql, sql } from './sql.ts';
 import { hasId, newVersion, storedOf } from './table.ts';
@@ -23,19 +23,23 @@ function messageOf(parked: Parked): Message {
   return { ...parked.message, publishTimeMs: parked.message.publishTimeMs, deliveryAttempt: undefined };
 }
 
-/** Adds changes of parked messages to a write of cursors. They apply only if a cursor is written, and the statement returns the written cursors. */
+/**
+ * Adds changes of parked messages to a write of cursors. They apply only if a cursor is written.
+ * @returns the members of a `WITH` clause, of which `written` has the written cursors
+ */
 export function withParking({ parked }: Tables, write: Sql, { unpark, park }: Pick<CursorWrite, 'unpark' | 'park'>): Sql {
   const isWritten = raw('EXISTS (SELECT FROM written)');
   const ids = unpark.map(parkedId).filter((id) => !park || id !== parkedId(park));
   const unparking = ids.length > 0 ? sql`, unparked AS (${parked.remove(ids, isWritten)})` : raw('');
   const parking = park ? sql`, parked AS (${parked.insert([writeOf(park)], newVersion(), 'replace', isWritten)})` : raw('');
-  return sql`WITH written AS (${write})${unparking}${parking} SELECT id FROM written`;
+  return sql`written AS (${write})${unparking}${parking}`;
 }
 
 /** Cursors in the table `cursors`, and waiting messages in `parked`, whose due time is the column `due_at`. */
 export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
   const { run } = server;
   const { cursors, parked } = tables;
+  const records = postgresRecordStore(server, cursors);
 
   /** The lowest parked message of each stream after `after`. It jumps from stream to stream, so a backlog costs nothing. */
   const heads = async (consumer: string, after: string) => {
@@ -65,8 +69,11 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
   }
 
   return {
-    ...postgresRecordStore(server, cursors),
-    beside: (change) => postgresRecordStore(server, cursors, (write) => withParking(tables, write, change)),
+    ...records,
+    beside: (change) =>
+      change.park || change.unpark.length > 0
+        ? extendedRecordStore(server, cursors, (write) => sql`WITH ${withParking(tables, write, change)} SELECT id FROM written`)
+        : records,
 
     async park(message) {
       const write = writeOf(message);
@@ -85,10 +92,13 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     },
 
     async look(cursorKey, place) {
-      const rows = await run(sql`SELECT 'cursor' AS kind, ${cursors.fields()} FROM ${cursors.name} t WHERE ${hasId([cursorKey])}
-        UNION ALL SELECT 'parked', ${parked.fields()} FROM ${parked.name} t WHERE ${hasId([parkedId(place)])}`);
-      const there = parked.found(rows.find(({ kind }) => kind === 'parked'));
-      const cursor = storedOf(cursors.found(rows.find(({ kind }) => kind === 'cursor')));
+      const id = parkedId(place);
+      const { row } = await server.read([
+        [cursors, [cursorKey]],
+        [parked, [id]],
+      ]);
+      const there = parked.found(row(parked, id));
+      const cursor = storedOf(cursors.found(row(cursors, cursorKey)));
       return { cursor, parked: there && messageOf(there.record), parkedVersion: there?.version };
     },
 

@@ -13,7 +13,7 @@ export function postgresPayloadStore({ run }: Server, { payloads }: Tables): Pay
       await run(payloads.insert([{ id, record: { v: 1, sha256, message: { data } }, keepMs }], newVersion(), 'extend', impatient));
     },
     async get(ref) {
-      const [stored] = await payloads.read([ref.id]);
+      const [stored] = await payloads.read([ref.id], run);
       if (stored) refuseUnreadable(stored.record, 'the payload');
       const data = stored?.record.message?.data;
       return data && isPayload(ref, data) ? data : undefined;

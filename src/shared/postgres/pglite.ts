@@ -47,8 +47,14 @@ export function pgliteDriver<Client extends PGliteTransaction>(
 
   return {
     query: sessions.query,
-    transaction: (owner, work) =>
-      owner !== 'toolkit' ? usersTransaction(work) : sessions.transaction((own) => work({ ...own, client: clientOf(own) as Client })),
+    transaction(owner, work, opening) {
+      const opened = async (session: Session<Client>) => {
+        if (opening) await session.script(opening);
+        return work(session);
+      };
+      if (owner !== 'toolkit') return usersTransaction(opened);
+      return sessions.transaction((own) => opened({ ...own, client: clientOf(own) as Client }));
+    },
     listen(channel, onPayload) {
       const stop = db.onNotification((from, payload) => from === channel && onPayload(payload));
       const started = sessions

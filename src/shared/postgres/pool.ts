@@ -129,10 +129,11 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
         throw error;
       }
     },
-    transaction(owner, work) {
-      if (owner === 'toolkit') return limited(() => transact(own, begin.toolkit, work));
-      if (owner === 'user') return transact(pool, begin.user, work);
-      return handlers.inSlot((free) => transact(pool, begin.user, (session) => handlers.counted(() => work(session)), free));
+    transaction(owner, work, opening) {
+      const beginning = `${owner === 'toolkit' ? begin.toolkit : begin.user}${opening ? `; ${opening}` : ''}`;
+      if (owner === 'toolkit') return limited(() => transact(own, beginning, work));
+      if (owner === 'user') return transact(pool, beginning, work);
+      return handlers.inSlot((free) => transact(pool, beginning, (session) => handlers.counted(() => work(session)), free));
     },
     isBusy: handlers.isBusy,
     listen(channel, onPayload) {

@@ -1,18 +1,10 @@
 import { ToolkitError } from '../core/errors.ts';
 import type { RecordStore, Revised, Stored, Version } from '../core/ports.ts';
-import { impatient, type Server } from './server.ts';
-import { type Sql, sql } from './sql.ts';
-import { newVersion, type Table, type Write } from './table.ts';
-
-/** Writes a record if it has the expected version, or is absent. */
-export const conditionalWrite = <R>(
-  table: Table<R>,
-  write: Omit<Write<R>, 'expected'>,
-  expected: Version | 'absent',
-  version: Version,
-  condition = impatient,
-) =>
-  expected === 'absent' ? table.insert([write], version, 'skip', condition) : table.update([{ ...write, expected }], version, condition);
+import { storedName } from './decide.ts';
+import { impatient, type Server, sharedWait } from './server.ts';
+import { bodyBytesOf, shareStatements } from './shared-statements.ts';
+import { raw, type Sql, sql } from './sql.ts';
+import { newVersion, storedOf, type Table, type Write } from './table.ts';
 
 /** @throws RECORD_UNREADABLE */
 export function checkedRecord<R extends Revised>(table: Pick<Table<R>, 'tableName'>, id: string, stored: Stored<R> | undefined) {
@@ -23,36 +15,82 @@ export function checkedRecord<R extends Revised>(table: Pick<Table<R>, 'tableNam
   );
 }
 
+/** Inserts the records without an expected version if they are absent, and updates the others. @returns the members of a `WITH` clause */
+export function conditionalWrites<R>(table: Table<R>, writes: readonly Write<R>[], version: Version, condition: Sql): Sql {
+  const { created, changed } = Object.groupBy(writes, ({ expected }) => (expected === undefined ? 'created' : 'changed'));
+  const creating = created && table.insert(created, version, 'skip', condition);
+  const changing = changed && table.update(changed, version, condition);
+  if (creating && changing) return sql`created AS (${creating}), changed AS (${changing}), put AS (TABLE created UNION ALL TABLE changed)`;
+  return sql`put AS (${creating ?? changing ?? raw('SELECT NULL AS id WHERE false')})`;
+}
+
+/** @returns writes a record in a statement that it may share, and resolves to its new version; `undefined` after a conflict */
+function sharePuts<R>(server: Server, table: Table<R>): (write: Write<R>) => Promise<Version | undefined> {
+  const putAll = async (writes: readonly Write<R>[], condition: Sql) => {
+    const version = newVersion();
+    const rows = await server.run(sql`WITH ${conditionalWrites(table, writes, version, condition)} SELECT id FROM put`);
+    const written = new Set(rows.map(({ id }) => id));
+    return writes.map(({ id }) => (written.has(storedName(id)) ? version : undefined));
+  };
+  return shareStatements(server.system.clock, {
+    sizeOf: ({ id, record }) => ({ items: 1, bytes: bodyBytesOf(record), ids: [storedName(id)] }),
+    sendAlone: async (write) => (await putAll([write], impatient))[0],
+    sendTogether: async (writes) => (await putAll(writes, sharedWait)).map((response) => ({ response })),
+  });
+}
+
+/** @throws RECORD_UNREADABLE */
+async function getRecord<R extends Revised>(server: Server, table: Table<R>, id: string): Promise<Stored<R> | undefined> {
+  const { row } = await server.read([[table, [id]]]);
+  return checkedRecord(table, id, storedOf(table.found(row(table, id))));
+}
+
+/** A table as a record store. */
+export function postgresRecordStore<R extends Revised>(server: Server, table: Table<R>): RecordStore<R> {
+  const put = sharePuts(server, table);
+  return {
+    get: (id) => getRecord(server, table, id),
+    async put(id, record, expected, keepMs) {
+      const version = await put({ id, record, keepMs, ...(expected !== 'absent' && { expected }) });
+      return version === undefined ? { conflict: await getRecord(server, table, id) } : { version };
+    },
+  };
+}
+
 /**
- * A table as a record store.
+ * A record store whose puts do more, each in a statement of its own.
  * @param around makes the statement of a put from its write; it must return a row exactly if the write does
  */
-export function postgresRecordStore<R extends Revised>(
-  server: Server,
-  table: Table<R>,
-  around: (write: Sql, record: R) => Sql = (write) => write,
-): RecordStore<R> {
-  const get = async (id: string) => checkedRecord(table, id, (await table.read([id]))[0]);
+export function extendedRecordStore<R extends Revised>(server: Server, table: Table<R>, around: (write: Sql) => Sql): RecordStore<R> {
+  const get = (id: string) => getRecord(server, table, id);
   return {
     get,
     async put(id, record, expected, keepMs) {
       const version = newVersion();
-      const written = await server.run(around(conditionalWrite(table, { id, record, keepMs }, expected, version), record));
-      return written.length > 0 ? { version } : { conflict: await get(id) };
+      const write = { id, record, keepMs };
+      const writing =
+        expected === 'absent'
+          ? table.insert([write], version, 'skip', impatient)
+          : table.update([{ ...write, expected }], version, impatient);
+      return (await server.run(around(writing))).length > 0 ? { version } : { conflict: await get(id) };
     },
   };
 }
 
 /** A record store that wakes the watches of its table, in all processes, after it has written a record that `isWork`. */
 export function notifyingRecordStore<R extends Revised>(server: Server, table: Table<R>, isWork: (record: R) => boolean): RecordStore<R> {
-  const { get, put } = postgresRecordStore(server, table, (write, record) =>
-    isWork(record) ? sql`WITH written AS (${write}) SELECT ${server.notifying(table.tableName)} AS notified FROM written` : write,
+  const plain = postgresRecordStore(server, table);
+  const notifying = extendedRecordStore(
+    server,
+    table,
+    (write) => sql`WITH written AS (${write}) SELECT ${server.notifying(table.tableName)} AS notified FROM written`,
   );
   return {
-    get,
+    get: plain.get,
     async put(id, record, expected, keepMs) {
-      const result = await put(id, record, expected, keepMs);
-      if (isWork(record) && 'version' in result) server.changes.wake(table.tableName);
+      if (!isWork(record)) return plain.put(id, record, expected, keepMs);
+      const result = await notifying.put(id, record, expected, keepMs);
+      if ('version' in result) server.changes.wake(table.tableName);
       return result;
     },
   };

@@ -6,6 +6,7 @@ import { serverClock } from './clock.ts';
 import { isContention, sqlStateOf, storeError } from './decide.ts';
 import type { Driver, Queryable, Row } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
+import { shareReads } from './shared-statements.ts';
 import { raw, type Sql, sql, statementOf } from './sql.ts';
 
 /** Runs a statement: on a connection of the toolkit, or in a transaction. */
@@ -23,6 +24,9 @@ export const lockTimeoutMs = 250;
 export const waitingAtMost = (timeoutMs: number): Sql => raw(`(SELECT set_config('lock_timeout', '${timeoutMs}', true)) IS NOT NULL`);
 
 export const impatient = waitingAtMost(lockTimeoutMs);
+
+/** For a statement that several requests share: a locked row must not hold up the others for long. */
+export const sharedWait = waitingAtMost(10);
 
 /** What the parts of a store share: its driver, schema, clock and change notifications. */
 export function serverOf<Client extends Queryable>(driver: Driver<Client>, settings: PostgresSettings, parts: DatabaseParts) {
@@ -56,6 +60,7 @@ export function serverOf<Client extends Queryable>(driver: Driver<Client>, setti
 
   return {
     ...{ driver, settings, system, log, clock, run, changes, checkOpen },
+    read: shareReads(system.clock, run),
     close(): Promise<void> {
       isClosed = true;
       changes.stop();

@@ -1,7 +1,5 @@
 import { ToolkitError } from '../core/errors.ts';
-import { attribute, encodeName } from '../core/message.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import { pause } from '../core/time.ts';
 import { type CounterState, counterFault, type Entry, type Numbering } from '../outbox/decide.ts';
 import {
   delayedIdOf,
@@ -12,11 +10,11 @@ import {
   type SequenceRange,
   type StreamStore,
 } from '../outbox/store.ts';
+import { counterIdOf, postgresAppend } from './append.ts';
 import { nameIn, sqlState, sqlStateOf, storedName } from './decide.ts';
 import type { Queryable, Row } from './driver.ts';
 import { watchingDue } from './due.ts';
-import { conditionalWrite } from './records.ts';
-import { impatient, lockTimeoutMs, type Server, waitingAtMost } from './server.ts';
+import { impatient, type Server } from './server.ts';
 import { always, instant, joined, list, millis, raw, type Sql, sql } from './sql.ts';
 import { type Found, hasId, newVersion, type Write } from './table.ts';
 import type { StoredEntry, Tables } from './tables.ts';
@@ -25,10 +23,6 @@ import { gathering, within } from './within.ts';
 /** Entries read at once to learn which streams are due. */
 const duePage = 100;
 
-/** A transaction that holds a counter will change it, so `append` waits for that without a connection. */
-const hardlyWaiting = waitingAtMost(1);
-
-const counterIdOf = (stream: string): string => encodeName(stream, attribute.stream);
 const entryIdsOf = (stream: string, group: readonly Pick<Entry, 'key'>[]): string[] => group.map(({ key }) => entryIdOf({ stream, key }));
 const entryOf = ({ record }: Found<StoredEntry>): Entry => record as Entry;
 const pendingOf = (found: Found<StoredEntry>): PendingEntry => ({ id: found.id, entry: entryOf(found), version: found.version });
@@ -114,35 +108,16 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     callsIn: (transaction) => within(transaction).calls,
 
     async look(stream, group) {
-      const ids = entryIdsOf(stream, group);
-      const rows = await run(sql`SELECT 'counter' AS kind, ${streams.fields()}
-        FROM (SELECT) one LEFT JOIN ${streams.name} t ON ${hasId([counterIdOf(stream)])}
-        UNION ALL SELECT 'entry', ${outbox.fields()} FROM ${outbox.name} t WHERE ${hasId(ids)}`);
-      const found = rows.flatMap((row) => (row.kind === 'entry' && outbox.found(row)) || []);
-      return { state: stateOf(rows.find(({ kind }) => kind === 'counter')), entries: entriesOf(found, ids) };
+      const [counterId, ids] = [counterIdOf(stream), entryIdsOf(stream, group)];
+      const { row, now } = await server.read([
+        [streams, [counterId]],
+        [outbox, ids],
+      ]);
+      const found = ids.flatMap((id) => outbox.found(row(outbox, id)) ?? []);
+      return { state: stateOf(row(streams, counterId) ?? { now: now ?? null }), entries: entriesOf(found, ids) };
     },
 
-    async append(stream, { counter, expected, entries }) {
-      const version = newVersion();
-      const counting = conditionalWrite(
-        streams,
-        { id: counterIdOf(stream), record: counter, keepMs: 'forever' },
-        expected,
-        version,
-        hardlyWaiting,
-      );
-      const writes = entries.map((record) => ({ id: entryIdOf(record), record, keepMs: 'forever' as const }));
-      const inserting = outbox.insert(writes, version, 'fail', raw('EXISTS (SELECT FROM counted)'));
-      try {
-        const counted = await run(sql`WITH counted AS (${counting}), written AS (${inserting}) SELECT id FROM counted`);
-        return counted.length > 0 ? { counter, version } : undefined;
-      } catch (error) {
-        if (sqlStateOf(error) === sqlState.lockNotAvailable) await pause(server.system.clock, lockTimeoutMs);
-        // Otherwise only a key that has its number already is a refusal.
-        else if (sqlStateOf(error) !== sqlState.uniqueViolation) throw error;
-        return undefined;
-      }
-    },
+    append: postgresAppend(server, tables),
 
     async lookWithin(transaction, stream, group) {
       const ids = entryIdsOf(stream, group);

@@ -61,7 +61,12 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
     const values = [...common, ...derived.map(([column, [type]]) => raw(castOf(`r.${column}`, type)))];
     // These records make nothing due.
     if (!['dedup', 'duplicates', 'lateness', 'services'].includes(tableName)) server.changes.countWrite();
-    return { from: sql`unnest(${joined(arrays.map(list))}) AS r (${names})`, values, now };
+    // The planner folds one row of plain values into the statement, which is cheaper than planning `unnest`.
+    const rows =
+      writes.length === 1
+        ? sql`(SELECT ${joined(arrays.map(([value = null]) => sql`${value}`))})`
+        : sql`unnest(${joined(arrays.map(list))})`;
+    return { from: sql`${rows} AS r (${names})`, values, now };
   };
 
   const replacing = `DO UPDATE SET ${written.map((column) => `${column} = excluded.${column}`).join(', ')}`;
@@ -96,9 +101,9 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
   return {
     ...{ tableName, name, fields, found, select },
 
-    /** The records of these ids, in their order. */
-    async read(ids: readonly string[], run?: Run): Promise<(Stored<R> | undefined)[]> {
-      const byId = new Map((await select(hasId(ids), run && { run })).map((one) => [one.id, one]));
+    /** The records of these ids, in their order, read in a transaction. `Server.read` reads outside one. */
+    async read(ids: readonly string[], run: Run): Promise<(Stored<R> | undefined)[]> {
+      const byId = new Map((await select(hasId(ids), { run })).map((one) => [one.id, one]));
       return ids.map((id) => storedOf(byId.get(id)));
     },
 
@@ -106,7 +111,7 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
     insert(writes: readonly Write<R>[], version: Version, onConflict: OnConflict, condition: Sql): Sql {
       const { from, values, now } = given(writes, version);
       return sql`INSERT INTO ${name} AS t (id, created_at, ${raw(written.join(', '))})
-        SELECT r.id, ${now}, ${joined(values)} FROM ${from} WHERE ${condition} ORDER BY r.id COLLATE "C"
+        SELECT r.id, ${now}, ${joined(values)} FROM ${from} WHERE ${condition} ${raw(writes.length > 1 ? 'ORDER BY r.id COLLATE "C"' : '')}
         ${raw(conflictClauses[onConflict])} RETURNING t.id`;
     },
 

@@ -3,10 +3,10 @@ import { jittered, pause } from '../core/time.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
 import type { FifoTransactions, Step } from '../fifo/store.ts';
 import type { Store } from '../store/store.ts';
-import { type Attempt, attempt } from './attempt.ts';
-import { type CursorMove, lost, type Marker, moveAfterCommit, writeCursors, writeRecords } from './commit-writes.ts';
+import { type Attempt, attempt, type Beginning } from './attempt.ts';
+import { type CursorMove, lost, type Marker, moveAfterCommit, writeCommit } from './commit-writes.ts';
 import { isContention, isOutage, sqlState, storeError } from './decide.ts';
-import type { Owner, Queryable } from './driver.ts';
+import type { Queryable } from './driver.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
 import { lockTimeoutMs, type Server } from './server.ts';
 import { sql } from './sql.ts';
@@ -26,9 +26,9 @@ async function transact<Client extends Queryable>(
   server: Server<Client>,
   tables: Tables,
   work: (attempt: Attempt<Client>) => Promise<readonly CursorMove[]>,
-  owner: Owner = 'handler',
+  how: Beginning = { owner: 'handler' },
 ): Promise<'committed' | 'nothing' | 'contended'> {
-  const outcome = await attempt(server, owner, work);
+  const outcome = await attempt(server, how, work);
   if ('result' in outcome) return moveAfterCommit(server, tables, outcome.result).then(() => 'committed');
   if (outcome.error === lost || isContention(outcome.state)) return 'contended';
   if (outcome.error === nothing) return 'nothing';
@@ -40,12 +40,9 @@ export const postgresTransaction =
   <Client extends Queryable>(server: Server<Client>): Store<Client>['transaction'] =>
   async (work, how) => {
     const isUsers = how?.isUsers ?? false;
-    const once = async ({ script, withLoan }: Attempt<Client>) => {
-      if (!isUsers) await script(`SET LOCAL lock_timeout = ${lockTimeoutMs}`);
-      return withLoan(work);
-    };
+    const beginning: Beginning = isUsers ? { owner: 'user' } : { owner: 'toolkit', opening: `SET LOCAL lock_timeout = ${lockTimeoutMs}` };
     for (let tries = 1; ; tries++) {
-      const outcome = await attempt(server, isUsers ? 'user' : 'toolkit', once, true);
+      const outcome = await attempt(server, beginning, ({ withLoan }) => withLoan(work), true);
       if ('result' in outcome) return outcome.result;
       const { error, state } = outcome;
       if (!isContention(state) && (isUsers || state !== sqlState.lockNotAvailable)) throw error;
@@ -62,7 +59,7 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
     isBusy: () => server.driver.isBusy?.() ?? false,
     async transact(key, work, keepMs, isOwn) {
       const once = async ({ run, withLoan }: Attempt<Client>) => {
-        // The lock only saves a second copy its run; `writeRecords` decides.
+        // The lock only saves a second copy its run; `writeCommit` decides.
         const lock = sql`pg_try_advisory_xact_lock(hashtextextended(${JSON.stringify([server.settings.schema, key])}, 0))::text`;
         const [row] = await run(sql`SELECT l.is_locked, ${dedup.fields()}
           FROM (SELECT ${lock} AS is_locked) l LEFT JOIN ${dedup.name} t ON ${hasId([key])}`);
@@ -70,10 +67,9 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
         const marker = checkedRecord(dedup, key, storedOf(dedup.found(row)));
         const record = await withLoan((transaction) => work(marker, transaction));
         if (!record) throw nothing;
-        await writeRecords(tables, run, [{ documentId: key, record, keepMs }], new Map([[key, marker]]));
-        return [];
+        return writeCommit(server, tables, run, { records: [{ documentId: key, record, keepMs }], read: new Map([[key, marker]]) }, []);
       };
-      return transact(server, tables, once, isOwn ? 'toolkit' : 'handler');
+      return transact(server, tables, once, { owner: isOwn ? 'toolkit' : 'handler' });
     },
   };
 }
@@ -87,8 +83,8 @@ export function postgresBatchTransactions<Client extends Queryable>(server: Serv
         const markers = await tables.dedup.read(ids, run);
         const writes = await withLoan((transaction) => work(markers, transaction));
         if (!writes) throw nothing;
-        await writeRecords(tables, run, writes.records, new Map(ids.map((id, index) => [id, markers[index]])));
-        return writeCursors(server, tables, run, writes.cursors);
+        const read = new Map(ids.map((id, index) => [id, markers[index]]));
+        return writeCommit(server, tables, run, { records: writes.records, read }, writes.cursors);
       };
       return transact(server, tables, once);
     },
@@ -107,9 +103,19 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
         const marks = new Map<string, BatchWrites['records'][number]>();
         let keptCount = 0;
         let isFirstLost = false;
+        let isImpatient = false;
+        /** The savepoint is still before a kept step. Most transactions have one step, and commit without another savepoint. */
+        let isSavepointBehind = false;
+
+        const moveSavepoint = async () => {
+          const impatience = isImpatient ? '' : `SET LOCAL lock_timeout = ${laterStepLockTimeoutMs}; `;
+          await script(`RELEASE ptk_step; ${impatience}SAVEPOINT ptk_step`);
+          isImpatient = true;
+          isSavepointBehind = false;
+        };
 
         const begin = (): Step<Client> => {
-          const { transaction, finish, end } = lend();
+          const { transaction, finish, end, haveAllSucceeded } = lend();
           const own: BatchWrites['records'][number][] = [];
           let missesMark = false;
           forgetFailure();
@@ -117,6 +123,7 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
           return {
             transaction,
             async marker(id, following) {
+              if (isSavepointBehind) await moveSavepoint();
               missesMark ||= marks.has(id);
               const ids = read.has(id) ? [] : [id, ...(following?.() ?? []).filter((other) => !read.has(other))];
               const markers = ids.length > 0 ? await tables.dedup.read(ids, run) : [];
@@ -128,28 +135,30 @@ export function postgresFifoTransactions<Client extends Queryable>(server: Serve
             async keep() {
               await finish();
               await end();
-              const impatience = keptCount === 0 ? `SET LOCAL lock_timeout = ${laterStepLockTimeoutMs}; ` : '';
-              await script(`RELEASE ptk_step; ${impatience}SAVEPOINT ptk_step`);
+              // If a statement has aborted the transaction, this fails while the step can still be rolled back.
+              if (failure() !== undefined || !haveAllSucceeded()) await moveSavepoint();
+              else isSavepointBehind = true;
               keptCount += 1;
               for (const mark of own) marks.set(mark.documentId, mark);
             },
             async discard() {
               await end();
+              if (isSavepointBehind) throw storeError(new Error('a step cannot be rolled back, because it has no savepoint'));
               isFirstLost ||= keptCount === 0 && isLost();
               await script('ROLLBACK TO ptk_step');
             },
           };
         };
 
-        await script('SAVEPOINT ptk_step');
         const write = await work({ begin });
         if (isFirstLost) throw lost;
         forgetFailure();
-        if (keptCount > 0) await script('SET LOCAL lock_timeout TO DEFAULT');
-        await writeRecords(tables, run, [...marks.values()], read);
-        return writeCursors(server, tables, run, [{ ...write, key }]);
+        if (isImpatient) await script('SET LOCAL lock_timeout TO DEFAULT');
+        return writeCommit(server, tables, run, { records: [...marks.values()], read }, [{ ...write, key }]);
       };
-      return (await transact(server, tables, once)) === 'committed' ? 'committed' : 'contended';
+      return (await transact(server, tables, once, { owner: 'handler', opening: 'SAVEPOINT ptk_step' })) === 'committed'
+        ? 'committed'
+        : 'contended';
     },
   };
 }
