@@ -9,6 +9,7 @@ import { codeOf, grpcCode } from '../shared/google/grpc.ts';
 import { createOutboxFlush } from '../shared/outbox/flush.ts';
 import { outboxOptions } from '../shared/outbox/options.ts';
 import { createRelay, type RelayPass, startRelay } from '../shared/outbox/relay.ts';
+import { createStandby } from '../shared/outbox/standby.ts';
 import type { StreamStore } from '../shared/outbox/store.ts';
 import { recheckTimeOf } from '../shared/wake/decide.ts';
 import type { Context } from './context.ts';
@@ -44,6 +45,9 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
   /** A relay that has claimed entries shows nowhere else until it has published them. */
   const relayCalls = countingCalls();
 
+  /** An emulator in this process bills nothing, and its clock may stand still. `pubsub-toolkit relay` has no entries of its own. */
+  const standby = config.relays && !context.emulator ? createStandby(system.clock) : undefined;
+
   /** Starts all timers. @param onPass called after each pass of the relay that did something */
   const run = async (onPass?: (pass: RelayPass) => void) => {
     const [parts, store, missingTasks] = await Promise.all([relayParts(), context.store(), delays.missingTasks()]);
@@ -58,6 +62,7 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
       ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
       // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
       ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
+      ...(standby && store.billsReads && { standby }),
       // Other processes may number compactly even if this one does not.
       watchesCounters: true,
     });
@@ -155,6 +160,7 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
 
   return {
     run,
+    standby,
     /**
      * For `settled`: does now what the timers would do soon. A message that cannot be published backs off, and is then not due.
      * @param flushes whether it finishes its own writes even if it does not relay

@@ -1,6 +1,7 @@
 import { errorCodeOf, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { within } from '../shared/core/time.ts';
+import type { Standby } from '../shared/outbox/standby.ts';
 import type { Context } from './context.ts';
 import type { OwnWrites } from './own-writes.ts';
 
@@ -11,6 +12,7 @@ type CommitParts = {
   mayLoseCpu(): 'certain' | 'possible' | false;
   /** Has a wake-up look for unfinished work soon, where there is a receiver to wake. It never rejects. */
   check(): Promise<void>;
+  readonly standby?: Standby | undefined;
 };
 
 /** Longer than the lease of a relay that has died. */
@@ -18,8 +20,8 @@ const transactionStallMs = 45_000;
 /** An outage of Pub/Sub delays a transaction that the toolkit does not run by this much at most. */
 const afterCommitMs = 5_000;
 
-/** Publishes the messages of a transaction directly after its commit, while the process still has CPU. */
-export function createCommits<Transaction>(context: Context<Transaction>, { finish, mayLoseCpu, check }: CommitParts) {
+/** Publishes the messages of a transaction directly after its commit, where the process may lose its CPU or its relay stands by. */
+export function createCommits<Transaction>(context: Context<Transaction>, { finish, mayLoseCpu, check, standby }: CommitParts) {
   const { ownWrites, system, log } = context;
   const handled = new WeakSet<object>();
   const transactions = new Set<Promise<unknown>>();
@@ -72,11 +74,17 @@ export function createCommits<Transaction>(context: Context<Transaction>, { fini
   return {
     /** To be called after each write of messages into a transaction. */
     written(transaction: Transaction): void {
-      const risk = !handled.has(Object(transaction)) && mayLoseCpu();
-      if (!risk) return;
+      const store = context.store.current();
+      const risk = mayLoseCpu();
+      if (handled.has(Object(transaction)) || !(risk || (standby && store?.billsReads))) return;
       handled.add(Object(transaction));
-      const isHooked = context.store.current()?.afterCommit?.(transaction, () => publishAfterCommit(transaction));
-      if (!isHooked && risk === 'certain') void warnOfNoHook();
+      const afterCommit = async () => {
+        if (risk) await publishAfterCommit(transaction);
+        else if (standby?.isLikely()) void publishAfterCommit(transaction);
+      };
+      if (store?.afterCommit?.(transaction, afterCommit)) return;
+      standby?.needed();
+      if (risk === 'certain') void warnOfNoHook();
     },
     /** Waits for the publishing that has begun so far. */
     ended: async (): Promise<void> => void (await Promise.all(running)),

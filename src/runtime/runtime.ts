@@ -37,7 +37,12 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   );
   const background = createBackground(context, delays);
   const platform = createPlatform(context, { receivers, setTimers: background.setTimers });
-  const commits = createCommits(context, { finish: background.finish, mayLoseCpu: platform.mayLoseCpu, check: platform.check });
+  const commits = createCommits(context, {
+    finish: background.finish,
+    standby: background.standby,
+    mayLoseCpu: platform.mayLoseCpu,
+    check: platform.check,
+  });
   const publishing = createPublishing(context, background.start, delays.transactional, commits.written);
   const callers = createCallers(context);
   const { streamCommands, redeliver, redrive } = createOperations(context, delays);

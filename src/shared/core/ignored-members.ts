@@ -47,7 +47,7 @@ export const knownMembers = {
   createPublisher: ['publisher', 'topic', 'system'],
   createOutbox: ['streams', 'system', 'keepBodies'],
   createSequencer: [...relay, 'keepBodies', 'orderingKey', 'mode', 'topicOrder', 'onLeft'],
-  'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters', 'own'],
+  'a relay': [...relay, 'onPass', 'idlePollMs', 'watchesCounters', 'own', 'standby'],
   createDelay: [...delay, 'targets', 'ledgerAll', 'store', 'handlerless', 'topicOf'],
   createDelays: [...delay, 'targets', 'calendar', 'queueOf'],
   createRelease: [...delay, 'store', 'calendar', 'deadLetters', 'meter', 'onPublished'],

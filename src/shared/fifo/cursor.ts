@@ -81,6 +81,9 @@ const mostSkipped = 1_000;
 /** Each commit writes them, so they are not 64: for older numbers the instant of numbering tells a copy from a number used again. */
 const mostRecent = 20;
 
+/** Whether a process may keep many such cursors in memory. */
+export const isSmall = ({ skipped }: Partial<Cursor>): boolean => (skipped?.length ?? 0) <= 100;
+
 /** A consumer's position before its first number. */
 export const freshCursor = (epoch: number, start: number): Cursor => ({
   v: 1,

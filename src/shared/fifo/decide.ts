@@ -98,6 +98,15 @@ export const isShortBackOff = (retryAfterMs: number): boolean => retryAfterMs <=
 export const heldMs = (current: Stored<Cursor> | undefined): number =>
   current?.record.runId ? Math.max(current.writtenAtMs + current.record.leaseMs - current.nowMs, 0) : 0;
 
+/**
+ * Whether a message may take its stream on a cursor that was read some time ago, without a new read. The write is conditional on that version, so only
+ * the age of the read could mislead: nothing in the cursor may depend on the clock.
+ */
+export const isNextAtRest = (
+  { epoch, last, runId, attempts, blocked, wait, ousted }: Cursor,
+  place: Pick<Place, 'epoch' | 'seq'>,
+): boolean => place.epoch === epoch && place.seq === last + 1 && runId === '' && attempts === 0 && !blocked && !wait && !ousted?.length;
+
 /** For how long a run still holds the stream on behalf of a delivery of this number, which may be done itself. */
 export const guardedMs = (current: Stored<Cursor> | undefined, { epoch, seq }: Pick<Place, 'epoch' | 'seq'>): number =>
   current?.record.epoch === epoch && current.record.by === seq ? heldMs(current) : 0;

@@ -17,3 +17,9 @@ export const floorAfter = ({ untilMs, readAtMs, firstMs = untilMs, fullPassAtMs 
   fromMs: Math.min(firstMs, Math.min(untilMs, readAtMs) - lateCommitMs),
   fullPassAtMs,
 });
+
+/** The fields of a record that an update must send, given the record that the document holds. `rev` is always among them, so no update is empty. */
+export function changedFields(record: object, stored: object | undefined): object {
+  if (!stored || stored === record) return record;
+  return Object.fromEntries(Object.entries(record).filter(([name, value]) => name === 'rev' || value !== Reflect.get(stored, name)));
+}

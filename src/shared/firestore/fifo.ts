@@ -4,11 +4,12 @@ import { encodeName, hash, type Message, shardOf } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Clock } from '../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../core/records.ts';
-import type { Cursor } from '../fifo/cursor.ts';
+import { type Cursor, isSmall } from '../fifo/cursor.ts';
 import { type FifoStore, type Parked, type Place, parkedId } from '../fifo/store.ts';
 import { guarded, unlessConflict } from './errors.ts';
+import { createKnownRecords } from './known-records.ts';
 import { oldestFirst } from './oldest-first.ts';
-import { attributesOf, fieldsOf, firestoreRecordStore, storedAttributes, storedOf } from './records.ts';
+import { attributesOf, fieldsOf, recordStoreOf, storedAttributes, storedOf } from './records.ts';
 import { sharedCallsOf } from './shared-calls.ts';
 import { unchangedSince } from './versions.ts';
 
@@ -23,7 +24,8 @@ const duePage = 20;
  */
 export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): FifoStore {
   const collection = `${prefix}ptk-cursors`;
-  const cursors = firestoreRecordStore<Cursor>(db, clock, collection);
+  const known = createKnownRecords<Cursor>(isSmall);
+  const cursors = recordStoreOf(db, clock, collection, { known });
   const park = db.collection(`${prefix}ptk-parked`);
   const calls = sharedCallsOf(db, clock);
   const earliestOf = new Map<string, ReturnType<typeof oldestFirst>>();
@@ -31,9 +33,12 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
   const ofStream = (consumer: string, stream: string) =>
     park.where('consumer', '==', consumer).where('stream', '==', stream).orderBy('epoch').orderBy('seq');
   const beside: FifoStore['beside'] = (change) =>
-    firestoreRecordStore<Cursor>(db, clock, collection, (batch) => {
-      for (const place of change.unpark) batch.delete(documentOf(place));
-      if (change.park) batch.set(documentOf(change.park), parkedFields(change.park, clock));
+    recordStoreOf(db, clock, collection, {
+      known,
+      beside(batch) {
+        for (const place of change.unpark) batch.delete(documentOf(place));
+        if (change.park) batch.set(documentOf(change.park), parkedFields(change.park, clock));
+      },
     });
   return {
     ...cursors,
@@ -57,7 +62,9 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
     async look(cursorKey, place) {
       const [cursor, parked] = await guarded(() => calls.read([db.collection(collection).doc(cursorKey), documentOf(place)]));
       const there = parked && storedOf<DocumentData>(parked);
-      return { cursor: cursor && storedOf<Cursor>(cursor), parked: there && messageOf(there.record), parkedVersion: there?.version };
+      const stored = cursor && storedOf<Cursor>(cursor);
+      if (stored) known.remember(cursorKey, stored);
+      return { cursor: stored, parked: there && messageOf(there.record), parkedVersion: there?.version };
     },
     ahead: (place, limit) =>
       guarded(async () => {

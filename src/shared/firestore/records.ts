@@ -2,8 +2,10 @@ import type { DocumentSnapshot, Firestore, WriteBatch } from '@google-cloud/fire
 import { ToolkitError } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, RecordStore, Revised, Stored } from '../core/ports.ts';
+import { changedFields } from './decide.ts';
 import { guarded, isConflict, storeError, writeError } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
+import type { KnownRecords } from './known-records.ts';
 import { sharedCallsOf } from './shared-calls.ts';
 import { unchangedSince, versionSeen } from './versions.ts';
 
@@ -23,25 +25,46 @@ export function firestoreRecordStore<R extends Revised>(
   beside?: (batch: WriteBatch) => void,
   clearsExpiry = false,
 ): RecordStore<R> {
+  return recordStoreOf(db, clock, collection, { beside, clearsExpiry });
+}
+
+type RecordStoreOptions<R> = {
+  readonly beside?: ((batch: WriteBatch) => void) | undefined;
+  readonly clearsExpiry?: boolean;
+  /** Only where no caller changes a record in place. */
+  readonly known?: KnownRecords<R>;
+};
+
+/** `firestoreRecordStore`, with the options that only the toolkit uses. */
+export function recordStoreOf<R extends Revised>(
+  db: Firestore,
+  clock: Pick<Clock, 'nowMs'>,
+  collection: string,
+  { beside, clearsExpiry, known }: RecordStoreOptions<R>,
+): RecordStore<R> {
   withWorkarounds(db);
   const records = db.collection(collection);
   const documentOf = (key: string) => records.doc(key);
   const calls = sharedCallsOf(db, clock);
   const get = async (key: string) => {
     const [snapshot] = await guarded(() => calls.read([documentOf(key)]));
-    return snapshot && recordOf<R>(snapshot);
+    const stored = snapshot && recordOf<R>(snapshot);
+    if (stored) known?.remember(key, stored);
+    return stored;
   };
   return {
     get,
     async put(key, record, expected, keepMs) {
       const ref = documentOf(key);
-      const fields = fieldsOf(record, clock, keepMs);
+      const fields = fieldsOf(changedFields(record, known?.at(key, expected)), clock, keepMs);
       const batch = db.batch();
       beside?.(batch);
       try {
         if (expected === 'absent') batch.create(ref, fields);
         else batch.update(ref, clearsExpiry ? { expireAt: null, ...fields } : fields, unchangedSince(db, expected));
-        return { version: (await calls.commit(batch)).at(-1) ?? '' };
+        const version = (await calls.commit(batch)).at(-1) ?? '';
+        known?.remember(key, { record, version });
+        return { version };
       } catch (error) {
         // Firestore may have refused what goes beside the record, and that is no reason to give the record up.
         if (!isConflict(error)) throw beside ? storeError(error) : writeError(error);

@@ -1,6 +1,7 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { errorCodeOf } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
+import type { DedupRecord } from '../dedup/decide.ts';
 import { codeOf } from '../google/grpc.ts';
 import type { Store } from '../store/store.ts';
 import { firestoreDeadLetterStore } from './dead-letters.ts';
@@ -10,9 +11,10 @@ import { storeError } from './errors.ts';
 import { firestoreFifoStore } from './fifo.ts';
 import { firestoreInspection } from './inspection.ts';
 import { afterCommit } from './internals.ts';
+import { createKnownRecords } from './known-records.ts';
 import { firestorePayloadStore } from './payloads.ts';
 import { firestoreProbeStore } from './probes.ts';
-import { firestoreRecordStore } from './records.ts';
+import { firestoreRecordStore, recordStoreOf } from './records.ts';
 import { firestoreRetryStore } from './retries.ts';
 import { firestoreServiceStore } from './services.ts';
 import { checkFirestoreSetup } from './setup.ts';
@@ -27,8 +29,9 @@ import { firestoreBatchTransactions, firestoreFifoTransactions, firestoreInbox, 
 export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): Store<Transaction> {
   const keys = `${prefix}ptk-dedup`;
   return {
-    records: firestoreRecordStore(db, clock, keys),
+    records: recordStoreOf(db, clock, keys, { known: createKnownRecords<DedupRecord>(({ state }) => state === 'running') }),
     name: 'Firestore',
+    billsReads: true,
     location: `${db.databaseId}/${prefix}`,
     duplicates: duplicatesInFirestore(() => db, prefix),
     inbox: firestoreInbox(db, clock, keys),

@@ -268,6 +268,23 @@ export const headStartMs = 2_000;
 export const isInHeadStart = (entry: Pick<Entry, 'nextAttemptAtMs'>, nowMs: number): boolean =>
   Math.abs(nowMs - entry.nextAttemptAtMs) < headStartMs;
 
+/** When a relay stands by (`docs/cost.md`). */
+export const standbyRules = {
+  /** It begins after so many wake-ups in vain within `vainWithinMs`. */
+  vainCount: 3,
+  vainWithinMs: 5_000,
+  durationMs: 60_000,
+  pollMs: 2_000,
+  /** An entry that has been due for this long is not being published by its writer. */
+  abandonedMs: 2_000,
+  /** After an abandoned entry or a failure, the relay listens for this long. */
+  neededMs: 600_000,
+} as const;
+
+/** @param vainAtMs when the relay was woken by entries that it did not publish @returns those that still count */
+export const recentVain = (vainAtMs: readonly number[], nowMs: number): number[] =>
+  vainAtMs.filter((atMs) => nowMs - atMs < standbyRules.vainWithinMs).slice(-standbyRules.vainCount);
+
 /** 1 s, doubled each time, 5 min at most. */
 export const relayBackoffMs = (attempts: number): number => Math.min(1_000 * 2 ** (attempts - 1), 300_000);
 

@@ -6,10 +6,12 @@ import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
 import { atOnce, inTimeOf, requestRunMs, timed, within } from '../core/time.ts';
 import { createUnloading } from './carrying.ts';
+import { standbyRules } from './decide.ts';
 import { createHeadStart, type OwnOutbox } from './head-start.ts';
 import { outboxOptions } from './options.ts';
 import { createMarker, patientPublisher, slowMs } from './publishing.ts';
 import { createStreamRelay, createUnorderedRelay, type RelayParts, type RelayTurn } from './relay-turns.ts';
+import type { Standby } from './standby.ts';
 
 /**
  * What a pass did. `failed` are requests that will be tried again, `dead` messages that were refused for good. `streams` were worked on; those that
@@ -73,12 +75,14 @@ export function startRelay(
     readonly idlePollMs?: number;
     readonly watchesCounters?: boolean;
     readonly own?: OwnOutbox;
+    /** Set by `connect`. */
+    readonly standby?: Standby;
   },
 ): RunningRelay {
   const { streams, system, log, onPass } = parts;
   const { relayPollMs } = readOptions(outboxOptions, parts.options);
-  const { idlePollMs = relayPollMs, watchesCounters } = parts;
-  const { round, atWork, denials } = createRounds(parts, parts.own);
+  const { idlePollMs = relayPollMs, watchesCounters, standby } = parts;
+  const { round, hasAbandoned, atWork, denials } = createRounds(parts, parts.own);
   const { clock } = inTimeOf(streams, system);
   const counters = watchesCounters ? createCounterWatch(streams, clock) : undefined;
   let hasUnfinished = false;
@@ -87,16 +91,23 @@ export function startRelay(
     if (hasUnfinished) return relayPollMs;
     return denials.hasAny() ? Math.min(deniedMs, idlePollMs) : idlePollMs;
   };
+  const watch: DueWork['watch'] = (...call) => (counters ?? streams).watch(...call);
   const work = startDueWork({
     name: 'the relay',
     async pass(signal) {
+      if (standby?.isOn()) {
+        hasUnfinished = false;
+        if (!(await hasAbandoned(signal))) return false;
+        standby.needed();
+      }
       const { isLeft: _, held, ...done } = await round(signal);
+      standby?.passed({ ...done, held });
       hasUnfinished = held + done.failed > 0;
       const moved = done.published + done.dead;
       if (moved + done.failed > 0) onPass?.(done);
       return moved > 0;
     },
-    watch: (...call) => (counters ?? streams).watch(...call),
+    watch: standby?.watching(watch, () => clock.nowMs()) ?? watch,
     pollMs,
     recheckMs: relayPollMs,
     clock,
@@ -213,7 +224,13 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
     done = { ...nothing };
     return ended;
   };
-  return { round, atWork, denials };
+  /** Whether an entry has been due for so long that its writer is not publishing it. */
+  const hasAbandoned = async (signal: AbortSignal): Promise<boolean> => {
+    await unloadDue(signal, false);
+    for await (const _ of streams.dueStreams(system.clock.nowMs() - standbyRules.abandonedMs)) return true;
+    return false;
+  };
+  return { round, hasAbandoned, atWork, denials };
 }
 
 type Counts = Pick<RelayTurn, 'published' | 'failed' | 'dead'>;

@@ -38,6 +38,8 @@ export interface Store<Transaction> extends KeyStore {
   readonly name: string;
   /** Equal for two stores exactly if they hold the same data within a project. */
   readonly location: string;
+  /** Whether each read costs money, also one that a listener reports. Relays then stand by while other processes publish their own entries. */
+  readonly billsReads?: boolean;
   readonly inbox: InboxStore<Transaction>;
   readonly cursors: FifoStore;
   readonly consumers: RecordStore<ConsumerRecord>;
