@@ -1,11 +1,15 @@
 import { parseArgs } from 'node:util';
 import { startPostgresServer } from '../demo/postgres-server.ts';
 import { startRedisServer } from '../test/support/redis-server.ts';
+import { firestoreTransactionFloor, postgresFloor, redisFloor } from './connect/floors.ts';
 import { bullmq, graphileWorker, pgBoss } from './connect/peers.ts';
 import { loneMs, type Side, throughput } from './connect/round.ts';
+import { backlog, instances, processes } from './connect/scale.ts';
 import { bareClient as bare, toolkit } from './connect/sides.ts';
 import { slowLink, slowUrl } from './connect/slow-link.ts';
+import { benchmark as delay } from './delay.ts';
 import { startOurs } from './emulator/servers.ts';
+import { benchmark as functions } from './function.ts';
 import { type Benchmark, type Figures, measureParts, median, type Target } from './measure/figures.ts';
 import { printOwnProfile } from './measure/own-profile.ts';
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';
@@ -18,6 +22,12 @@ const targets = {
   redisRatioToBullmq: { atLeast: 1 },
   postgresRatio: { atLeast: 2 },
   postgresOrderedRatio: { atLeast: 2 },
+  loneOnceRatio: { atMost: 1.24 },
+  loneOrderedRatio: { atMost: 3.58 },
+  fifoFunctionRatio: { atLeast: 0.12 },
+  latenessRatio: { atMost: 2 },
+  threeProcessesRatio: { atLeast: 2.7 },
+  heapMillionRatio: { atMost: 1.1 },
 } satisfies Record<string, Target>;
 
 type Setup = {
@@ -28,13 +38,13 @@ type Setup = {
   readonly profile: boolean;
 };
 
-/** A round of the bare client would otherwise be over in a fraction of a second. */
-const bareFactor = 4;
+/** The rounds of the fastest sides would otherwise be over in a fraction of a second. */
+const factorOf = (side: string): number => (/^(bare|redis|bullmq)/.test(side) ? 4 : 1);
 
 /** Measures the sides in turn. @returns their rounds, and each side's median as a figure */
 async function rates<Name extends string>({ repeats, messages, streams, profile }: Setup, sides: Readonly<Record<Name, Side>>) {
   const measures = Object.entries<Side>(sides).map(
-    ([name, side]) => [name, () => throughput(side, messages * (side === bare ? bareFactor : 1), streams)] as const,
+    ([name, side]) => [name, () => throughput(side, messages * factorOf(name), streams)] as const,
   );
   const rounds = await inTurn('messages a second', repeats, Object.fromEntries(measures));
   for (const [name, measure] of profile ? measures : []) await printOwnProfile(name, measure);
@@ -42,13 +52,23 @@ async function rates<Name extends string>({ repeats, messages, streams, profile 
   return { rounds: rounds as Record<Name, readonly number[]>, medians };
 }
 
+/** Figures of another benchmark, under new names. */
+const picked = (figures: Figures | undefined, names: Readonly<Record<string, string>>): Figures =>
+  Object.fromEntries(Object.entries(names).map(([name, from]) => [name, figures?.[from] ?? null]));
+
 const faster = (one: readonly number[], other: readonly number[]) => (median(one) > median(other) ? one : other);
 
 const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
   async firestore(setup) {
     const ordered = toolkit({ isOrdered: true });
     const orderedTransaction = toolkit({ isOrdered: true, transaction: true });
-    const { rounds, medians } = await rates(setup, { bare, once: toolkit({}), ordered, orderedTransaction });
+    const { rounds, medians } = await rates(setup, {
+      bare,
+      once: toolkit({}),
+      ordered,
+      orderedTransaction,
+      transactionFloor: firestoreTransactionFloor,
+    });
     return {
       ...medians,
       ...ratioWithSpread('onceRatio', rounds.once, rounds.bare),
@@ -61,7 +81,7 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
     const server = await startRedisServer();
     try {
       const redisUrl = await slowUrl(server.url, setup.latencyMs);
-      const sides = { bareBesideRedis: bare, redis: toolkit({ redisUrl }), bullmq: bullmq(redisUrl) };
+      const sides = { bareBesideRedis: bare, redis: toolkit({ redisUrl }), bullmq: bullmq(redisUrl), redisFloor: redisFloor(redisUrl) };
       const { rounds, medians } = await rates(setup, sides);
       return {
         ...medians,
@@ -81,6 +101,7 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
         postgres: toolkit({ postgresUrl, transaction: true }),
         pgBoss: pgBoss(postgresUrl, false),
         graphile: graphileWorker(postgresUrl, false),
+        postgresFloor: postgresFloor(postgresUrl),
         postgresOrdered: toolkit({ postgresUrl, transaction: true, isOrdered: true }),
         pgBossOrdered: pgBoss(postgresUrl, true),
         graphileOrdered: graphileWorker(postgresUrl, true),
@@ -107,6 +128,19 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
       ...ratioWithSpread('loneOrderedRatio', ms.ordered, ms.bare),
     };
   },
+
+  async fifoFunction({ repeats }) {
+    const figures = await functions(['--only', 'throughput', '--side', 'fifo', '--repeats', String(repeats)]);
+    return picked(figures, {
+      ...{ bareFunctionPerSecond: 'barePerSecond', fifoFunctionPerSecond: 'fifoPerSecond', fifoFunctionCpuMs: 'fifoCpuMs' },
+      ...{ fifoFunctionRatio: 'fifoRateRatio', fifoFunctionRatioMin: 'fifoRateRatioMin', fifoFunctionRatioMax: 'fifoRateRatioMax' },
+    });
+  },
+
+  lateness: async ({ repeats }) => (await delay(['--only', 'lateness', '--repeats', String(repeats)])) ?? {},
+  processes,
+  instances,
+  backlog,
 };
 
 function whole(flag: string, text: string, least: number): number {
@@ -133,7 +167,7 @@ export const benchmark: Benchmark = async (args) => {
     latencyMs: whole('latency-ms', values['latency-ms'], 0),
     profile: values.profile,
   };
-  const emulator = await startOurs();
+  const emulator = await startOurs(['--max-old-space-size=4000']);
   process.env.PUBSUB_EMULATOR_HOST = await slowLink(emulator.addresses.pubsub, setup.latencyMs);
   process.env.FIRESTORE_EMULATOR_HOST = await slowLink(emulator.addresses.firestore, setup.latencyMs);
   try {

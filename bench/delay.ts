@@ -4,7 +4,7 @@ import { printProfiles } from './delay/profile.ts';
 import { enqueueRoundTrips } from './delay/round-trips.ts';
 import { sides, startStack } from './delay/stack.ts';
 import { benchmarkOf, type Figures, median, type Target } from './measure/figures.ts';
-import { inTurn } from './measure/rounds.ts';
+import { inTurn, ratioWithSpread } from './measure/rounds.ts';
 
 const targets = {
   enqueuePerSecond: { atLeast: 400 },
@@ -47,6 +47,7 @@ const parts: Readonly<Record<string, Part>> = {
       latenessP99Ms: median(plain),
       latenessBusyShare: median(flow.busyShares.plain.slice(-repeats)),
       latenessP99MsLedger: median(ledger),
+      ...ratioWithSpread('latenessRatio', ledger, plain),
       latenessBusyShareLedger: median(flow.busyShares.ledger.slice(-repeats)),
     };
   }),

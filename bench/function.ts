@@ -5,7 +5,7 @@ import { load } from './function/load.ts';
 import { printLoadProfile, printStartProfile } from './function/profile.ts';
 import { type Side, sidesOf } from './function/sides.ts';
 import { type Benchmark, type Figures, measureParts, median, type Target } from './measure/figures.ts';
-import { inTurn, type Measure, medianRatio } from './measure/rounds.ts';
+import { inTurn, type Measure, ratioWithSpread } from './measure/rounds.ts';
 import { type Server, startOnce, startServer } from './start/processes.ts';
 import { onEmulator } from './start/services.ts';
 
@@ -18,12 +18,12 @@ const roundMs = 1_500;
 
 type Asked = { readonly sides: readonly (readonly [string, Side])[]; readonly repeats: number };
 
-/** Each side's median, and the median of its ratios to the bare function of the same round. */
+/** Each side's median, and the median and spread of its ratios to the bare function of the same round. */
 const besideBare = (measured: Readonly<Record<string, readonly number[]>>, figure: string, ratio: string): Figures =>
   Object.fromEntries(
     Object.entries(measured).flatMap(([name, values]) => [
       [name + figure, median(values)],
-      ...(name === 'bare' ? [] : [[name + ratio, medianRatio(values, measured.bare ?? [])]]),
+      ...(name === 'bare' ? [] : Object.entries(ratioWithSpread(name + ratio, values, measured.bare ?? []))),
     ]),
   );
 

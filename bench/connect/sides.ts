@@ -6,23 +6,41 @@ import { connect } from '../../src/entry/index.ts';
 import { postgres } from '../../src/entry/postgres.ts';
 import type { Job, Side } from './round.ts';
 
-const projectId = 'bench';
+export const projectId = 'bench';
 
-/** Google's client alone. Its default batch waits for 10 ms, which would cap 64 publishers at 6,400 messages a second. */
-export const bareClient: Side = {
+/** Runs a message's handler unless its key is known. */
+export type Guard = { once(key: string, run: () => void): unknown; close(): unknown };
+
+/** Google's client with a guard. The client's default batch waits for 10 ms, which would cap 64 publishers at 6,400 messages a second. */
+export const guardedClient = (openGuard: () => Promise<Guard>): Side => ({
   isOrdered: false,
   async open(name, handle) {
+    const guard = await openGuard();
     const pubsub = new PubSub({ projectId });
     await pubsub.createTopic(name);
     const topic = pubsub.topic(name, { batching: { maxMilliseconds: 1 } });
     const [subscription] = await topic.createSubscription(name);
-    subscription.on('message', (message) => {
+    const running = new Set<unknown>();
+    subscription.on('message', async (message) => {
+      const job: Job = JSON.parse(message.data.toString());
+      const work = guard.once(`${name}-${job.index}`, () => handle(job));
+      if (work instanceof Promise) {
+        running.add(work);
+        await work;
+        running.delete(work);
+      }
       message.ack();
-      handle(JSON.parse(message.data.toString()));
     });
-    return { send: (json) => topic.publishMessage({ json }), close: () => subscription.close().then(() => pubsub.close()) };
+    const close = async () => {
+      await Promise.all(running);
+      await subscription.close();
+      await Promise.all([pubsub.close(), guard.close()]);
+    };
+    return { send: (json) => topic.publishMessage({ json }), close };
   },
-};
+});
+
+export const bareClient = guardedClient(async () => ({ once: (_key, run) => run(), close() {} }));
 
 type Mode = { readonly isOrdered?: boolean; readonly transaction?: boolean; readonly redisUrl?: string; readonly postgresUrl?: string };
 

@@ -26,7 +26,6 @@ function partOf({ functionName, url }: CallFrame): readonly string[] {
   if (functionName === '(garbage collector)') return ['garbage collection'];
   if (url === 'node:inspector') return ['the profiler'];
   if (url.startsWith('node:')) return ['Node'];
-  const own = /\/src\/(shared\/.*)$/.exec(url)?.[1];
-  if (own) return [own];
+  if (/\/src\/(shared|runtime|connect)\//.test(url) && !url.includes('/node_modules/')) return ['the toolkit'];
   return [/^.*\/node_modules\/((@[^/]+\/)?[^/]+)/.exec(url)?.[1] ?? (url === '' ? 'native code' : 'the benchmark')];
 }

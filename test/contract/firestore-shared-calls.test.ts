@@ -1,6 +1,8 @@
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { realTime } from '../../src/emulator/core/time.ts';
-import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';
+import type { Revised } from '../../src/shared/core/ports.ts';
+import { createKnownRecords } from '../../src/shared/firestore/known-records.ts';
+import { firestoreRecordStore, recordStoreOf } from '../../src/shared/firestore/records.ts';
 import { sharedCallsOf } from '../../src/shared/firestore/shared-calls.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { planNumbers } from '../../src/shared/outbox/decide.ts';
@@ -55,6 +57,19 @@ test.each(targets)('$name: a conflict or a refused record fails no other write o
   const refused = { reason: { code: 'REFUSED' } };
   expect(results).toMatchObject([applied, { value: { conflict: { record: { runId: 'second' } } } }, applied, refused, refused, applied]);
   expect(await stored()).toEqual(['a', 'b', 'changed', 'current']);
+});
+
+test('an update sends only the changed fields if the stored record is known, and all fields after a write of another process', async () => {
+  const { db, time, store: other } = opened();
+  const store = recordStoreOf<Revised & { state: string }>(db, time, 'c', { known: createKnownRecords(() => true) });
+  const update = vi.spyOn(Object.getPrototypeOf(db.batch()), 'update');
+  onTestFinished(() => update.mockRestore());
+  const first = await store.put('k', { ...record('r'), state: 'running' }, 'absent', 'forever');
+  const second = await store.put('k', { ...record('r', 2), state: 'done' }, Object(first).version, 'forever');
+  expect(update.mock.lastCall?.[1]).toEqual({ rev: 2, state: 'done' });
+  const third = await other.put('k', record('other', 3), Object(second).version, 'forever');
+  await store.put('k', { ...record('r', 4), state: 'done' }, Object(third).version, 'forever');
+  expect((await other.get('k'))?.record).toEqual({ rev: 4, runId: 'r', state: 'done' });
 });
 
 test('of two writes to one key at the same moment, one is applied', async () => {
