@@ -41,11 +41,14 @@ type Setup = {
 /** The rounds of the fastest sides would otherwise be over in a fraction of a second. */
 const factorOf = (side: string): number => (/^(bare|redis|bullmq)/.test(side) ? 4 : 1);
 
+const warmUpMessages = 2_000;
+
 /** Measures the sides in turn. @returns their rounds, and each side's median as a figure */
 async function rates<Name extends string>({ repeats, messages, streams, profile }: Setup, sides: Readonly<Record<Name, Side>>) {
-  const measures = Object.entries<Side>(sides).map(
-    ([name, side]) => [name, () => throughput(side, messages * factorOf(name), streams)] as const,
-  );
+  const measures = Object.entries<Side>(sides).map(([name, side]) => {
+    const counts = [Math.min(messages, warmUpMessages)];
+    return [name, () => throughput(side, (counts.pop() ?? messages) * factorOf(name), streams)] as const;
+  });
   const rounds = await inTurn('messages a second', repeats, Object.fromEntries(measures));
   for (const [name, measure] of profile ? measures : []) await printOwnProfile(name, measure);
   const medians = Object.fromEntries(Object.entries(rounds).map(([name, values]) => [`${name}PerSecond`, median(values)]));
@@ -58,22 +61,29 @@ const picked = (figures: Figures | undefined, names: Readonly<Record<string, str
 
 const faster = (one: readonly number[], other: readonly number[]) => (median(one) > median(other) ? one : other);
 
+const onPostgres = (measure: (setup: Setup, url: string) => Promise<Figures>) => async (setup: Setup) => {
+  const server = await startPostgresServer({ durable: true });
+  try {
+    return await measure(setup, await slowUrl(server.url, setup.latencyMs));
+  } finally {
+    await server.stop();
+  }
+};
+
 const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
   async firestore(setup) {
+    const { rounds, medians } = await rates(setup, { bare, once: toolkit({}), transactionFloor: firestoreTransactionFloor });
+    return { ...medians, ...ratioWithSpread('onceRatio', rounds.once, rounds.bare) };
+  },
+
+  async firestoreOrdered(setup) {
     const ordered = toolkit({ isOrdered: true });
     const orderedTransaction = toolkit({ isOrdered: true, transaction: true });
-    const { rounds, medians } = await rates(setup, {
-      bare,
-      once: toolkit({}),
-      ordered,
-      orderedTransaction,
-      transactionFloor: firestoreTransactionFloor,
-    });
+    const { rounds, medians } = await rates(setup, { bareBesideOrdered: bare, ordered, orderedTransaction });
     return {
       ...medians,
-      ...ratioWithSpread('onceRatio', rounds.once, rounds.bare),
-      ...ratioWithSpread('orderedRatio', rounds.ordered, rounds.bare),
-      ...ratioWithSpread('orderedTransactionRatio', rounds.orderedTransaction, rounds.bare),
+      ...ratioWithSpread('orderedRatio', rounds.ordered, rounds.bareBesideOrdered),
+      ...ratioWithSpread('orderedTransactionRatio', rounds.orderedTransaction, rounds.bareBesideOrdered),
     };
   },
 
@@ -93,28 +103,25 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
     }
   },
 
-  async postgres(setup) {
-    const server = await startPostgresServer({ durable: true });
-    try {
-      const postgresUrl = await slowUrl(server.url, setup.latencyMs);
-      const { rounds, medians } = await rates(setup, {
-        postgres: toolkit({ postgresUrl, transaction: true }),
-        pgBoss: pgBoss(postgresUrl, false),
-        graphile: graphileWorker(postgresUrl, false),
-        postgresFloor: postgresFloor(postgresUrl),
-        postgresOrdered: toolkit({ postgresUrl, transaction: true, isOrdered: true }),
-        pgBossOrdered: pgBoss(postgresUrl, true),
-        graphileOrdered: graphileWorker(postgresUrl, true),
-      });
-      return {
-        ...medians,
-        ...ratioWithSpread('postgresRatio', rounds.postgres, faster(rounds.pgBoss, rounds.graphile)),
-        ...ratioWithSpread('postgresOrderedRatio', rounds.postgresOrdered, faster(rounds.pgBossOrdered, rounds.graphileOrdered)),
-      };
-    } finally {
-      await server.stop();
-    }
-  },
+  postgres: onPostgres(async (setup, postgresUrl) => {
+    const { rounds, medians } = await rates(setup, {
+      postgres: toolkit({ postgresUrl, transaction: true }),
+      pgBoss: pgBoss(postgresUrl, false),
+      graphile: graphileWorker(postgresUrl, false),
+      postgresFloor: postgresFloor(postgresUrl),
+    });
+    return { ...medians, ...ratioWithSpread('postgresRatio', rounds.postgres, faster(rounds.pgBoss, rounds.graphile)) };
+  }),
+
+  postgresOrdered: onPostgres(async (setup, postgresUrl) => {
+    const { rounds, medians } = await rates(setup, {
+      postgresOrdered: toolkit({ postgresUrl, transaction: true, isOrdered: true }),
+      pgBossOrdered: pgBoss(postgresUrl, true),
+      graphileOrdered: graphileWorker(postgresUrl, true),
+    });
+    const peer = faster(rounds.pgBossOrdered, rounds.graphileOrdered);
+    return { ...medians, ...ratioWithSpread('postgresOrderedRatio', rounds.postgresOrdered, peer) };
+  }),
 
   async lone({ repeats }) {
     const ms = await inTurn('ms for a lone message', repeats, {
@@ -152,7 +159,7 @@ function whole(flag: string, text: string, least: number): number {
 export const benchmark: Benchmark = async (args) => {
   const options = {
     only: { type: 'string', multiple: true, default: Object.keys(parts) },
-    repeats: { type: 'string', default: '5' },
+    repeats: { type: 'string', default: '3' },
     messages: { type: 'string', default: '4000' },
     streams: { type: 'string', default: '64' },
     'latency-ms': { type: 'string', default: '0' },

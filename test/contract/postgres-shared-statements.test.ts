@@ -65,6 +65,20 @@ test('of two writes to one key at the same moment, one is applied', async () => 
   expect(results.flatMap((result) => Object.keys(result)).toSorted()).toEqual(['conflict', 'version']);
 });
 
+test('a record that cannot be encoded fails no other write', async () => {
+  const { leases } = await opened();
+  const puts = keys(3).map((key) => leases.put(key, { ...lease(key), ...(key === 'k1' && { count: 1n }) }, 'absent', 'forever'));
+  expect(await Promise.allSettled(puts)).toMatchObject([{ value: applied }, { reason: expect.any(TypeError) }, { value: applied }]);
+});
+
+test('a missing table fails a shared statement once, without bisecting it', async () => {
+  const { leases, schema, statements } = await opened();
+  await testPool().query(`drop table ${schema}.relays`);
+  const results = await Promise.allSettled(keys(8).map((key) => leases.get(key)));
+  expect(results).toMatchObject(keys(8).map(() => ({ reason: { code: 'STORE_UNAVAILABLE' } })));
+  expect(statements()).toBe(1);
+});
+
 test('a locked row fails no other write of its statement', async () => {
   const { leases, schema } = await opened();
   const puts = await Promise.all(keys(3).map((key) => leases.put(key, lease('first'), 'absent', 'forever')));

@@ -30,8 +30,14 @@ export const isContention = (state: string | undefined): boolean => state === sq
 export const isOutage = (state: string | undefined): boolean =>
   state !== undefined && /^(?!08P01|53400|XX000)(08|53|57P|58|XX|25006)/.test(state);
 
-/** The server has refused the statement and applied nothing, perhaps because of one of its rows. */
-export const isDueToStatement = (state: string | undefined): boolean => state !== undefined && !isOutage(state) && !state.startsWith('08');
+/**
+ * Whether a statement has applied nothing, perhaps because of one of its rows: the row could not be encoded, or the server has refused it. A missing
+ * table or privilege and a statement timeout concern all rows.
+ */
+export function isDueToRow(error: unknown): boolean {
+  const state = sqlStateOf(error);
+  return state === undefined ? errorCodeOf(error) === undefined : !isOutage(state) && !/^(08|42|3F|57)/.test(state);
+}
 
 export function storeError(error: unknown): ToolkitError {
   if (errorCodeOf(error) === 'STORE_UNAVAILABLE') return error as ToolkitError;

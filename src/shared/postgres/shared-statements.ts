@@ -1,19 +1,20 @@
 import type { Clock } from '../core/ports.ts';
 import { type SharedCallParts, shareCalls } from '../core/shared-calls.ts';
-import { isDueToStatement, nameIn, sqlStateOf, storedName } from './decide.ts';
+import { isDueToRow, nameIn, storedName } from './decide.ts';
 import type { Row } from './driver.ts';
 import { joined, list, raw, type Sql, sql } from './sql.ts';
 
 const limits = { items: 100, bytes: 2 * 1024 * 1024 };
+/** The size of a row is known only after the read. This keeps a response to 32 messages. */
+const assumedMessageBytes = 64 * 1024;
 
 /** Lets the requests of one turn of the event loop share a statement. A statement that the server refuses is bisected. */
 export const shareStatements = <Request, Response>(
   clock: Clock,
   parts: Pick<SharedCallParts<Request, Response>, 'sizeOf' | 'sendAlone' | 'sendTogether'>,
-): ((request: Request) => Promise<Response>) =>
-  shareCalls({ ...parts, clock, limits, isDueToOne: (error) => isDueToStatement(sqlStateOf(error)) });
+): ((request: Request) => Promise<Response>) => shareCalls({ ...parts, clock, limits, isDueToOne: isDueToRow });
 
-type Source = { readonly tableName: string; readonly name: Sql; fields(): Sql };
+type Source = { readonly tableName: string; readonly name: Sql; readonly hasMessages: boolean; fields(): Sql };
 
 /** The ids to read, by table. */
 export type Lookup = readonly (readonly [table: Source, ids: readonly string[]])[];
@@ -35,7 +36,10 @@ export function shareReads(clock: Clock, run: (statement: Sql) => Promise<readon
     return { now: rows[0]?.now, row: ({ tableName }, id) => found.get(`${tableName} ${id.toWellFormed()}`) };
   };
   return shareStatements(clock, {
-    sizeOf: (lookup) => ({ items: lookup.reduce((sum, [, ids]) => sum + ids.length, 0), bytes: 0 }),
+    sizeOf: (lookup) => ({
+      items: lookup.reduce((sum, [, ids]) => sum + ids.length, 0),
+      bytes: lookup.reduce((sum, [table, ids]) => sum + (table.hasMessages ? ids.length * assumedMessageBytes : 0), 0),
+    }),
     sendAlone: read,
     async sendTogether(lookups) {
       const response = await read(lookups.flat());

@@ -100,6 +100,7 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
 
   return {
     ...{ tableName, name, fields, found, select },
+    hasMessages: ['parked', 'outbox', 'delays', 'retries', 'dead_letters'].includes(tableName),
 
     /** The records of these ids, in their order, read in a transaction. `Server.read` reads outside one. */
     async read(ids: readonly string[], run: Run): Promise<(Stored<R> | undefined)[]> {
