@@ -137,10 +137,18 @@ const parts: Readonly<Record<string, (setup: Setup) => Promise<Figures>>> = {
   },
 
   async fifoFunction({ repeats }) {
-    const figures = await functions(['--only', 'throughput', '--side', 'fifo', '--repeats', String(repeats)]);
+    const figures = await functions(['--only', 'throughput', '--side', 'fifoFirestore', '--repeats', String(repeats)]);
     return picked(figures, {
-      ...{ bareFunctionPerSecond: 'barePerSecond', fifoFunctionPerSecond: 'fifoPerSecond', fifoFunctionCpuMs: 'fifoCpuMs' },
-      ...{ fifoFunctionRatio: 'fifoRateRatio', fifoFunctionRatioMin: 'fifoRateRatioMin', fifoFunctionRatioMax: 'fifoRateRatioMax' },
+      ...{
+        bareFunctionPerSecond: 'barePerSecond',
+        fifoFunctionPerSecond: 'fifoFirestorePerSecond',
+        fifoFunctionCpuMs: 'fifoFirestoreCpuMs',
+      },
+      ...{
+        fifoFunctionRatio: 'fifoFirestoreRateRatio',
+        fifoFunctionRatioMin: 'fifoFirestoreRateRatioMin',
+        fifoFunctionRatioMax: 'fifoFirestoreRateRatioMax',
+      },
     });
   },
 

@@ -44,11 +44,11 @@ export const pgBoss = (url: string, isOrdered: boolean): Side => ({
   },
 });
 
-/** With its local queue and batched completions. Named queues give the order. */
+/** With its local queue and batched completions. Named queues, which give the order, are about three times as fast without the local queue. */
 export const graphileWorker = (url: string, isOrdered: boolean): Side => ({
   isOrdered,
   async open(name, handle) {
-    const batching = { completeJobBatchDelay: 0, failJobBatchDelay: 0, localQueue: { size: 500 } };
+    const batching = { completeJobBatchDelay: 0, failJobBatchDelay: 0, ...(!isOrdered && { localQueue: { size: 500 } }) };
     const runner = await run({
       ...{ connectionString: url, noHandleSignals: true, logger: new Logger(() => () => {}) },
       taskList: { [name]: (payload) => handle(payload as Job) },

@@ -10,7 +10,7 @@ import { type Job, type Side, throughput } from './round.ts';
 import { projectId } from './sides.ts';
 
 const slowHandlerMs = 1_000;
-const messagesPerProcess = 800;
+const messagesPerProcess = 1_500;
 
 async function startSubscriber(name: string, handlerMs: number, handle: (job: Job) => void) {
   const child = fork(new URL('subscriber-process.ts', import.meta.url), [name, String(handlerMs)], { execArgv: ['--expose-gc'] });
@@ -116,6 +116,6 @@ async function heapsWithBacklog(backlog: number, counts: readonly number[]): Pro
 
 export async function backlog(): Promise<Figures> {
   const [small = Number.NaN] = await heapsWithBacklog(10_000, [5_000]);
-  const [early = Number.NaN, late = Number.NaN] = await heapsWithBacklog(1_000_000, [5_000, 50_000]);
-  return { heapSmallBacklogMb: small, heapMillionMb: early, heapMillionLaterMb: late, heapMillionRatio: Math.max(early, late) / small };
+  const [early = Number.NaN, later = Number.NaN, last = Number.NaN] = await heapsWithBacklog(1_000_000, [5_000, 50_000, 100_000]);
+  return { heapSmallBacklogMb: small, heapMillionMb: early, heapMillionRatio: early / small, heapAfter50kMb: later, heapAfter100kMb: last };
 }
