@@ -2,7 +2,6 @@ import type { Context, Handler, Verdict, VerdictHandler } from '../core/delivery
 import { ack, deadLetter, nack, neverThrowing, telemetry, verdictOf, waiting } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
-import { createLatest } from '../core/latest.ts';
 import { type Message, sequenceRefOf } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
@@ -63,8 +62,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
   parts.onHolds?.(deliveries.endHolds);
   const watched = telemetry(parts);
   const store = timed(parts.store, clock, options.storeTimeoutMs);
-  const lastCursors: FifoLayer['lastCursors'] = createLatest(1_000);
-  const base: FifoLayer = { ...parts, ...options, store, clock, telemetry: watched, deliveries, lastCursors, early, startAt, onPoison };
+  const base: FifoLayer = { ...parts, ...options, store, clock, telemetry: watched, deliveries, early, startAt, onPoison };
   const layer: FifoLayer = { ...base, passOver: receives && createPassOver(base, receives) };
   const take = createTakeTurn(layer);
   // The consumer's name is checked here, and not with the first message.

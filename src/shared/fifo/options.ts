@@ -1,5 +1,4 @@
 import type { LayerParts, Telemetry } from '../core/delivery.ts';
-import type { Latest } from '../core/latest.ts';
 import type { Message } from '../core/message.ts';
 import { type Options, type OptionTable, storeTimeout } from '../core/options.ts';
 import type { Clock, DeadLetters, Publisher, Stored } from '../core/ports.ts';
@@ -164,7 +163,5 @@ export type FifoLayer = Options<typeof fifoOptions> &
     readonly clock: Clock;
     readonly telemetry: Telemetry;
     readonly deliveries: LocalDeliveries;
-    /** By stream: the cursor as this process has read it after its last run. */
-    readonly lastCursors: Latest<Stored<Cursor>>;
     readonly passOver?: PassOver | undefined;
   };

@@ -7,7 +7,7 @@ import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { pause } from '../core/time.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, isSmall, released, touchedIn } from './cursor.ts';
-import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision, guardedMs, isNextAtRest, isShortBackOff } from './decide.ts';
+import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision, guardedMs, isShortBackOff } from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { Run, Turn } from './run.ts';
@@ -72,18 +72,10 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
     return 'waits';
   };
 
-  /** Saves the next message of a stream its first read. */
-  const lastCursorFor = (place: Place): Stored<Cursor> | undefined => {
-    const last = layer.lastCursors.get(place.stream);
-    if (!last || !isNextAtRest(last.record, place)) return undefined;
-    layer.lastCursors.delete(place.stream);
-    return last;
-  };
-
   return async (place, message, by, seen) => {
     const key = cursorKeyOf(consumer, place.stream);
     const taking = { runId: system.randomId(), leaseMs, by, nowMs: clock.nowMs(), backOffMs: layer.backOffMs };
-    let current = seen ? seen.cursor : (lastCursorFor(place) ?? (await settledGet(layer, key)));
+    let current = seen ? seen.cursor : (layer.deliveries.lastCursorFor(place) ?? (await settledGet(layer, key)));
     let hasPassed = false;
     for (;;) {
       // A run that never began holds nothing, and is no attempt.
@@ -177,7 +169,7 @@ export function createDrain(layer: FifoLayer, take: TakeTurn, run: Run): Drain {
         await store.postpone(place, system.clock.nowMs() + decision.retryAfterMs);
       }
       if (!parked && decision.kind === 'process' && (await passTowardsParked(place, cursor))) continue;
-      if (!parked && isSmall(cursor.record)) layer.lastCursors.set(place.stream, cursor);
+      if (!parked && isSmall(cursor.record)) deliveries.rests(place.stream, cursor);
       if (!parked || decision.kind !== 'process') return guard.verdict;
       // A handler that began now might be stopped at once, which would count as its failure.
       if (!guard.mayContinue()) return nack('inProgress');

@@ -2,8 +2,10 @@ import { type Aside, type Context, nack, type Verdict } from '../core/delivery.t
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
-import type { Clock, Log } from '../core/ports.ts';
+import type { Clock, Log, Stored } from '../core/ports.ts';
 import { requestRunMs } from '../core/time.ts';
+import type { Cursor } from './cursor.ts';
+import { isNextAtRest } from './decide.ts';
 import type { FifoStore, Place } from './store.ts';
 
 /**
@@ -67,6 +69,8 @@ const mostAheadBytes = 64_000_000;
 const mostParkedBytes = 1_048_576;
 /** A process remembers the last so many numbers that it has parked. */
 const rememberedParked = 2_000;
+/** And the cursors of so many streams. */
+const rememberedCursors = 2_000;
 
 /**
  * The deliveries of this process, by stream. A run takes the next number from here, so that messages that come together go neither through the park
@@ -76,6 +80,7 @@ export function createLocalDeliveries(clock: Clock) {
   const streams = new Map<string, Stream>();
   const watchers = new Map<string, Set<() => void>>();
   const parkedHere = new Set<string>();
+  const lastCursors = new Map<string, Stored<Cursor>>();
   let waiting = 0;
   const streamOf = (name: string): Stream => {
     const known = streams.get(name) ?? { deliveries: new Set<Entered>(), bySeq: new Map(), runs: 0, aheadBytes: 0, movedAtMs: 0 };
@@ -232,6 +237,17 @@ export function createLocalDeliveries(clock: Clock) {
       if (parkedHere.size > rememberedParked) parkedHere.delete(oldest);
     },
     mayHaveParked: ({ stream, seq }: Place): boolean => parkedHere.has(`${seq} ${stream}`),
+    /** Remembers the cursor that this process has read after its run of a stream. */
+    rests(stream: string, cursor: Stored<Cursor>): void {
+      lastCursors.delete(stream);
+      const [oldest = ''] = lastCursors.set(stream, cursor).keys();
+      if (lastCursors.size > rememberedCursors) lastCursors.delete(oldest);
+    },
+    /** That cursor, once, if the message at this place may take the stream on it without a new read. */
+    lastCursorFor(place: Place): Stored<Cursor> | undefined {
+      const last = lastCursors.get(place.stream);
+      return last && isNextAtRest(last.record, place) && lastCursors.delete(place.stream) ? last : undefined;
+    },
     /** Called by a run, after each commit. */
     moved(stream: string): void {
       streamOf(stream).movedAtMs = clock.monotonicMs();
