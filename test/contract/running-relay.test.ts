@@ -68,11 +68,18 @@ describe('a running relay', () => {
     const standby = createStandby(manual.time);
     for (let count = 0; count < standbyRules.vainCount; count++) standby.passed({ published: 0, failed: 0, held: 1 });
     await strict.publish(draft('k1'));
-    const writtenAtMs = manual.time.nowMs();
-    running({ standby });
-    await expect.poll(() => manual.time.advance(100).then(() => passes), { interval: 2 }).toMatchObject([{ published: 1 }]);
-    expect(manual.time.nowMs() - writtenAtMs).toBeGreaterThanOrEqual(standbyRules.abandonedMs);
-    expect(manual.time.nowMs() - writtenAtMs).toBeLessThan(standbyRules.durationMs);
+    let rests = 0;
+    const watching: typeof standby.watching =
+      (...parts) =>
+      (...call) => {
+        rests += 1;
+        return standby.watching(...parts)(...call);
+      };
+    running({ standby: { ...standby, watching } });
+    await expect.poll(() => rests).toBe(1);
+    expect(passes).toEqual([]);
+    await manual.time.advance(standbyRules.pollMs);
+    await withoutTimePassing(() => passes).toMatchObject([{ published: 1 }]);
     expect(standby.isOn()).toBe(false);
   });
 
