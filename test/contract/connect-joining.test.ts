@@ -22,7 +22,8 @@ async function publish(ptk: Toolkit, ...texts: string[]): Promise<void> {
 /** Delivers a message of the stream as Pub/Sub does when it is late. */
 async function deliver(ptk: Toolkit, text: string, sequence: number): Promise<void> {
   const epoch = String((await storedIn(ptk, 'streams').records())[0]?.epoch);
-  const attributes = { 'ptk-key': text, 'ptk-stream': 's', 'ptk-seq': String(sequence), 'ptk-epoch': epoch };
+  const origin = new Date(Number(epoch)).toISOString();
+  const attributes = { 'ptk-key': text, 'ptk-stream': 's', 'ptk-seq': String(sequence), 'ptk-epoch': epoch, 'ptk-origin-time': origin };
   await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from(text), attributes });
 }
 
@@ -54,6 +55,20 @@ describe('a subscription that is added later', () => {
     await emulator().time.advance(minute);
     await until(2);
     expect(got).toEqual(['delayed', 'a']);
+  });
+
+  test.each([false, true])('joins after a late duplicate of an earlier message, with transaction: %s', async (transaction) => {
+    const ptk = await connectedAnew();
+    await publish(ptk, 'old1');
+    await publish(ptk, 'old2');
+    await emulator().time.advance(minute);
+    const { got, handle, until } = recorder();
+    await ptk.subscribe('late', handle, { ...options, transaction });
+    await deliver(ptk, 'old1', 1);
+    await expect.poll(() => statusOf(ptk)).toMatchObject({ last: 1 });
+    await publish(ptk, 'a');
+    await until(2);
+    expect(got).toEqual(['old1', 'a']);
   });
 
   // Postgres has no compact streams.

@@ -20,7 +20,13 @@ export type Blocked = {
 };
 
 /** A recently completed sequence number. `key` is a prefix of its key's hash, or empty if the message has no key. */
-export type Recent = { readonly seq: number; readonly key: string; readonly originMs: number };
+export type Recent = {
+  readonly seq: number;
+  readonly key: string;
+  readonly originMs: number;
+  /** The publish time of the copy that was delivered. Set only if the message may have been numbered before the subscription existed. */
+  readonly publishedMs?: number;
+};
 
 /** A consumer's position in a stream (**wire**). */
 export type Cursor = {

@@ -2,6 +2,7 @@ import { attribute } from '../core/message.ts';
 import { type Entry, isKeptAttribute, keptAttributesOf } from '../outbox/decide.ts';
 import { outboxOptions } from '../outbox/options.ts';
 import type { DatedEntry } from '../outbox/store.ts';
+import type { Recent } from './cursor.ts';
 import type { Filter } from './filter.ts';
 import type { DelayState } from './options.ts';
 
@@ -46,6 +47,15 @@ const markLagMs = 4 * outboxOptions.handoffMs.default;
 /** A published entry is kept at least this long. */
 const entryKeepMs = outboxOptions.stubTtlSeconds.min * 1_000;
 
+/** From when the subscription has received this stream, judging by the outbox entry of its last handled message. */
+export function handledMsOf({ entry, writtenAtMs }: DatedEntry, recent: readonly Recent[]): number | undefined {
+  // A delayed or republished message arrives out of turn, and proves nothing about the numbers after it.
+  if (entry.state !== 'published' || entry.dueAtMs !== undefined) return undefined;
+  // A publish call that timed out can still succeed after its retry, so the subscription may have received only that late duplicate.
+  const publishTimes = recent.flatMap(({ publishedMs }) => publishedMs ?? []);
+  return publishTimes.length === 0 ? writtenAtMs : Math.max(writtenAtMs, Math.min(...publishTimes));
+}
+
 /** Decides on a missing sequence number by its outbox entry (protocol 4.13). @param delay its record in the delay ledger */
 export function decideMissing({ entry, createdAtMs, writtenAtMs }: DatedEntry, delay: DelayState | undefined, reach: Reach): Fate {
   if (isFilteredOut(entry, reach)) return 'unreachable';
@@ -54,8 +64,10 @@ export function decideMissing({ entry, createdAtMs, writtenAtMs }: DatedEntry, d
   if (entry.dueAtMs !== undefined) {
     // Without a record it was replaced, at an unknown time.
     if (!delay) return decideUndated(reach);
+    // The ledger may record a release late, but a release is not earlier than its due time unless an operator forced the task to run.
+    if (delay.state !== 'fired' || Math.min(delay.dueAtMs, delay.writtenAtMs) > reach.existedMs) return 'expected';
     // The ledger's time is rounded down to the millisecond.
-    return delay.state === 'fired' ? decidePublished(delay.writtenAtMs, delay.writtenAtMs + 1, reach) : 'expected';
+    return decidePublished(delay.writtenAtMs, delay.writtenAtMs + 1, reach);
   }
   const attributes = keptAttributesOf(entry);
   const { [attribute.deliverAt]: deliverAt, [attribute.delayMs]: delayMs } = attributes ?? {};

@@ -55,9 +55,15 @@ export function arrivalOf({ attributes }: Pick<Message, 'attributes'>, { epoch, 
   };
 }
 
-/** What a cursor remembers about a completed message. */
-export const recentOf = ({ sequence, key, originMs }: Arrival): Recent | undefined =>
-  key === '' || originMs === undefined ? undefined : { seq: sequence, key, originMs };
+/**
+ * What a cursor remembers about a completed message.
+ * @param existedMs a time at which the subscription existed, if it joins running streams
+ */
+export function recentOf({ sequence, key, originMs }: Arrival, publishedMs?: number, existedMs?: number): Recent | undefined {
+  if (key === '' || originMs === undefined) return undefined;
+  const mayPredate = publishedMs !== undefined && existedMs !== undefined && originMs <= existedMs;
+  return { seq: sequence, key, originMs, ...(mayPredate && { publishedMs }) };
+}
 
 /**
  * Whether a message is another subscription's redriven dead letter, and this consumer has passed its former sequence number, possibly without a dedup

@@ -4,7 +4,7 @@ import { settledPut } from '../core/records.ts';
 import type { DatedEntry } from '../outbox/store.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, passedOver } from './cursor.ts';
 import { heldMs } from './decide.ts';
-import { creationWaitMs, decideMissing, decideWithoutEntry, type Fate, isFilteredOut, type Reach } from './decide-missing.ts';
+import { creationWaitMs, decideMissing, decideWithoutEntry, type Fate, handledMsOf, isFilteredOut, type Reach } from './decide-missing.ts';
 import { parseFilter } from './filter.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from './options.ts';
 import type { Place } from './store.ts';
@@ -29,13 +29,14 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
     subscription.joins && Math.max(epoch, recent.at(-1)?.originMs ?? 0) <= existedMs && round === 0 && last >= commanded;
 
   /** What the last handled message proves: the subscription receives whatever was published after it. */
-  const evidenceOf = async ({ stream, epoch }: Place, { last, start, skipped }: Cursor): Promise<Pick<Reach, 'joins' | 'handledMs'>> => {
+  const evidenceOf = async (
+    { stream, epoch }: Place,
+    { last, start, skipped, recent }: Cursor,
+  ): Promise<Pick<Reach, 'joins' | 'handledMs'>> => {
     const seq = skipped.reduceRight((highest, one) => (one === highest ? highest - 1 : highest), last);
     if (seq < start) return { joins: true, handledMs: undefined };
     const [handled] = await history({ stream, epoch, from: seq, to: seq }, 1);
-    // A delayed or republished message arrives out of turn, and proves nothing about the numbers after it.
-    const isInTurn = handled?.entry.state === 'published' && handled.entry.dueAtMs === undefined;
-    return { joins: handled !== undefined, handledMs: isInTurn ? handled.writtenAtMs : undefined };
+    return { joins: handled !== undefined, handledMs: handled && handledMsOf(handled, recent) };
   };
 
   const reachOf = async (place: Place, cursor: Cursor, waitingMs: number): Promise<Reach> => {

@@ -38,7 +38,10 @@ function fateOf({ createdAtMs = began - 10_000, writtenAtMs = createdAtMs, delay
   };
   return decideMissing({ entry, createdAtMs, writtenAtMs }, delay, { ...reach, ...changed });
 }
-const delayed = (state: DelayState['state'], writtenAtMs = began - 5_000) => ({ dueAtMs: 1, delay: { state, dueAtMs: 1, writtenAtMs } });
+const delayed = (state: DelayState['state'], writtenAtMs = began - 5_000, dueAtMs = 1) => ({
+  dueAtMs: 1,
+  delay: { state, dueAtMs, writtenAtMs },
+});
 const eu = { attributes: { region: 'eu' } };
 
 test.each<[string, Missing, Partial<Reach>, string]>([
@@ -62,6 +65,9 @@ test.each<[string, Missing, Partial<Reach>, string]>([
   ['delayed, overdue and not released', delayed('pending'), { ...created, ...settled }, 'expected'],
   ['delayed, and released before', delayed('fired'), created, 'unreachable'],
   ['delayed, and released after', delayed('fired', began + 3 * minute), { ...created, ...settled }, 'expected'],
+  ['due and released just after the creation', delayed('fired', began + 600, began + 500), fresh(minute), 'expected'],
+  ['due and released just after the first subscribe', delayed('fired', began + 600, began + 500), settled, 'expected'],
+  ['released before the creation, ahead of its due time', delayed('fired', began - 5_000, began + day), created, 'unreachable'],
   ['delayed and cancelled', delayed('cancelled'), {}, 'unreachable'],
   ['delayed by an attribute', { attributes: { 'ptk-delay-ms': String(day) } }, { ...created, ...settled }, 'expected'],
   ['that the filter excludes', eu, filtered('attributes.region = "us"'), 'unreachable'],

@@ -19,8 +19,10 @@ const seeds = (from: number, count: number) => Array.from({ length: count }, (_,
  * 1974674881: a redelivery asks for a shorter wait than its stored message has.
  * 1974676413: a copy holds the key when the wait of a batch is to be recorded.
  * 1974677481: a copy waits for the rate in its transaction, which the check must allow.
+ * 3259022506: a delayed message that was due after the subscription existed is delivered late.
+ * 3259026362: a new subscription receives a late duplicate, but not the message after it.
  */
-const rare = [664, 9_171, 15_553, 17_820, 24_489, 1_974_674_881, 1_974_676_413, 1_974_677_481];
+const rare = [664, 9_171, 15_553, 17_820, 24_489, 1_974_674_881, 1_974_676_413, 1_974_677_481, 3_259_022_506, 3_259_026_362];
 
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
   const broken: string[] = [];
