@@ -25,7 +25,7 @@ export type Reach = {
   readonly existedMs: number;
   /** Whether `subscribe` created it just before `existedMs`, so that it has no backlog from earlier. */
   readonly isCreated: boolean;
-  /** The publish time of a message in this stream that the consumer has handled. */
+  /** A handled message shows that the subscription receives the messages of this stream that were marked as published from this instant. */
   readonly handledMs: number | undefined;
   readonly nowMs: number;
   readonly gapTimeoutMs: number;
@@ -48,12 +48,16 @@ const markLagMs = 4 * outboxOptions.handoffMs.default;
 const entryKeepMs = outboxOptions.stubTtlSeconds.min * 1_000;
 
 /** From when the subscription has received this stream, judging by the outbox entry of its last handled message. */
-export function handledMsOf({ entry, writtenAtMs }: DatedEntry, recent: readonly Recent[]): number | undefined {
+export function handledMsOf({ entry, createdAtMs, writtenAtMs }: DatedEntry, recent: readonly Recent[]): number | undefined {
   // A delayed or republished message arrives out of turn, and proves nothing about the numbers after it.
   if (entry.state !== 'published' || entry.dueAtMs !== undefined) return undefined;
   // A publish call that timed out can still succeed after its retry, so the subscription may have received only that late duplicate.
   const publishTimes = recent.flatMap(({ publishedMs }) => publishedMs ?? []);
-  return publishTimes.length === 0 ? writtenAtMs : Math.max(writtenAtMs, Math.min(...publishTimes));
+  if (publishTimes.length === 0) return writtenAtMs;
+  const publishedMs = Math.min(...publishTimes);
+  // If the publisher needed retries, its later entries may also have been marked as published long after their publish.
+  const wasRetried = publishedMs > createdAtMs + creationLagMs;
+  return Math.max(writtenAtMs, publishedMs + (wasRetried ? markLagMs : 0));
 }
 
 /** Decides on a missing sequence number by its outbox entry (protocol 4.13). @param delay its record in the delay ledger */

@@ -133,6 +133,8 @@ export type SubscriptionParts = {
 };
 
 export type PassOver = {
+  /** Messages numbered by this instant may predate the subscription; `undefined` if it does not join running streams. Reads nothing. */
+  joinsUntilMs(): number | undefined;
   /** Whether the numbers after this cursor are worth a look-up even if no delivery asks for one. Reads nothing. */
   isLikely(cursor: Cursor): boolean;
   /**

@@ -110,6 +110,7 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
   };
 
   return {
+    joinsUntilMs: () => (subscription.joins ? (membership.existedMs() ?? Number.POSITIVE_INFINITY) : undefined),
     isLikely: (cursor) => hasFilter || mayJoin(cursor, (membership.existedMs() ?? 0) - 1),
 
     async attempt(place, current, waitingMs) {

@@ -120,12 +120,12 @@ export async function performGroup(
 }
 
 /** Plans a group's commit: the new cursor, the messages to unpark and the message to park. */
-export async function planCommit({ clock, sweepAfterMs, deliveries, receives }: FifoLayer, group: Group, { passed, stops }: Performed) {
+export async function planCommit({ clock, sweepAfterMs, deliveries, passOver }: FifoLayer, group: Group, { passed, stops }: Performed) {
   const next = await group.item(passed.length);
   const guard = next?.delivery ?? passed.findLast(({ item }) => item.delivery)?.item.delivery ?? group.guard;
   const isHeld = !stops && next !== undefined;
   const last = passed.at(-1);
-  const existedMs = receives?.joins ? (receives.membership.existedMs() ?? Number.POSITIVE_INFINITY) : undefined;
+  const existedMs = passOver?.joinsUntilMs();
   const recent = passed.flatMap(
     ({ item: { message, place } }) => recentOf(arrivalOf(message, place), message.publishTimeMs, existedMs) ?? [],
   );

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { parseFilter as emulatorFilter } from '../../../src/emulator/pubsub/filter.ts';
-import { decideMissing, decideWithoutEntry, type Reach } from '../../../src/shared/fifo/decide-missing.ts';
+import { decideMissing, decideWithoutEntry, handledMsOf, type Reach } from '../../../src/shared/fifo/decide-missing.ts';
 import { type Filter, parseFilter } from '../../../src/shared/fifo/filter.ts';
 import type { DelayState } from '../../../src/shared/fifo/options.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
@@ -103,6 +103,17 @@ test.each<[string, number, boolean, Partial<Reach>, string]>([
   ['in a stream that began after the subscription', began + 1, false, settled, 'expected'],
 ])('a missing message without an entry, %s', (_, epoch, hasLaterEntry, changed, fate) => {
   expect(decideWithoutEntry(epoch, hasLaterEntry, { ...reach, ...changed })).toBe(fate);
+});
+
+test.each<[string, number, (number | undefined)[], number]>([
+  ['without a recorded publish time', 100, [undefined], 100],
+  ['published once', 100, [50], 100],
+  ['received as a duplicate', 100, [5_000], 5_000],
+  ['received as a duplicate, after an earlier message that came on time', 100, [20, minute], 100],
+  ['published and marked after retries', minute + 100, [minute], 3 * minute],
+])('what a handled message shows about later messages: %s', (_, writtenAtMs, publishTimes, expected) => {
+  const recent = publishTimes.map((publishedMs, seq) => ({ seq, key: 'k', originMs: 1, ...(publishedMs && { publishedMs }) }));
+  expect(handledMsOf({ entry: { state: 'published' } as Entry, createdAtMs: 0, writtenAtMs }, recent)).toBe(expected);
 });
 
 describe('a filter', () => {
