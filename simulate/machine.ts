@@ -29,8 +29,8 @@ export type Machine = {
   readonly stops: readonly number[];
   /** When each of its freezes ends. */
   readonly thaws: readonly number[];
-  /** Its calls that failed or were slow. */
-  readonly badCalls: readonly { readonly what: string; readonly atMs: number }[];
+  /** Its calls that failed or were slow. `arrivesAtMs`: when the call reaches its service, or is refused. */
+  readonly badCalls: readonly { readonly what: string; readonly atMs: number; readonly arrivesAtMs: number }[];
   /** How many timers of its program are set: each holds what it is to work on in memory. */
   timers(): number;
   kill(): void;
@@ -151,15 +151,17 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
   const call = <T>(what: string, apply: () => T | Promise<T>, failure: () => Error = unavailable): Promise<T> =>
     new Promise((resolve, reject) => {
       const end = endOf();
+      const record = { what, atMs: time.nowMs(), arrivesAtMs: time.nowMs() };
       if (end !== 'answered') {
-        badCalls.push({ what, atMs: time.nowMs() });
+        badCalls.push(record);
         tell(() => `${name}: ${what} ${ends[end]}`);
       }
       const answer = (tell: () => void) => void at(time.nowMs() + 1 + dice.below(10), tell);
       if (end === 'refused') return answer(() => reject(failure()));
       const toMs = end === 'late' ? dice.below(lateMs) : end === 'slow' ? dice.below(9_000) : 1 + dice.below(10);
       if (end === 'late') answer(() => reject(failure()));
-      time.at(time.nowMs() + toMs, () => {
+      record.arrivesAtMs += toMs;
+      time.at(record.arrivesAtMs, () => {
         // What is thrown at once is an answer too.
         const done = (async () => apply())();
         if (end === 'lost' || end === 'late') {

@@ -2,7 +2,7 @@ import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
 import { byDelivery, nameOf, oncePromises } from '../once.ts';
 import { startMs } from '../plan.ts';
 import { hasNoCopies, isCalm } from '../troubles.ts';
-import { firstPublicationOf, type Letter, lettersOf, type Outcome, type Run } from './outcome.ts';
+import { firstPublicationOf, type Letter, lettersOf, type Outcome, type Run, type Unblocking } from './outcome.ts';
 import { repliesIn } from './publishing-promises.ts';
 
 type Delivery = Pick<Run, 'id' | 'subscriber'>;
@@ -37,30 +37,45 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): bo
     (one) => one.kind === 'skip' && one.consumer === consumer && copies.some(({ stream, seq }) => stream === one.stream && seq === one.seq),
   );
   if (reason === 'skipped' && isSkipped) return false;
-  // A subscription that could not be recorded at its start waits only one gap timeout for the first message of a stream.
-  if (reason === 'beforeStart' && id === plan.straggler?.id && !isCalm(plan)) return false;
+  if (reason !== 'skipped' && reason !== 'beforeStart') return true;
+  const wasUnderWayAt = (ms: number) =>
+    plan.publishings.some(({ atMs, items }) => items.some((item) => item.id === id && (item.dueMs ?? atMs) <= ms));
+  // A subscription that could not be recorded at its start waits only one gap timeout for a message from before its record.
+  if (id === plan.straggler?.id && !isCalm(plan) && wasUnderWayAt(outcome.recordedAtMs.get(subscription) ?? 0)) return false;
   const sinceMs = subscribedAtMs.get(subscription) ?? 0;
-  const wasUnderWay = plan.publishings.some(({ atMs, items }) => atMs <= sinceMs && items.some((item) => item.id === id));
-  const lagMs = late?.by === 'subscribe' && wasUnderWay ? creationLagMs : 0;
-  const isFromBefore = late !== undefined && (copies[0]?.atMs ?? 0) <= sinceMs + lagMs;
-  return !(isFromBefore && (reason === 'skipped' || reason === 'beforeStart'));
+  const lagMs = late?.by === 'subscribe' && wasUnderWayAt(sinceMs) ? creationLagMs : 0;
+  return late === undefined || (copies[0]?.atMs ?? 0) > sinceMs + lagMs;
 }
 
 /** Whether a call went wrong with which a process writes a failure to the cursor. A failure that the store does not take is no attempt. */
-const mayBeUnrecorded = ({ machine, beganAtMs }: Run, next: Run): boolean =>
-  machine.badCalls.some(
-    ({ what, atMs }) => /ptk-cursors\/|in a transaction/.test(what) && atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs,
+function mayBeUnrecorded({ machine, subscriber, beganAtMs }: Run, next: Run, leaseMs: number): boolean {
+  // A lease renewal that arrives after its timeout fails the next commit, even if it arrives before the run. The transaction is then retried.
+  const fromMs = beganAtMs - (subscriber.transaction ? leaseMs / 3 : 0);
+  return machine.badCalls.some(
+    ({ what, atMs, arrivesAtMs }) =>
+      /ptk-cursors\/|in a transaction/.test(what) && arrivesAtMs - startMs >= fromMs && atMs - startMs <= next.beganAtMs,
   );
+}
+
+/** `resume` names no sequence number, so it affects whichever message is next by then. @param first the first run of a message */
+const mayAffect = ({ kind, consumer, seq, answeredAtMs = Number.POSITIVE_INFINITY }: Unblocking, first: Run): boolean =>
+  consumer === first.subscriber.consumer && (seq === first.seq || (kind === 'resume' && answeredAtMs >= first.beganAtMs));
 
 /** The failed runs of a stream's message, each with the next run and with how many have failed since the stream was last resumed. */
-export function attemptsIn({ runs, unblockings }: Outcome): { readonly failed: Run; readonly next: Run; readonly failures: number }[] {
+export function attemptsIn({
+  plan,
+  runs,
+  unblockings,
+}: Outcome): { readonly failed: Run; readonly next: Run; readonly failures: number }[] {
   return byDelivery(runs.filter(({ stream, retry }) => stream !== undefined && retry === 0)).flatMap((same) => {
     let failures = 0;
     return pairsOf(same).flatMap(([failed, next]) => {
       // A command takes effect some time after it is given.
-      const isCommanded = unblockings.some(({ stream, seq, atMs }) => stream === next.stream && seq === next.seq && atMs <= next.beganAtMs);
+      const isCommanded = unblockings.some(
+        (one) => one.stream === next.stream && one.atMs <= next.beganAtMs && mayAffect(one, same[0] ?? failed),
+      );
       if (failed.end !== 'failed' || failed.seq !== next.seq || isCommanded) return [];
-      if (mayBeUnrecorded(failed, next)) return [];
+      if (mayBeUnrecorded(failed, next, plan.setup.leaseMs)) return [];
       failures += 1;
       return [{ failed, next, failures }];
     });

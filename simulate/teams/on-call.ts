@@ -112,4 +112,5 @@ async function follow(world: World, look: Look, dice: Dice): Promise<void> {
   world.tell(() => `the operator on call follows the advice: ${action} number ${seq} of ${stream} in ${name}`);
   const outcome = await (action === 'retry' ? streams.resume(name, stream) : streams.skip(name, stream, seq));
   command.answer = outcome.kind;
+  command.answeredAtMs = world.sinceMs();
 }

@@ -53,6 +53,7 @@ const unblockStreams: Work = async ({ plan, seen, sinceMs, tell }, { streams }, 
       seen.unblockings.push(command);
       tell(() => `an operator says: ${kind} number ${last + 1} of ${stream} in ${subscription}`);
       command.answer = (await (kind === 'skip' ? streams.skip(subscription, stream, last + 1) : streams.resume(subscription, stream))).kind;
+      command.answeredAtMs = sinceMs();
       return command.answer;
     };
     if (dice.isBelow(0.3) || (await give('skip')) === 'refused') await give('resume');

@@ -75,6 +75,7 @@ export type Unblocking = {
   readonly seq: number;
   readonly atMs: number;
   answer?: string;
+  answeredAtMs?: number;
 };
 
 /** A diagnosis of a stream, or with `id` of a message, and their runs as they were at that instant. */
@@ -129,6 +130,8 @@ export type Outcome = Seen & {
   readonly tasks: readonly CreatedTask[];
   /** The consumer of each message that is still parked. */
   readonly parked: readonly { readonly consumer: string; readonly stream: string }[];
+  /** By subscription, when its consumer recorded it in the store. */
+  readonly recordedAtMs: ReadonlyMap<string, number>;
   readonly left: Readonly<Record<string, number>>;
   readonly misfortunes: readonly string[];
   readonly story: readonly string[];

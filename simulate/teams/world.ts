@@ -2,6 +2,7 @@ import { basename } from 'node:path';
 import { attribute } from '../../src/shared/core/message.ts';
 import type { DeadLetterRecord } from '../../src/shared/dead-letters/store.ts';
 import type { ReleaseTarget } from '../../src/shared/delay/tasks.ts';
+import type { ConsumerRecord } from '../../src/shared/fifo/consumers.ts';
 import type { Counter, Entry } from '../../src/shared/outbox/decide.ts';
 import { type Broker, createBroker, type Published } from '../broker.ts';
 import { releaseRouteOf } from '../connect.ts';
@@ -74,11 +75,13 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     await time.runUntil(time.nowMs() + minute);
     quiet = Object.values(leftIn(world)).every((count) => count === 0) ? quiet + 1 : 0;
   }
+  const recorded = all<ConsumerRecord>('ptk-consumers').flatMap(({ subscriptions }) => subscriptions);
   return {
     ...{ ...seen, plan, items, story: stage.story, misfortunes: stage.misfortunes, left: leftIn(world) },
     publications: broker.log.flatMap(publicationOf),
     tasks: queue.created,
     parked: all('ptk-parked'),
+    recordedAtMs: new Map(recorded.map(({ name, beganMs }) => [basename(name), beganMs - startMs])),
   };
 }
 

@@ -20,9 +20,13 @@ const seeds = (from: number, count: number) => Array.from({ length: count }, (_,
  * 1974676413: a copy holds the key when the wait of a batch is to be recorded.
  * 1974677481: a copy waits for the rate in its transaction, which the check must allow.
  * 3259022506: a delayed message that was due after the subscription existed is delivered late.
- * 3259026362: a new subscription receives a late duplicate, but not the message after it.
+ * 3259026362: a new subscription receives a late duplicate, but not the message after it. 1798392218866: the outbox marks are late too.
+ * 1798392212406, 1798392226782: a late lease renewal or an outdated resume shortens a back-off, which the check must allow.
  */
-const rare = [664, 9_171, 15_553, 17_820, 24_489, 1_974_674_881, 1_974_676_413, 1_974_677_481, 3_259_022_506, 3_259_026_362];
+const rare = [
+  664, 9_171, 15_553, 17_820, 24_489, 1_974_674_881, 1_974_676_413, 1_974_677_481, 3_259_022_506, 3_259_026_362, 1_798_392_212_406,
+  1_798_392_218_866, 1_798_392_226_782,
+];
 
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
   const broken: string[] = [];
