@@ -122,8 +122,7 @@ function statusLinesOf(status: StreamStatus, shell: Shell | undefined): string[]
     skipped > 0 && `${skipped} skipped`,
     round > 0 && `replay ${round}`,
   ];
-  const notChecked = diagnosis?.notChecked?.map(({ what, why }) => `Not checked: ${what}: ${why}`) ?? [];
-  const details = [position.filter(Boolean).join(', '), ...notChecked];
+  const details = [position.filter(Boolean).join(', ')];
   if (!shell || !diagnosis) return [headOf(status), ...fixLines({ details })];
   const commands = commandsOf({ consumer, stream, diagnosis }, shell);
   return [headOf(status), ...fixLines({ details: [...details, ...detailsOf({ diagnosis })], ...commands })];

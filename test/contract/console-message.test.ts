@@ -4,6 +4,7 @@ import { readBody } from '../../src/console/reads/body.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { hash } from '../../src/shared/core/message.ts';
 import { readMessage } from '../../src/shared/diagnosis/read-message.ts';
+import { deadLetterRecordOf } from '../../src/testing/contracts/dead-letter-store.ts';
 import { startConsole } from '../support/console-world.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { consoleWorlds, minute, redisSources, shippedIndexes } from '../support/emulator-console.ts';
@@ -295,4 +296,19 @@ test('with 40 consumers a page stays within its reads, and names the consumers t
   expect(emulator.firestore.documentReads() - before).toBeLessThanOrEqual(300);
   expect(markup).toContain('Some consumers that are not registered may be missing');
   expect((await fetchPage(`${url}message?key=b&consumer=c38`)).markup).toContain('has not been delivered yet');
+});
+
+test("a dead letter under another key is found among a stream's 300, and a search that runs out of reads says so", async () => {
+  const { consumer, read, store, publisher, projectId } = await published('a');
+  await consumer('billing', undefined, { dedup: { keyOf: () => 'other' } }).deliver('a');
+  const epoch = Number(publisher.published[0]?.message.attributes['ptk-epoch']);
+  const letters = Array.from({ length: 300 }, (_, n) => deadLetterRecordOf({ consumer: 'billing', stream: 's', epoch, seq: 300 - n }));
+  await Promise.all(letters.map((letter, n) => store.deadLetters.put(String(n).padStart(32, '0'), letter, 'absent', minute)));
+  expect((await read(readMessage, 'a')).lives).toMatchObject([{ diagnosis: { cause: 'dead-letter' } }]);
+  for (const reads of [1, 240]) {
+    const { lives } = await read(readMessage, 'a', undefined, { consumer: 'billing', reads });
+    expect(lives).toMatchObject([{ diagnosis: { notChecked: [{ what: 'whether the message is a dead letter under another key' }] } }]);
+  }
+  const { url } = await startConsole({ emulator, project: projectId });
+  expect((await fetchPage(`${url}message?key=a`)).markup).toContain('Not checked: whether the message is a dead letter');
 });

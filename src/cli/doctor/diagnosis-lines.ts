@@ -17,16 +17,17 @@ export function subjectText({ stream, key, queue }: Subject): string {
 export const withoutErrorDetails = <T extends { readonly failure?: Failure | undefined }>(holder: T): T =>
   holder.failure ? { ...holder, failure: withoutDetails(holder.failure) } : holder;
 
-/** What follows the summary of a diagnosis: who and when, the last error, and the advice. */
+/** What follows the summary of a diagnosis: what was not checked, who and when, the last error, and the advice. */
 export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
-  const { state, sinceMs, dueAtMs, failure, advice } = diagnosis;
+  const { state, sinceMs, dueAtMs, failure, advice, notChecked = [] } = diagnosis;
+  const gaps = notChecked.map(({ what, why }) => `Not checked: ${what}: ${why}`);
   const facts = [
     consumer && `consumer ${quoted(consumer)}`,
     topic && `topic ${topic.slice(topic.lastIndexOf('/') + 1)}`,
     sinceMs !== undefined && `since ${instant(sinceMs)}`,
     dueAtMs !== undefined && `${state === 'retrying' ? 'next attempt' : 'due'} ${instant(dueAtMs)}`,
   ];
-  return [facts.filter(Boolean).join(', '), failure ? `Last error: ${failureLine(failure)}` : '', advice].filter(Boolean);
+  return [...gaps, facts.filter(Boolean).join(', '), failure ? `Last error: ${failureLine(failure)}` : '', advice].filter(Boolean);
 }
 
 const verbOf = (action: string): string => (action === 'release' ? 'publish it now' : action);

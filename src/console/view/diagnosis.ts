@@ -21,7 +21,7 @@ const dueLabels: Partial<Record<Cause, string>> = {
  * @param nowMs by the store's clock
  */
 export function diagnosisOf(diagnosis: Diagnosis, nowMs: number, more: readonly (readonly [string, Shown])[] = []): Html {
-  const { summary, advice, cause, failure, behind, sinceMs, dueAtMs } = diagnosis;
+  const { summary, advice, cause, failure, behind, sinceMs, dueAtMs, notChecked = [] } = diagnosis;
   const rows = [
     ['Last error', failure && failureLine(failure)],
     [`Error at ${behind?.sequence}`, behind?.failure && failureLine(behind.failure)],
@@ -30,6 +30,6 @@ export function diagnosisOf(diagnosis: Diagnosis, nowMs: number, more: readonly 
     ...more,
   ] as const;
   return html`<p>${diagnosisBadge(diagnosis)} ${summary}</p>
-${advice !== '' && html`<span class="hint">${advice}</span>`}
+${advice !== '' && html`<span class="hint">${advice}</span>`}${notChecked.map(({ what, why }) => html`<span class="hint">Not checked: ${what}: ${why}</span>`)}
 ${rows.some(([, value]) => value !== undefined) && facts(rows)}`;
 }

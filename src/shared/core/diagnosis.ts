@@ -92,7 +92,7 @@ export type Diagnosis = {
   readonly queue?: string;
   /** For `resume-queue`: a missing queue must be created. */
   readonly queueState?: QueueState;
-  /** In the status of a stream: what could not be read, such as a queue that this account may not see. */
+  /** For a stream or a message: what could not be read, such as a queue that this account may not see. */
   readonly notChecked?: readonly { readonly what: string; readonly why: string }[];
 };
 

@@ -5,6 +5,7 @@ import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../store/inspection.ts';
 import { diagnose, isWaiting, passedBy } from './decide.ts';
 import { searchConsumers } from './read-consumers.ts';
+import { searchDeadLetter } from './read-dead-letter.ts';
 import { checkedCursor, readHead, unlessUnreadable } from './read-head.ts';
 import { beginReading, mostOfKey, type Reading } from './reading.ts';
 import type { Answer, Sources } from './sources.ts';
@@ -125,9 +126,9 @@ export async function readMessage(sources: Sources, key: string, stream?: string
       if (isOpen && lives.length > 0 && affordable(headReads) === 0) unchecked.add(consumer);
       if (consumer !== undefined && unchecked.has(consumer)) continue;
       const head = isOpen ? await readHead(reading, { consumer, stream: place.stream }).catch(unlessUnreadable) : undefined;
-      const letter =
-        lettersHere.find((one) => one.consumer === (consumer ?? '') || one.consumer === '') ??
-        (isUndecided && !isOpen ? await letterAt(reading, consumer, place, affordable(2)) : undefined);
+      const byKey = lettersHere.find((one) => one.consumer === (consumer ?? '') || one.consumer === '');
+      const mayHaveOtherKey = !byKey && isUndecided && !isOpen;
+      const { letter = byKey, notChecked } = mayHaveOtherKey ? await searchDeadLetter(reading, consumer, place, affordable(2)) : {};
       const facts = { place, entry, delay: queued, run: record, cursor: head?.cursor ?? cursor, parked, letter, stream: head, nowMs };
       const stored = parked?.body ?? (delay && isWaiting(delay) ? delay.body : undefined);
       lives.push({
@@ -136,7 +137,7 @@ export async function readMessage(sources: Sources, key: string, stream?: string
         topic: entry?.topic ?? delay?.target,
         messageId: record?.record.messageId || parked?.messageId || entry?.messageId || delay?.messageId || undefined,
         delayId: delay?.id,
-        diagnosis: diagnose({ of: 'message', ...facts }),
+        diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
         cursorVersion: facts.cursor?.version,
         steps: stepsOf({ place, entry, delay, record, cursor, parked }),
         body: stored ?? (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
@@ -149,8 +150,6 @@ export async function readMessage(sources: Sources, key: string, stream?: string
 
 /** How many pairs of cursor and parked message are looked up. */
 const mostPositions = 50;
-/** How many dead letters of a stream are searched for a sequence number. */
-const mostOfStream = 100;
 /** What the diagnosis of a stream usually takes at most. */
 const headReads = 12;
 
@@ -190,13 +189,6 @@ async function recordsOf(
 
 const lettersOf = async (reading: Reading, states: Parameters<Reading['letters']>[0], keys: readonly string[]) =>
   (await Promise.all(keys.map((key) => reading.letters(states, { key })))).flat();
-
-/** With a custom key rule, a dead letter may be stored under another key than the one that was asked for. */
-async function letterAt(reading: Reading, consumer: string, place: SequenceRef, limit: number) {
-  if (limit === 0) return undefined;
-  const letters = await reading.letters(['dead', 'retrying'], { consumer, stream: place.stream }, Math.min(limit, mostOfStream));
-  return letters.find((letter) => placeKey(placeOf(letter)) === placeKey(place));
-}
 
 function readableCursor(row: CursorRow | undefined, owner: ConsumerStream): Traces['cursor'] {
   try {

@@ -1,7 +1,7 @@
 import { errorCodeOf } from '../core/errors.ts';
 import type { QueueState, Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
-import type { DeadLetterQuery, DeadLetterRecord } from '../dead-letters/store.ts';
+import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore, ListedDeadLetter } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayRow, Some, Summary, Written } from '../store/inspection.ts';
 import { isWaiting } from './decide.ts';
@@ -10,6 +10,10 @@ import type { Sources } from './sources.ts';
 
 /** How many outbox entries, delayed messages or dead letters are read for one key. */
 export const mostOfKey = 10;
+
+/** The dead letters whose format this version can read, without their messages. */
+export const readableLetters = (page: readonly ListedDeadLetter[]) =>
+  page.flatMap(({ id, writtenAtMs, record: { message, ...record } }) => (isReadable(record) ? [{ ...record, id, writtenAtMs }] : []));
 
 export type Reading = ReturnType<typeof beginReading>;
 
@@ -39,11 +43,18 @@ export function beginReading(sources: Sources) {
     return state;
   };
 
+  const letterPage: DeadLetterStore['page'] = async (...call) => {
+    const page = await store.deadLetters.page(...call);
+    otherReads += Math.max(page.length, 1);
+    return page;
+  };
+
   return {
     sources,
     queries,
     stateOf,
     ofTasks,
+    letterPage,
     notChecked,
     countReads(count: number): void {
       otherReads += count;
@@ -58,12 +69,8 @@ export function beginReading(sources: Sources) {
         .map((found) => (found && isReadable(found.record) ? found : undefined));
     },
 
-    async letters(wanted: readonly DeadLetterRecord['state'][], query: Omit<DeadLetterQuery, 'state'>, limit = mostOfKey) {
-      const pages = await Promise.all(wanted.map((state) => store.deadLetters.page({ ...query, state }, limit)));
-      for (const page of pages) otherReads += Math.max(page.length, 1);
-      return pages
-        .flat()
-        .flatMap(({ id, writtenAtMs, record: { message, ...record } }) => (isReadable(record) ? [{ ...record, id, writtenAtMs }] : []));
+    async letters(wanted: readonly DeadLetterRecord['state'][], query: Omit<DeadLetterQuery, 'state'>) {
+      return (await Promise.all(wanted.map((state) => letterPage({ ...query, state }, mostOfKey)))).flatMap(readableLetters);
     },
 
     /** The first delayed messages that wait for a topic. The streams of one topic share the reads. */
