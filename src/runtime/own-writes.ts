@@ -1,4 +1,4 @@
-import type { Entry } from '../shared/outbox/decide.ts';
+import { type Entry, isAfter } from '../shared/outbox/decide.ts';
 import type { OwnEntries } from '../shared/outbox/flush.ts';
 import type { Store } from '../shared/store/store.ts';
 
@@ -39,7 +39,8 @@ function createWrites(isOneTransaction: boolean) {
   const recordNumbered = (stream: string, entries: readonly Entry[]) => {
     for (const { topic } of entries) topics.add(topic);
     const [last, known] = [entries.at(-1), lastOfStream.values.get(stream)];
-    if (last) lastOfStream.set(stream, { epoch: last.epoch, seq: Math.max(last.seq, known?.epoch === last.epoch ? known.seq : 0) });
+    // Concurrent transactions that start a stream choose different epochs, and either may commit.
+    if (last) lastOfStream.set(stream, known && isAfter(known, last) ? known : { epoch: last.epoch, seq: last.seq });
   };
 
   const entries: OwnEntries = {

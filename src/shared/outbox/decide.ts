@@ -142,6 +142,10 @@ export function planCarrying(state: CounterState, planned: Numbering, published:
   return { ...planned, counter: { ...counter, carried: { dueAtMs: entries[0].nextAttemptAtMs, entries } }, keepMs };
 }
 
+/** Whether an entry comes later in its stream than another. */
+export const isAfter = (entry: Pick<Entry, 'epoch' | 'seq'>, other: Pick<Entry, 'epoch' | 'seq'>): boolean =>
+  entry.epoch > other.epoch || (entry.epoch === other.epoch && entry.seq > other.seq);
+
 /** Adds the stream, epoch and sequence number attributes to a message. */
 export function numbered(
   { message, stream }: Pick<Unnumbered, 'message' | 'stream'>,

@@ -1,7 +1,7 @@
 import { ToolkitError } from '../core/errors.ts';
 import { readOptions } from '../core/options.ts';
 import { atOnce, inTimeOf, pause, timed } from '../core/time.ts';
-import type { Entry } from './decide.ts';
+import { type Entry, isAfter } from './decide.ts';
 import { outboxOptions } from './options.ts';
 import { createMarker, patientPublisher } from './publishing.ts';
 import { createStreamRelay, createUnorderedPublisher, type RelayParts, type RelayTurn } from './relay-turns.ts';
@@ -64,17 +64,25 @@ function createFlushes(given: RelayParts, own: OwnEntries) {
     return isHandedOff ? (await streams.pending(stream, entriesAtOnce)).at(-1)?.entry : undefined;
   };
 
+  /** A transaction that would have started the stream, and did not commit, leaves a target in an epoch that the stream never reaches. */
+  const reachable = async (stream: string, last: Pick<Entry, 'epoch' | 'seq'>) => {
+    const { state } = await streams.look(stream, []);
+    return 'counter' in state && state.counter.epoch < last.epoch ? { epoch: state.counter.epoch, seq: state.counter.next - 1 } : last;
+  };
+
   const flushStream = async (stream: string, { signal, failures, onProgress }: Run): Promise<void> => {
     const lowestPending = async () => (await streams.pending(stream, 1))[0]?.entry;
     let lowest = await lowestPending();
-    const last = lowest && (await targetOf(stream, lowest));
+    let last = lowest && (await targetOf(stream, lowest));
     for (let waits = 0; last && lowest && !isAfter(lowest, last) && !signal.aborted; ) {
       const turn = await relayStream(stream, signal);
       if (!turn) await backOff(waits++);
       else if (!failures.add(turn)) return;
       const before: Entry = lowest;
       lowest = await lowestPending();
-      if (!lowest || isAfter(lowest, before)) onProgress();
+      if (lowest && !isAfter(lowest, before)) continue;
+      onProgress();
+      if (lowest && lowest.epoch < last.epoch) last = await reachable(stream, last);
     }
   };
 
@@ -138,9 +146,6 @@ function createFlushes(given: RelayParts, own: OwnEntries) {
   };
   return { one, all };
 }
-
-const isAfter = (entry: Entry, last: Pick<Entry, 'epoch' | 'seq'>): boolean =>
-  entry.epoch > last.epoch || (entry.epoch === last.epoch && entry.seq > last.seq);
 
 /** What the parts of one flush share. */
 type Run = { readonly signal: AbortSignal; readonly failures: Failures; readonly onProgress: () => void };
