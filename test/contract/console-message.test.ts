@@ -304,7 +304,8 @@ test("a dead letter under another key is found among a stream's 300, and a searc
   const epoch = Number(publisher.published[0]?.message.attributes['ptk-epoch']);
   const letters = Array.from({ length: 300 }, (_, n) => deadLetterRecordOf({ consumer: 'billing', stream: 's', epoch, seq: 300 - n }));
   await Promise.all(letters.map((letter, n) => store.deadLetters.put(String(n).padStart(32, '0'), letter, 'absent', minute)));
-  expect((await read(readMessage, 'a')).lives).toMatchObject([{ diagnosis: { cause: 'dead-letter' } }]);
+  const steps = [{ what: 'numbered' }, { what: 'published' }];
+  expect((await read(readMessage, 'a')).lives).toMatchObject([{ diagnosis: { cause: 'dead-letter' }, steps }]);
   for (const reads of [1, 240]) {
     const { lives } = await read(readMessage, 'a', undefined, { consumer: 'billing', reads });
     expect(lives).toMatchObject([{ diagnosis: { notChecked: [{ what: 'whether the message is a dead letter under another key' }] } }]);

@@ -139,7 +139,7 @@ export async function readMessage(sources: Sources, key: string, stream?: string
         delayId: delay?.id,
         diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
         cursorVersion: facts.cursor?.version,
-        steps: stepsOf({ place, entry, delay, record, cursor, parked }),
+        steps: stepsOf({ place, entry, delay, record, cursor, parked, isDeadLetter: letter !== undefined }),
         body: stored ?? (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
         result: record?.record.state === 'done' ? resultName(record.recordKey) : undefined,
       });

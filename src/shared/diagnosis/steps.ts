@@ -23,10 +23,12 @@ export type Traces = {
   readonly record: (Stored<DedupRecord> & Partial<Written>) | undefined;
   readonly cursor: Stored<Cursor> | undefined;
   readonly parked: Written | undefined;
+  /** A cursor moves past a dead letter as it does past a handled message. */
+  readonly isDeadLetter?: boolean;
 };
 
 /** The history of a message in order of time. */
-export function stepsOf({ place, entry, delay, record, parked, cursor }: Traces): readonly Step[] {
+export function stepsOf({ place, entry, delay, record, parked, cursor, isDeadLetter }: Traces): readonly Step[] {
   const steps: Step[] = [];
   const add = (what: Step['what'], atMs: number | undefined) => void steps.push({ what, atMs });
   if (entry) add(place ? 'numbered' : 'written', entry.createdAtMs);
@@ -41,7 +43,8 @@ export function stepsOf({ place, entry, delay, record, parked, cursor }: Traces)
     if (failure) add('failed', failure.failedAtMs);
   }
   if (record?.record.state === 'done') add('done', record.writtenAtMs);
-  else if (place && cursor && record?.record.state !== 'failed' && passedBy(cursor.record, place) === 'done') add('done', undefined);
+  else if (place && cursor && !isDeadLetter && record?.record.state !== 'failed' && passedBy(cursor.record, place) === 'done')
+    add('done', undefined);
   if (entry?.state === 'published' && entry.dueAtMs === undefined) {
     // The publisher marks the entry after the publish, when the message may already have been handled.
     const later = steps.flatMap(({ what, atMs }) => (what === 'numbered' || what === 'written' ? [] : (atMs ?? [])));
