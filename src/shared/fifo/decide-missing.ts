@@ -55,9 +55,10 @@ export function handledMsOf({ entry, createdAtMs, writtenAtMs }: DatedEntry, rec
   const publishTimes = recent.flatMap(({ publishedMs }) => publishedMs ?? []);
   if (publishTimes.length === 0) return writtenAtMs;
   const publishedMs = Math.min(...publishTimes);
-  // If the publisher needed retries, its later entries may also have been marked as published long after their publish.
-  const wasRetried = publishedMs > createdAtMs + creationLagMs;
-  return Math.max(writtenAtMs, publishedMs + (wasRetried ? markLagMs : 0));
+  // The publisher may have needed retries, so its later entries may also have been marked long after their publish.
+  if (publishedMs > createdAtMs + creationLagMs) return Math.max(writtenAtMs, publishedMs + markLagMs);
+  // A compact entry is always written before its publish.
+  return entry.messageId === null ? writtenAtMs : Math.max(writtenAtMs, publishedMs);
 }
 
 /** Decides on a missing sequence number by its outbox entry (protocol 4.13). @param delay its record in the delay ledger */
@@ -107,8 +108,10 @@ function decidePublished(writtenAtMs: number, latestMs: number, reach: Reach): F
 }
 
 /** Whether a message that was published around the creation of the subscription has had its time to arrive. */
-function isLostInCreation(writtenAtMs: number, { isCreated, existedMs, nowMs, receivingMs, waitingMs }: Reach): boolean {
+function isLostInCreation(writtenAtMs: number, { isCreated, existedMs, handledMs, nowMs, receivingMs, waitingMs }: Reach): boolean {
   if (!isCreated || writtenAtMs > existedMs + creationLagMs) return false;
+  // Its predecessor has arrived, so it is probably on its way.
+  if (handledMs !== undefined && writtenAtMs > existedMs) return false;
   return Math.max(receivingMs, waitingMs) >= creationWaitMs && (writtenAtMs <= existedMs || nowMs - writtenAtMs >= creationWaitMs);
 }
 

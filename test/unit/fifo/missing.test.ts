@@ -59,6 +59,12 @@ test.each<[string, Missing, Partial<Reach>, string]>([
   ['published while the subscription was created, 3 s later', { createdAtMs: began - 10 }, fresh(3_000), 'unreachable'],
   ['marked as published just after the creation', { writtenAtMs: began + 500 }, fresh(3_000), 'undecided'],
   ['marked as published just after the creation, 3 s later', { writtenAtMs: began + 500 }, fresh(3_500), 'unreachable'],
+  [
+    'marked just after the creation, behind a handled message',
+    { writtenAtMs: began + 500 },
+    { ...fresh(3_500), handledMs: began + 2 * minute },
+    'undecided',
+  ],
   ['published by a relay after the creation', { writtenAtMs: began + 30_000 }, fresh(minute), 'undecided'],
   ['published after one that was handled', {}, { ...settled, handledMs: began - day }, 'expected'],
   ['of a consumer with a startAt', {}, { ...created, joins: false }, 'expected'],
@@ -114,6 +120,11 @@ test.each<[string, number, (number | undefined)[], number]>([
 ])('what a handled message shows about later messages: %s', (_, writtenAtMs, publishTimes, expected) => {
   const recent = publishTimes.map((publishedMs, seq) => ({ seq, key: 'k', originMs: 1, ...(publishedMs && { publishedMs }) }));
   expect(handledMsOf({ entry: { state: 'published' } as Entry, createdAtMs: 0, writtenAtMs }, recent)).toBe(expected);
+});
+
+test('a compact entry is written before its publish, which does not make its message a duplicate', () => {
+  const dated = { entry: { state: 'published', messageId: null } as Entry, createdAtMs: 0, writtenAtMs: 0 };
+  expect([20, minute].map((publishedMs) => handledMsOf(dated, [{ seq: 1, key: 'k', originMs: 1, publishedMs }]))).toEqual([0, 3 * minute]);
 });
 
 describe('a filter', () => {
