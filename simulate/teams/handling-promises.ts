@@ -49,6 +49,8 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): bo
 
 /** Whether a call went wrong with which a process writes a failure to the cursor. A failure that the store does not take is no attempt. */
 function mayBeUnrecorded({ machine, subscriber, beganAtMs }: Run, next: Run, leaseMs: number): boolean {
+  // A frozen process may have lost its lease.
+  if (machine.thaws.some((atMs) => atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs)) return true;
   // A lease renewal that arrives after its timeout fails the next commit, even if it arrives before the run. The transaction is then retried.
   const fromMs = beganAtMs - (subscriber.transaction ? leaseMs / 3 : 0);
   return machine.badCalls.some(
