@@ -12,10 +12,13 @@ export function streamingPull(
   reasonFor: (messageId: string) => string | undefined,
 ): PulledSubscription {
   const events = new EventEmitter();
-  const receiver: Receiver = {
+  let streams = 0;
+  const receiverOf = (stream: number): Receiver => ({
     machine,
     extendsForMs: maxExtensionMs,
     receive({ messageId, data, attributes, orderingKey, publishTimeMs = 0, deliveryAttempt }, answer) {
+      // What was in transit on a closed stream does not arrive on the next stream.
+      if (stream !== streams) return;
       events.emit('message', {
         ...{ id: messageId, data: Buffer.from(data), attributes, orderingKey, deliveryAttempt },
         publishTime: new Date(publishTimeMs),
@@ -27,10 +30,10 @@ export function streamingPull(
         nack: () => answer('nack', reasonFor(messageId)),
       });
     },
-  };
+  });
   let detach: (() => void) | undefined;
   const open = () => {
-    detach ??= broker.attach(name, receiver);
+    detach ??= broker.attach(name, receiverOf(++streams));
   };
   return {
     name,
