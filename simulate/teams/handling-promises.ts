@@ -48,14 +48,12 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason }: Letter): bo
 }
 
 /** Whether a call went wrong with which a process writes a failure to the cursor. A failure that the store does not take is no attempt. */
-function mayBeUnrecorded({ machine, subscriber, beganAtMs }: Run, next: Run, leaseMs: number): boolean {
+function mayBeUnrecorded({ machine, beganAtMs }: Run, next: Run): boolean {
   // A frozen process may have lost its lease.
   if (machine.thaws.some((atMs) => atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs)) return true;
-  // A lease renewal that arrives after its timeout fails the next commit, even if it arrives before the run. The transaction is then retried.
-  const fromMs = beganAtMs - (subscriber.transaction ? leaseMs / 3 : 0);
   return machine.badCalls.some(
     ({ what, atMs, arrivesAtMs }) =>
-      /ptk-cursors\/|in a transaction/.test(what) && arrivesAtMs - startMs >= fromMs && atMs - startMs <= next.beganAtMs,
+      /ptk-cursors\/|in a transaction/.test(what) && arrivesAtMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs,
   );
 }
 
@@ -64,11 +62,7 @@ const mayAffect = ({ kind, consumer, seq, answeredAtMs = Number.POSITIVE_INFINIT
   consumer === first.subscriber.consumer && (seq === first.seq || (kind === 'resume' && answeredAtMs >= first.beganAtMs));
 
 /** The failed runs of a stream's message, each with the next run and with how many have failed since the stream was last resumed. */
-export function attemptsIn({
-  plan,
-  runs,
-  unblockings,
-}: Outcome): { readonly failed: Run; readonly next: Run; readonly failures: number }[] {
+export function attemptsIn({ runs, unblockings }: Outcome): { readonly failed: Run; readonly next: Run; readonly failures: number }[] {
   return byDelivery(runs.filter(({ stream, retry }) => stream !== undefined && retry === 0)).flatMap((same) => {
     let failures = 0;
     return pairsOf(same).flatMap(([failed, next]) => {
@@ -77,7 +71,7 @@ export function attemptsIn({
         (one) => one.stream === next.stream && one.atMs <= next.beganAtMs && mayAffect(one, same[0] ?? failed),
       );
       if (failed.end !== 'failed' || failed.seq !== next.seq || isCommanded) return [];
-      if (mayBeUnrecorded(failed, next, plan.setup.leaseMs)) return [];
+      if (mayBeUnrecorded(failed, next)) return [];
       failures += 1;
       return [{ failed, next, failures }];
     });

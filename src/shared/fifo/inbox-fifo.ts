@@ -16,11 +16,13 @@ import { decideInShadow, reportShadowed } from '../dedup/shadow-inbox.ts';
 import type { Outbox } from '../outbox/outbox.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { isUsedUp } from './decide.ts';
+import type { Passes, Stops } from './failures.ts';
 import { type FifoHandler, fifoNeeds, fifoWith } from './fifo.ts';
 import type { FifoLayer, FifoParts } from './options.ts';
 import { type Commit, createPerform, createRunBy, type GroupEnd, lost, notParked, performGroup, planCommit } from './run.ts';
 import { performInSteps, type StepHandler } from './steps.ts';
 import type { CursorWrite, FifoTransactions, Steps } from './store.ts';
+import { createUnsuccessfulCalls } from './unsuccessful.ts';
 
 export type InboxFifoParts<Transaction> = FifoParts &
   RetryFacts &
@@ -77,8 +79,8 @@ export function createInboxCommits<Transaction>(
   };
 
   const once =
-    (layer: FifoLayer, handle: Handler<InboxContext<Transaction>>): Once<Transaction> =>
-    (following, standIn) =>
+    (layer: FifoLayer): Once<Transaction> =>
+    (handle, following, standIn) =>
     async (inStep, message, context) => {
       const { documentId, keyHash, claim } = claimOf(claimedBy(message, parts), context.round);
       let hasRun = false;
@@ -127,26 +129,36 @@ export function createInboxCommits<Transaction>(
       );
     };
 
-  return (layer, handle) => createInboxCommit(layer, parts.transactions, once(layer, handle));
+  return (layer, handle) => createInboxCommit(layer, parts.transactions, once(layer), handle);
 }
 
 const endsInDeadLetter = ({ maxAttempts, onPoison, blocksOnDeadLetter }: FifoLayer, { kind, reason }: Verdict, attempt: number): boolean =>
   kind === 'deadLetter' ? !blocksOnDeadLetter : reason === 'failed' && onPoison === 'deadLetter' && isUsedUp(attempt, maxAttempts);
 
 /** Runs the user's handler in a step, unless the message is a duplicate. A failure is recorded in a second step. */
-type Once<Transaction> = (following: () => readonly Message[], standIn: StandIn | undefined) => StepHandler<Transaction>;
+type Once<Transaction> = (
+  handle: Handler<InboxContext<Transaction>>,
+  following: () => readonly Message[],
+  standIn: StandIn | undefined,
+) => StepHandler<Transaction>;
 
 /**
  * Commits each group in one transaction: the handlers' writes, their dedup records and the cursor. It retries if another transaction won. The
  * response to a commit may be lost, so the cursor is read afterwards to find out whether the commit was applied.
  */
-function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTransactions<Transaction>, once: Once<Transaction>): Commit {
+function createInboxCommit<Transaction>(
+  layer: FifoLayer,
+  transactions: FifoTransactions<Transaction>,
+  once: Once<Transaction>,
+  handle: Handler<InboxContext<Transaction>>,
+): Commit {
   const perform = createPerform(layer);
   const pauseAfterLoss = () => pause(layer.clock, jittered(layer.system, contentionPauseMs));
 
   return async (group) => {
     const { lease } = group;
     const key = cursorKeyOf(layer.consumer, group.guard.place.stream);
+    const calls = createUnsuccessfulCalls(handle);
     let mayPark = true;
     for (let tries = 1; tries <= contentionTries; tries++) {
       let written: { readonly end: GroupEnd; readonly cursor: Cursor; readonly lock: LeaseLock<Cursor> } | undefined;
@@ -156,8 +168,14 @@ function createInboxCommit<Transaction>(layer: FifoLayer, transactions: FifoTran
           // Prefetch four markers for each message run so far. If handlers read each other's writes, groups end early and few reads are wasted.
           const length = Math.min(4 * begun, group.size - ++begun);
           const following = () => Array.from({ length }, (_, n) => group.peek({ ...item.place, seq: item.place.seq + 1 + n }) ?? []).flat();
-          const handler = once(following, group.turnOf(item)?.standIn);
-          return performInSteps(steps, handler, (handle) => perform(handle, item, head, group.begin(item)));
+          const handler = once(calls.handlerFor(item.place.seq), following, group.turnOf(item)?.standIn);
+          let end: Passes | Stops | undefined;
+          try {
+            end = await performInSteps(steps, handler, (inSteps) => perform(inSteps, item, head, group.begin(item)));
+            return end;
+          } finally {
+            if (!end) calls.forget(item.place.seq);
+          }
         });
         const { end, change, unpark, park } = await planCommit(layer, group, performed);
         const lock = await lease.lock();

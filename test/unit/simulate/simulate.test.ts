@@ -21,13 +21,16 @@ const seeds = (from: number, count: number) => Array.from({ length: count }, (_,
  * 1974677481: a copy waits for the rate in its transaction, which the check must allow.
  * 3259022506: a delayed message that was due after the subscription existed is delivered late.
  * 3259026362: a new subscription receives a late duplicate, but not the message after it. 1798392218866: the outbox marks are late too.
- * 1798392212406, 1798392226782: a late lease renewal or an outdated resume shortens a back-off, which the check must allow.
+ * 679830524: the dead letter of a stream message cannot be published after its last attempt.
+ * 679834301: a pull pauses and resumes while a batch of one ordering key is in transit.
+ * 679834109, 679834169, 1798392212406: a late lease renewal fails the commit of a failure or a retry.
+ * 1798392226782: an outdated resume shortens a back-off, which the check must allow.
  * 1798393200426: so does a failure in a process that lost its lease while frozen.
  * 1798393190134: two transactions start the same stream, and the loser's epoch hides the winner's messages from flush.
  */
 const rare = [
-  664, 9_171, 15_553, 17_820, 24_489, 1_974_674_881, 1_974_676_413, 1_974_677_481, 3_259_022_506, 3_259_026_362, 1_798_392_212_406,
-  1_798_392_218_866, 1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426,
+  664, 9_171, 15_553, 17_820, 24_489, 679_830_524, 679_834_109, 679_834_169, 679_834_301, 1_974_674_881, 1_974_676_413, 1_974_677_481,
+  3_259_022_506, 3_259_026_362, 1_798_392_212_406, 1_798_392_218_866, 1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426,
 ];
 
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
