@@ -120,3 +120,14 @@ test.for([
     cursor,
   });
 });
+
+test('after a transaction conflict, a handler that failed is called again, because its reads may be outdated', async () => {
+  const { process, cursor, fail } = inboxFifo(databases, system);
+  let runs = 0;
+  const handle = process(async () => {
+    if (++runs > 1) return;
+    fail('abort-transaction');
+    throw new Error('no such account');
+  });
+  expect([await deliverAll(handle, [1]), runs, await cursor()]).toMatchObject([processed(1), 2, { last: 1, attempts: 0 }]);
+});

@@ -10,12 +10,7 @@ import type { FifoLayer, Lane } from './options.ts';
 import type { Item } from './waiting.ts';
 
 /** How often the message at the head has failed, and whether its stream is diverted. */
-export type HeadState = {
-  readonly attempts: number;
-  readonly blocked: Blocked | null;
-  /** The error of its latest failed attempt, as stored in the cursor. */
-  readonly failure?: Failure | undefined;
-};
+export type HeadState = { readonly attempts: number; readonly blocked: Blocked | null };
 
 /** A sequence number that is done. */
 export type Passes = { readonly kind: 'passes'; readonly verdict: Verdict; readonly blocked: Blocked | null };
@@ -69,10 +64,14 @@ export function createFailures(layer: FifoLayer) {
       }),
     );
 
-  const usedUp = (item: Item, head: HeadState, failure?: Failure, runs = maxAttempts): Promise<Passes | Stops> | Stops => {
+  const usedUp = (item: Item, head: HeadState, failure?: Failure): Promise<Passes | Stops> | Stops => {
     const { stream, epoch, seq } = item.place;
     if (onPoison === 'deadLetter')
-      return bury(item, head, failedDeadLetter('attempts', `${runs} ${runs === 1 ? 'run' : 'runs'} of number ${seq} failed`, failure));
+      return bury(
+        item,
+        head,
+        failedDeadLetter('attempts', `${failure ? head.attempts + 1 : maxAttempts} runs of number ${seq} failed`, failure),
+      );
     const why = { sinceMs: clock.nowMs(), ...(failure && { failure }) };
     count('ptk.fifo.blocked', { reason: 'attempts' });
     const fields = { stream, epoch, seq, messageId: item.message.messageId, traceId: traceIdOf(item.message), attempts: maxAttempts };
@@ -85,17 +84,24 @@ export function createFailures(layer: FifoLayer) {
     return toLane(item, { blocked: { seq, reason: 'attempts', ...why, lane: lane.topic } }, lane);
   };
 
-  /** The attempt counts even if the message cannot be published elsewhere, so that only the publish is retried. */
-  const lastAttemptFailed = async (item: Item, head: HeadState, failure: Failure | undefined): Promise<Passes | Stops> => {
-    const end = await usedUp(item, head, failure, head.attempts + 1);
-    return end.verdict.kind === 'nack' ? stops(end.verdict, (cursor) => failed(cursor, failure)) : end;
+  const backOffAfter = (verdict: Verdict, { attempts }: HeadState): Wait | undefined =>
+    waitOf(withBackOff(policy, verdict, attempts + 1, policy ? layer.system.random() : 0));
+
+  /**
+   * If the dead letter or diversion fails, the last attempt is repeated after its back-off. Repeating only the publish would bypass deduplication,
+   * although an operator may have retried the stored dead letter by then.
+   */
+  const lastAttemptFailed = async (item: Item, head: HeadState, verdict: Verdict): Promise<Passes | Stops> => {
+    const end = await usedUp(item, head, failureBehind(verdict));
+    const wait = end.verdict.kind === 'nack' && backOffAfter(verdict, head);
+    return wait ? waits(wait, released) : end;
   };
 
   return {
-    /** Called instead of the handler if the stream is diverted, or if the message has no attempts left. */
+    /** Called instead of the handler if the stream is diverted, or if every allowed attempt crashed its process. */
     inPlaceOfRun(item: Item, head: HeadState): Promise<Passes | Stops> | Stops {
       const lane = head.blocked?.lane;
-      if (lane === undefined) return usedUp(item, head, onPoison === 'block' ? undefined : head.failure);
+      if (lane === undefined) return usedUp(item, head);
       if (typeof onPoison === 'object') return toLane(item, head, onPoison.divert);
       log.error({ stream: item.place.stream, lane }, 'stream goes to a lane that this process does not have');
       return stops(nack('blocked'), released);
@@ -104,12 +110,12 @@ export function createFailures(layer: FifoLayer) {
     afterRun(item: Item, head: HeadState, verdict: Exclude<Verdict, { kind: 'ack' }>): Promise<Passes | Stops> | Stops {
       if (verdict.kind === 'deadLetter') return blocksOnDeadLetter ? usedUp(item, head) : bury(item, head, verdict);
       if (verdict.reason !== 'failed') return verdict.wait ? waits(verdict.wait, released) : stops(verdict, released);
-      if (isUsedUp(head.attempts + 1, maxAttempts)) return lastAttemptFailed(item, head, failureBehind(verdict));
-      const wait = waitOf(withBackOff(policy, verdict, head.attempts + 1, policy ? layer.system.random() : 0));
+      if (isUsedUp(head.attempts + 1, maxAttempts)) return lastAttemptFailed(item, head, verdict);
+      const wait = backOffAfter(verdict, head);
       const counted = (cursor: Cursor) => failed(cursor, failureBehind(verdict));
       if (wait) return waits(wait, counted);
       // A parked message no longer depends on its subscription.
-      return item.delivery && isExpiring?.(item.message) ? lastAttemptFailed(item, head, failureBehind(verdict)) : stops(verdict, counted);
+      return item.delivery && isExpiring?.(item.message) ? usedUp(item, head, failureBehind(verdict)) : stops(verdict, counted);
     },
   };
 }

@@ -190,6 +190,7 @@ function createInboxCommit<Transaction>(
         // A later handler has ended the whole transaction. The failure would count for the first message, so they are retried one at a time.
         if (failure && begun > 1 && verdictOfError(failure.error).reason === 'failed') return undefined;
         if (failure) throw failure.error;
+        calls.forgetAll();
         await pauseAfterLoss();
         continue;
       }
@@ -221,6 +222,7 @@ function createInboxCommit<Transaction>(
         if (end.passed.length > 1 && verdictOfError(failure.error).reason === 'failed') return undefined;
         throw failure.error;
       }
+      if (found.version === lock.version) calls.forgetAll();
       await pauseAfterLoss();
     }
     throw new ToolkitError('IN_PROGRESS', 'every attempt to commit conflicted with another transaction');

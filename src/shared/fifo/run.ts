@@ -108,9 +108,7 @@ export async function performGroup(
   while (passed.length < group.size) {
     const item = await group.item(passed.length);
     if (item) await holdOn(group.lease);
-    const { tried } = group.lease.record();
-    const failure = tried?.seq === item?.place.seq ? tried?.failure : undefined;
-    const end = item && (await perform(toPerform(item, group.lease.record()), { attempts, blocked, failure }));
+    const end = item && (await perform(toPerform(item, group.lease.record()), { attempts, blocked }));
     if (!end) break;
     if (end.kind === 'stops') return { passed, stops: end };
     passed.push({ ...end, item });

@@ -21,7 +21,9 @@ export function createUnsuccessfulCalls<Given extends Context>(handle: Handler<G
           throw error;
         }
       },
-    /** For a call that may have failed only because of a transaction conflict. */
+    /** For a call whose step was stale or could not be rolled back. */
     forget: (seq: number): void => void results.delete(seq),
+    /** After a transaction conflict, any call may have read outdated data. */
+    forgetAll: (): void => results.clear(),
   };
 }

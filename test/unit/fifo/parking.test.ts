@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { ack, failureBehind, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
@@ -224,29 +224,18 @@ describe('a number whose attempts are used up', () => {
     expect(await cursor()).toMatchObject({ last: 2, blocked: null, attempts: 0 });
   });
 
-  test('does not run again while its dead letter cannot be published, and the dead letter keeps its error', async () => {
-    const { process, cursor } = parking();
-    const publish = vi.fn().mockRejectedValue(new Error('unavailable'));
-    const handle = recording(new Error('poison'), new RangeError('poison'));
-    const deliver = process({ deadLetters: { publish }, onPoison: 'deadLetter', options: { maxAttempts: 2 } })(handle);
-    for (let times = 0; times < 4; times++) expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
-    expect(await cursor()).toMatchObject({ last: 0, runId: '', attempts: 2 });
-    publish.mockResolvedValue(undefined);
+  test.for(['dead letter', 'diversion'])('waits for its back-off if its %s cannot be published', async (route) => {
+    const { system, process, cursor, parked } = parking();
+    const publisher = { publish: vi.fn().mockRejectedValueOnce(new Error('unavailable')).mockResolvedValue([]) };
+    const onPoison = route === 'diversion' ? { divert: { publisher, topic: 'lane' } } : 'deadLetter';
+    const retry = { attempts: 1, minMs: 30_000, maxMs: 30_000 };
+    const handle = failing(2);
+    const deliver = process({ deadLetters: publisher, onPoison, retry, options: { maxAttempts: 1 } })(handle);
+    for (let times = 0; times < 2; times++) expect(await deliver(numbered(1), context())).toEqual(ack('parked'));
+    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1], [1], { last: 0, runId: '', attempts: 0 }]);
+    await system.time.advance(retry.maxMs);
     expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
-    const letter = publish.mock.lastCall?.[1];
-    expect([handle.runs, letter.detail, failureBehind(letter)?.name]).toEqual([[1, 1], '2 runs of number 1 failed', 'RangeError']);
-  });
-
-  test('does not run again while its diversion topic is unavailable', async () => {
-    const { process, cursor } = parking();
-    const publisher = recordingPublisher();
-    publisher.refusal = () => new ToolkitError('SERVICE_UNAVAILABLE', 'no answer');
-    const handle = failing(1);
-    const deliver = process({ onPoison: { divert: { publisher, topic: 'lane' } }, options: { maxAttempts: 1 } })(handle);
-    for (let times = 0; times < 2; times++) expect(await deliver(numbered(1), context())).toEqual(nack('failed'));
-    publisher.refusal = () => undefined;
-    expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
-    expect([handle.runs, await cursor()]).toMatchObject([[1], { last: 1, blocked: { lane: 'lane', failure: { name: 'Error' } } }]);
+    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1, 1], [], { last: 1 }]);
   });
 
   test('is a dead letter where its lane refuses it for good, and its stream goes on to the lane', async () => {
