@@ -22,6 +22,8 @@ const hasFailed = (outcome: Outcome, look: Look) => runsOf(look).some(({ end }) 
 const isNeverTaken = (outcome: Outcome, look: Look) =>
   !copiesOf(outcome, look).some(({ takenBy }) => takenBy.includes(look.subscriber.name));
 
+const isDue = ({ diagnosis: { dueAtMs }, atMs }: Look) => dueAtMs !== undefined && dueAtMs - startMs <= atMs;
+
 const isStraggler = (outcome: Outcome, look: Look) => copiesOf(outcome, look).some(({ id }) => id === outcome.plan.straggler?.id);
 
 /** Whether every message that the subscription has got of the stream has had its effect, or has become a dead letter. */
@@ -48,6 +50,8 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   'process-died': (outcome, look) => hasBeenTroubled(outcome, look) || look.runs.some(({ isStopped }) => isStopped),
   'handler-hung': (outcome, look) => look.runs.some(({ end }) => !end) || hasBeenTroubled(outcome, look),
   'not-due': (outcome, look) => copiesOf(outcome, look).every(({ atMs }) => atMs >= look.atMs) || hasBeenTroubled(outcome, look),
+  // No operator releases a message early.
+  releasing: (outcome, look) => isDue(look) || hasBeenTroubled(outcome, look),
   'not-delivered': (outcome, look) =>
     (runsOf(look).length === 0 && isStraggler(outcome, look)) || isNeverTaken(outcome, look) || !isCalm(outcome.plan),
   'never-published': (outcome, look) => copiesOf(outcome, look).length === 0,

@@ -30,6 +30,7 @@ export const stateOfCause = {
   diverted: 'blocked',
   'new-epoch': 'blocked',
   'not-due': 'delayed',
+  releasing: 'delayed',
   overdue: 'delayed',
   'release-failed': 'delayed',
   'queue-stopped': 'delayed',

@@ -255,8 +255,10 @@ function ofDelay(delay: DelayFacts, nowMs: number): Finding {
   const late = { ...about, level: 'problem', sinceMs: dueAtMs, action: isStoredQueue(queue) ? 'relay' : undefined } as const;
   if (failure && dueAtMs <= nowMs) return { ...late, cause: 'release-failed', failure };
   if (nowMs - dueAtMs >= graceMs) return { ...late, cause: 'overdue' };
+  // The ledger is updated after the publish, so the message may already be in its topic.
+  if (dueAtMs <= nowMs || (state === 'releasing' && !failure)) return { ...about, cause: 'releasing', level: 'waiting' };
   // Publishing early is a decision, and not a remedy.
-  return { ...about, cause: 'not-due', level: 'waiting', otherActions: state === 'pending' && dueAtMs > nowMs ? ['release'] : [] };
+  return { ...about, cause: 'not-due', level: 'waiting', otherActions: state === 'pending' ? ['release'] : [] };
 }
 
 const ofQueue = (queue: string, queueState: QueueState): Finding | undefined =>

@@ -90,6 +90,7 @@ const texts: Readonly<Record<Cause, (finding: Finding, subject: string) => reado
     'Wait until the last messages of the old counter are handled, then reset the stream. Old messages that arrive later become dead letters.',
   ],
   'not-due': ({ dueAtMs }, subject) => [`${subject} is delayed until ${instant(dueAtMs)}.`],
+  releasing: ({ dueAtMs }, subject) => [`${subject} is being released. Its due time is ${instant(dueAtMs)}.`],
   overdue: ({ action }, subject) => [
     `${subject} is delayed and overdue.`,
     action

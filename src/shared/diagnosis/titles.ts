@@ -22,6 +22,7 @@ export const titles: Readonly<Record<Cause, string>> = {
   'retry-requested': 'Requested retries',
   parked: 'Parked messages',
   undelivered: 'Messages not delivered yet',
+  releasing: 'Delayed messages being released',
   'not-due': 'Delayed messages',
   cancelled: 'Cancelled messages',
   skipped: 'Skipped messages',

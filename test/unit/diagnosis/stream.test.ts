@@ -96,6 +96,10 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
   ['was refused by its topic', { entry: entry({ state: 'dead' }) }, 'refused-by-topic problem skip'],
   ['is delayed', { entry: entry(), delay: delay() }, 'not-due waiting release', { delay: { id: 'call-17', generation: 2 } }],
   ['is delayed in another ledger', { entry: entry({ dueAtMs: nowMs + minute }) }, 'not-due waiting'],
+  ['has just become due', { entry: entry(), delay: delay({ dueAtMs: nowMs }) }, 'releasing waiting'],
+  ['is being released', { entry: entry(), delay: delay({ state: 'releasing', dueAtMs: nowMs - 50 }) }, 'releasing waiting'],
+  ['is being released early', { entry: entry(), delay: delay({ state: 'releasing' }) }, 'releasing waiting'],
+  ['failed to be released early', { entry: entry(), delay: delay({ state: 'releasing', failure }) }, 'not-due waiting'],
   ['is overdue', { entry: entry(), delay: delay({ dueAtMs: ago(600) }) }, 'overdue problem'],
   [
     'is overdue in the database',
