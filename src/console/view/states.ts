@@ -28,6 +28,7 @@ const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {
   skipped: 'skipped',
   cancelled: 'cancelled',
   'process-died': 'process died',
+  releasing: 'releasing',
   overdue: 'overdue',
   'release-failed': 'release failed',
   'queue-stopped': 'queue stopped',
