@@ -1,8 +1,9 @@
 import { halvesOf } from '../core/lists.ts';
 import type { Log } from '../core/ports.ts';
-import { decideResult, type Result } from './decide.ts';
+import { type Result, resultOf } from '../core/result.ts';
+import { decideResult } from './decide.ts';
 import type { Line } from './line.ts';
-import { type Call, givenBack, type Member, resultOf } from './member.ts';
+import { type Call, givenBack, type Member } from './member.ts';
 
 /** A message whose key is claimed, and that waits for its result. */
 export type ClaimedEntry = Member & {

@@ -1,6 +1,7 @@
 import { ack, type LayerParts, nack, telemetry, type Verdict, verdictOf, verdictOfError } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import { halvesOf } from '../core/lists.ts';
+import { type Result, resultOf } from '../core/result.ts';
 import { jittered, pause } from '../core/time.ts';
 import { timedTransaction } from '../core/timed-transaction.ts';
 import { effectKeyOf } from '../dedup/decide.ts';
@@ -8,9 +9,9 @@ import { contentionPauseMs, contentionTries } from '../dedup/inbox.ts';
 import { type Delivery, duplicateOf } from '../dedup/outcomes.ts';
 import type { Item } from '../fifo/waiting.ts';
 import { reportSplit } from './calls.ts';
-import { decideJoin, decideResult, headsOf, type JoinDecision, jointOf, type Result } from './decide.ts';
+import { decideJoin, decideResult, headsOf, type JoinDecision, jointOf } from './decide.ts';
 import type { Line } from './line.ts';
-import { type Call, givenBack, type Member, resultOf } from './member.ts';
+import { type Call, givenBack, type Member } from './member.ts';
 import type { Move, Progress } from './progress.ts';
 import type { BatchTransactions, BatchWork, BatchWrites } from './store.ts';
 

@@ -1,10 +1,8 @@
 import { type Context, verdictOf, verdictOfError } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
+import type { Result } from '../core/result.ts';
 import { type Claim, type DedupRecord, decideInbox, type InboxDecision } from '../dedup/decide.ts';
-
-/** What a handler returned or threw. */
-export type Result = PromiseSettledResult<unknown>;
 
 /** `isAlone`: it is handled in a call of its own. `line`: the same object for consecutive messages of one stream. */
 export type Sortable = { readonly isAlone: boolean; readonly line?: object | undefined };

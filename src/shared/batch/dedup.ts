@@ -1,5 +1,6 @@
 import { ack, type Context, type Handler, nack, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
+import { type Result, replayed } from '../core/result.ts';
 import { createDedup, type DedupParts } from '../dedup/dedup.ts';
 import { type FifoHandler, fifoWith } from '../fifo/fifo.ts';
 import type { FifoLayer, FifoParts } from '../fifo/options.ts';
@@ -7,9 +8,9 @@ import { commitCursor, createPerform, type Group, type GroupEnd, performGroup } 
 import type { Item } from '../fifo/waiting.ts';
 import type { ClaimedEntry } from './calls.ts';
 import type { Collector } from './collector.ts';
-import { decideResult, type Result } from './decide.ts';
+import { decideResult } from './decide.ts';
 import { createLineRun, fillLine, isPlaceholder, keyIn, type Line } from './line.ts';
-import { givenBack, joining, replayed } from './member.ts';
+import { givenBack, joining } from './member.ts';
 
 // Batches without a transaction. Each message claims its key and records its own result, as it does without batches.
 

@@ -13,6 +13,7 @@ import {
 } from '../core/delivery.ts';
 import { isTombstone, type Message } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
+import { type Result, replayed, resultOf } from '../core/result.ts';
 import { jittered, pause } from '../core/time.ts';
 import { claimedBy, createJoining } from '../dedup/dedup.ts';
 import { contentionPauseMs, contentionTries, createInbox, type InboxContext } from '../dedup/inbox.ts';
@@ -26,9 +27,9 @@ import type { Group, GroupEnd } from '../fifo/run.ts';
 import type { Item } from '../fifo/waiting.ts';
 import type { Collector } from './collector.ts';
 import type { InboxEntry } from './commits.ts';
-import { isSuspect, type Result } from './decide.ts';
+import { isSuspect } from './decide.ts';
 import { createLineRun, fillLine, isPlaceholder } from './line.ts';
-import { type Call, givenBack, joining, type Member, replayed, resultOf } from './member.ts';
+import { type Call, givenBack, joining, type Member } from './member.ts';
 import { createProgress } from './progress.ts';
 
 type Single<Transaction> = Handler<InboxContext<Transaction>>;

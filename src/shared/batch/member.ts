@@ -1,6 +1,6 @@
 import { type Context, type Handler, nack } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
-import type { Result } from './decide.ts';
+import type { Result } from '../core/result.ts';
 
 /** A message of a batch, as the per-message steps have left it, with its own context. */
 export type Member = { readonly message: Message; readonly context: Context };
@@ -22,12 +22,6 @@ export const joinBatch: Handler = async (message, context) => {
   if (!join) throw new Error('the message cannot join a batch: a step in front of the handler has replaced its context');
   return join({ message, context });
 };
-
-export const resultOf = async (work: () => Promise<unknown>): Promise<Result> => (await Promise.allSettled([work()]))[0];
-
-/** Returns or throws what the handler did. */
-export const replayed = (result: Result): Promise<unknown> =>
-  result.status === 'fulfilled' ? Promise.resolve(result.value) : Promise.reject(result.reason);
 
 /** The result of a message that the handler has not seen. It counts no attempt. */
 export const givenBack: Result = { status: 'fulfilled', value: nack('inProgress') };

@@ -84,7 +84,7 @@ export function createFailures(layer: FifoLayer) {
     return toLane(item, { blocked: { seq, reason: 'attempts', ...why, lane: lane.topic } }, lane);
   };
 
-  const backOffAfter = (verdict: Verdict, { attempts }: HeadState): Wait | undefined =>
+  const retryWaitOf = (verdict: Verdict, { attempts }: HeadState): Wait | undefined =>
     waitOf(withBackOff(policy, verdict, attempts + 1, policy ? layer.system.random() : 0));
 
   /**
@@ -93,7 +93,7 @@ export function createFailures(layer: FifoLayer) {
    */
   const lastAttemptFailed = async (item: Item, head: HeadState, verdict: Verdict): Promise<Passes | Stops> => {
     const end = await usedUp(item, head, failureBehind(verdict));
-    const wait = end.verdict.kind === 'nack' && backOffAfter(verdict, head);
+    const wait = end.verdict.kind === 'nack' && retryWaitOf(verdict, head);
     return wait ? waits(wait, released) : end;
   };
 
@@ -111,7 +111,7 @@ export function createFailures(layer: FifoLayer) {
       if (verdict.kind === 'deadLetter') return blocksOnDeadLetter ? usedUp(item, head) : bury(item, head, verdict);
       if (verdict.reason !== 'failed') return verdict.wait ? waits(verdict.wait, released) : stops(verdict, released);
       if (isUsedUp(head.attempts + 1, maxAttempts)) return lastAttemptFailed(item, head, verdict);
-      const wait = backOffAfter(verdict, head);
+      const wait = retryWaitOf(verdict, head);
       const counted = (cursor: Cursor) => failed(cursor, failureBehind(verdict));
       if (wait) return waits(wait, counted);
       // A parked message no longer depends on its subscription.
