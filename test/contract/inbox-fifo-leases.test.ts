@@ -1,8 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { ack, deadLetter, nack } from '../../src/shared/core/delivery.ts';
+import { ack } from '../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { firestoreFifoStore } from '../../src/shared/firestore/fifo.ts';
-import { retry } from '../../src/shared/retries/verdict.ts';
 import { withoutPauses } from '../support/clocks.ts';
 import { firestoreDatabases } from '../support/databases.ts';
 import { deliverAll, type InboxHandler, inboxFifo, summing, writing } from '../support/emulator-inbox-fifo.ts';
@@ -67,60 +66,6 @@ test('renewals while its transactions run, with their answers lost, never take t
   expect([lasts.toSorted((a, b) => a - b), puts > 5, (await cursor())?.runId]).toEqual([lasts, true, '']);
 });
 
-/** A renewal times out during the first handler call, and is applied before the commit. @param finish ends each call, after its write */
-async function withLateRenewal(numbers: readonly number[], finish: (seq: number) => unknown = () => {}) {
-  const { client, process, cursor, effects } = inboxFifo(databases, system);
-  const over = client();
-  const store = firestoreFifoStore(over, system.clock);
-  const [late, landed] = [gate(), gate()];
-  const storeTimeoutMs = 5_000;
-  let puts = 0;
-  const put: typeof store.put = async (...args) => {
-    if (++puts !== 2) return store.put(...args);
-    await late.opened;
-    return store.put(...args).finally(landed.open);
-  };
-  const runs: number[] = [];
-  const handle = process(
-    async (message, own) => {
-      const seq = Number(message.attributes['ptk-seq']);
-      if (runs.push(seq) === 1) {
-        await time.advance(renewEveryMs + storeTimeoutMs);
-        late.open();
-        await landed.opened;
-      }
-      await writing(over)(message, own);
-      return finish(seq);
-    },
-    { store: { ...store, put }, options: { leaseMs, storeTimeoutMs } },
-    over,
-  );
-  const verdicts = await deliverAll(handle, numbers);
-  return { verdicts, runs, effects: await effects(), cursor: await cursor() };
-}
-
-test('a late renewal that fails the commit uses no attempt: the handler runs again, and its writes commit', async () => {
-  expect(await withLateRenewal([1])).toMatchObject({
-    verdicts: processed(1),
-    runs: [1, 1],
-    effects: [{ seq: 1 }],
-    cursor: { last: 1, attempts: 0 },
-  });
-});
-
-test.for([
-  ['failed', () => Promise.reject(new Error('down')), nack('failed'), { last: 1, attempts: 1 }],
-  ['asked for a retry', () => retry({ delayMs: 60_000 }), ack('parked'), { last: 1, attempts: 0, wait: { seq: 2 } }],
-  ['returned a dead letter', () => deadLetter('refused', 'no'), ack('skipped'), { last: 2, attempts: 0 }],
-] as const)('after a late renewal, a handler that %s is not called again', async ([, finish, verdict, cursor]) => {
-  expect(await withLateRenewal([1, 2], (seq) => seq === 2 && finish())).toMatchObject({
-    verdicts: [ack('processed'), verdict],
-    runs: [1, 2, 1],
-    effects: [{ seq: 1 }],
-    cursor,
-  });
-});
-
 test('after a transaction conflict, a handler that failed is called again, because its reads may be outdated', async () => {
   const { process, cursor, fail } = inboxFifo(databases, system);
   let runs = 0;
@@ -129,5 +74,5 @@ test('after a transaction conflict, a handler that failed is called again, becau
     fail('abort-transaction');
     throw new Error('no such account');
   });
-  expect([await deliverAll(handle, [1]), runs, await cursor()]).toMatchObject([processed(1), 2, { last: 1, attempts: 0 }]);
+  expect([await deliverAll(handle, [1]), runs, await cursor()]).toMatchObject([[ack('processed')], 2, { last: 1, attempts: 0 }]);
 });

@@ -88,7 +88,7 @@ function inPostgres({ projectId, system, time }: Parts): StoreUnderTest {
       statements.push(statement);
       return migrated.then(() => plain.query(statement));
     },
-    transaction: (owner, work) => migrated.then(() => plain.transaction(owner, work)),
+    transaction: (...args) => migrated.then(() => plain.transaction(...args)),
   };
   const store = postgresStore(driver, settings, parts);
   const server = serverOf(driver, settings, parts);
