@@ -106,7 +106,9 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
   if (!isRetried || (attempts === 0 && restMs === undefined)) return undefined;
   const dueAtMs = Math.ceil(restMs === undefined ? cursor.writtenAtMs + retryBackOffMs(attempts) : nowMs + restMs);
   const isStalled = nowMs - Math.max(dueAtMs, head?.dueAtMs ?? 0) >= (head ? sweepLateMs : redeliveryMs);
-  return ofRetry({ attempts, failure, dueAtMs, isStalled, action, sinceMs: tried?.sinceMs ?? cursor.writtenAtMs }, attempts > 0);
+  // A last attempt is not counted if its dead letter could not be published.
+  const failures = Math.max(attempts, tried?.failure ? 1 : 0);
+  return ofRetry({ attempts: failures, failure, dueAtMs, isStalled, action, sinceMs: tried?.sinceMs ?? cursor.writtenAtMs }, failures > 0);
 }
 
 /** A message that has failed stays a problem while its next attempt runs. */

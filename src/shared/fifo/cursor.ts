@@ -170,7 +170,10 @@ export const tried = (cursor: Cursor, nowMs: number, key?: string): Pick<Cursor,
   const seq = cursor.last + 1;
   // An earlier epoch may have left the same number there.
   const before = key === undefined || cursor.tried?.key === key ? cursor.tried : undefined;
-  return { started: seq, tried: before?.seq === seq ? { ...before, attemptAtMs: nowMs } : { seq, sinceMs: nowMs, ...(key && { key }) } };
+  if (before?.seq !== seq) return { started: seq, tried: { seq, sinceMs: nowMs, ...(key && { key }) } };
+  // An error from before a resume, or from an uncounted attempt, would make a requested retry look like a failure.
+  const { failure, ...withoutFailure } = before;
+  return { started: seq, tried: { ...(cursor.attempts > 0 ? before : withoutFailure), attemptAtMs: nowMs } };
 };
 
 /** The highest sequence number that a handler or a command has touched. */
@@ -199,8 +202,13 @@ export const released = (cursor: Cursor): Cursor => (cursor.runId === '' ? curso
 
 /** Releases the stream and counts a failed attempt. */
 export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
-  ...released(cursor),
+  ...failedUncounted(cursor, failure),
   attempts: cursor.attempts + 1,
+});
+
+/** Releases the stream and records the error of an attempt that will be repeated. */
+export const failedUncounted = (cursor: Cursor, failure?: Failure): Cursor => ({
+  ...released(cursor),
   ...(failure && cursor.tried?.seq === cursor.last + 1 && { tried: { ...cursor.tried, failure } }),
 });
 

@@ -4,7 +4,7 @@ import { keyOrIdOf, traceIdOf } from '../core/message.ts';
 import { forwarded } from '../core/onward.ts';
 import { withBackOff } from '../core/retry-policy.ts';
 import type { Wait } from '../core/wait.ts';
-import { type Blocked, type Cursor, failed, released, stopped, waitingFor } from './cursor.ts';
+import { type Blocked, type Cursor, failed, failedUncounted, released, stopped, waitingFor } from './cursor.ts';
 import { isUsedUp } from './decide.ts';
 import type { FifoLayer, Lane } from './options.ts';
 import type { Item } from './waiting.ts';
@@ -94,7 +94,7 @@ export function createFailures(layer: FifoLayer) {
   const lastAttemptFailed = async (item: Item, head: HeadState, verdict: Verdict): Promise<Passes | Stops> => {
     const end = await usedUp(item, head, failureBehind(verdict));
     const wait = end.verdict.kind === 'nack' && retryWaitOf(verdict, head);
-    return wait ? waits(wait, released) : end;
+    return wait ? waits(wait, (cursor) => failedUncounted(cursor, failureBehind(verdict))) : end;
   };
 
   return {

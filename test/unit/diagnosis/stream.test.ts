@@ -64,6 +64,15 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     { dueAtMs: nowMs + 1_440 * minute },
   ],
   [
+    'failed its only attempt, and its dead letter could not be published',
+    {
+      cursor: at3({ started: 4, tried: { seq: 4, sinceMs: nowMs, failure }, wait: { seq: 4, forMs: minute, untilMs: 0 } }, 0),
+      lowest: parked(4),
+    },
+    'handler-failed problem retry',
+    { attempts: 1, failure },
+  ],
+  [
     'waits for hours at its handler’s request, and is too large to be parked',
     { cursor: at3({ started: 4, wait: { seq: 4, forMs: 300 * minute, untilMs: 0 } }, 90), entry: entry() },
     'retry-requested waiting',

@@ -3,6 +3,7 @@ import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
+import { retry as retryLater } from '../../../src/shared/retries/verdict.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { gate, settled } from '../../support/manual-system.ts';
 import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
@@ -233,9 +234,24 @@ describe('a number whose attempts are used up', () => {
     const deliver = process({ deadLetters: publisher, onPoison, retry, options: { maxAttempts: 1 } })(handle);
     for (let times = 0; times < 2; times++) expect(await deliver(numbered(1), context())).toEqual(ack('parked'));
     expect([handle.runs, parked(), await cursor()]).toMatchObject([[1], [1], { last: 0, runId: '', attempts: 0 }]);
+    expect((await cursor())?.tried?.failure).toMatchObject({ name: 'Error' });
     await system.time.advance(retry.maxMs);
     expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
     expect([handle.runs, parked(), await cursor()]).toMatchObject([[1, 1], [], { last: 1 }]);
+  });
+
+  test('drops the error of an uncounted attempt if the next attempt asks for a retry', async () => {
+    const { system, process, cursor } = parking();
+    const deadLetters = { publish: () => Promise.reject(new Error('unavailable')) };
+    const policy = { attempts: 1, minMs: 30_000, maxMs: 30_000 };
+    const handle = recording(new Error('poison'), retryLater({ delayMs: 60_000 }));
+    const deliver = process({ deadLetters, onPoison: 'deadLetter', retry: policy, options: { maxAttempts: 1 } })(handle);
+    await deliver(numbered(1), context());
+    expect((await cursor())?.tried).toHaveProperty('failure');
+    await system.time.advance(policy.maxMs);
+    await deliver(numbered(1), context());
+    expect(await cursor()).toMatchObject({ wait: { forMs: 60_000 } });
+    expect((await cursor())?.tried).not.toHaveProperty('failure');
   });
 
   test('is a dead letter where its lane refuses it for good, and its stream goes on to the lane', async () => {
