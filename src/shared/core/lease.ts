@@ -27,6 +27,11 @@ export type LeaseLock<R> = {
   release(written?: { readonly record: R; readonly version: Version }): void;
 };
 
+class LeaseLoss extends Error {}
+
+/** Whether a signal was aborted because a lease expired or was taken over. */
+export const hasLostLease = (signal: AbortSignal): boolean => signal.reason instanceof LeaseLoss;
+
 /**
  * Keeps a claim alive while its handler runs, by renewing the lease after each third of its duration. Writes are serialized, and each uses
  * the version returned by the previous write.
@@ -289,7 +294,7 @@ export class Lease<R extends Leased> {
   }
 
   #lose(reason: string): void {
-    this.#lostBecause ??= new Error(reason);
+    this.#lostBecause ??= new LeaseLoss(reason);
     this.#abort?.abort(this.#lostBecause);
   }
 }

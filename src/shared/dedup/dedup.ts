@@ -2,6 +2,7 @@ import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../c
 import { ack, anySignal, lazyContext, nack, neverThrowing, telemetry, verdictOf, verdictOfError, waitOf } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, keptFailureOf, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
+import { hasLostLease } from '../core/lease.ts';
 import type { KeyOf, Message } from '../core/message.ts';
 import {
   attribute,
@@ -156,8 +157,11 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
     checkHandler('dedup', handle, true);
 
     /** Throwing counts as a failed attempt; returning a nack does not. */
-    const handled = async (delivery: Delivery, held?: HeldKey, effectKey = delivery.claim.key): Promise<WorkEnd<Verdict>> => {
+    const handled = async (delivery: Begun, held?: HeldKey, effectKey = delivery.claim.key): Promise<WorkEnd<Verdict>> => {
       const { message, context, claim } = delivery;
+      // The stream's lease may have expired while the key was being claimed. With `standIn`, no claim was sent.
+      if (isCountedOutside(context) && !delivery.standIn && hasLostLease(context.signal))
+        return { value: nack('inProgress'), state: 'released', result: null };
       const signal = () => (held ? anySignal(context.signal, held.signal()) : context.signal);
       const attempt = attemptOf(context, held?.record().attempts ?? 1);
       const noted = async (end: WorkEnd<Verdict>): Promise<WorkEnd<Verdict>> => {
@@ -291,6 +295,8 @@ export function createJoining(parts: OutcomeParts, { clock }: Pick<System, 'cloc
   const running = new Map<string, RunningHere>();
   const joined = async (first: RunningHere, delivery: Delivery): Promise<Verdict> => {
     const verdict = await unlessAborted(delivery.context.signal, first.verdict);
+    // The stream counted the first run as an attempt when this delivery took over.
+    if (verdict.reason === 'failed' && isCountedOutside(delivery.context)) return nack('inProgress');
     if (verdict.kind !== 'ack') return verdict;
     // Only the record has the result to replay.
     if (parts.replay) return await deliver(delivery);

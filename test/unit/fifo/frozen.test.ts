@@ -1,6 +1,9 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { hash } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
+import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
+import { createDedup } from '../../../src/shared/dedup/dedup.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
@@ -21,7 +24,10 @@ function setUp() {
       ...{ deadLetters: keptDeadLetters(), options: { leaseMs } },
     })(handle)(numbered(1), context());
   const other = () => process(records, async () => void effects.push('other'));
-  return { frozen, records, effects, process, other };
+  const keys = memoryRecordStore<DedupRecord>(frozen);
+  const dedup = (store: RecordStore<DedupRecord>) =>
+    createDedup({ consumer: 'c', store, system: { ...manual, clock: frozen }, log: silentLog });
+  return { frozen, records, effects, process, other, keys, dedup };
 }
 
 test('a handler of a stream that was frozen finds its signal aborted before it goes on', async () => {
@@ -85,4 +91,40 @@ test('a process that was frozen at one number begins no other that another proce
     ['2', false],
   ]);
   expect((await Promise.all(deliveries)).map(({ kind }) => kind)).toEqual(Array(3).fill(nack('leaseLost').kind));
+});
+
+test('a process that loses its stream while claiming the dedup key does not call the handler, and releases the key', async () => {
+  const { frozen, records, effects, process, other, keys, dedup } = setUp();
+  const freezing: RecordStore<DedupRecord> = {
+    get: keys.get,
+    async put(...args) {
+      if (effects.length === 0) {
+        frozen.freeze(leaseMs);
+        await other();
+      }
+      return keys.put(...args);
+    },
+  };
+  const verdict = await process(
+    records,
+    dedup(freezing)(async () => void effects.push('thawed')),
+  );
+  expect([verdict, effects]).toEqual([nack('leaseLost'), ['other']]);
+  expect((await keys.get(`c~${hash('k1')}`))?.record).toMatchObject({ state: 'failed', attempts: 0 });
+});
+
+test('a takeover in the same process counts a failing handler call once', async () => {
+  const { frozen, records, process, keys, dedup } = setUp();
+  const failure = gate();
+  const handler = vi.fn(() => failure.opened.then(() => Promise.reject(new Error('down'))));
+  const handle = dedup(keys)(handler);
+  const first = process(records, handle);
+  await new Promise(setImmediate);
+  frozen.freeze(leaseMs);
+  const takeover = process(records, handle);
+  await new Promise(setImmediate);
+  failure.open();
+  expect(await Promise.all([first, takeover])).toMatchObject([{ kind: 'nack' }, { kind: 'nack' }]);
+  expect(handler).toHaveBeenCalledOnce();
+  expect((await records.get('c~s'))?.record).toMatchObject({ last: 0, runId: '', attempts: 1 });
 });
