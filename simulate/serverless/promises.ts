@@ -16,8 +16,11 @@ const wayMs = 10;
 
 /** The run as the promises of `retries` see it: a dead letter's story ends where an operator repairs it. */
 function beforeRepairs(outcome: Outcome): retries.Outcome {
-  const { plan, repaired, runs, effects } = outcome;
-  const isBefore = (run: retries.Run) => (run.endedAtMs ?? run.beganAtMs) < (repaired.find(isOf(run))?.atMs ?? Number.POSITIVE_INFINITY);
+  const { plan, repaired } = outcome;
+  const repairedAtMs = (run: retries.Run) => repaired.find(isOf(run))?.atMs ?? Number.POSITIVE_INFINITY;
+  // A run that is still open at the repair has already used an attempt.
+  const runs = outcome.runs.filter((run) => run.beganAtMs < repairedAtMs(run));
+  const effects = outcome.effects.filter((run) => (run.endedAtMs ?? run.beganAtMs) < repairedAtMs(run));
   const wakeDelayMs = ({ beganAtMs }: retries.Run) =>
     !plan.setup.hasWakeUps ? minute : plan.broker.detour > 0 && beganAtMs < plan.troubledMs ? lateTaskMs : 0;
   // A dead letter is stored before it is published to its topic.
@@ -25,7 +28,7 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
   // A push is not extended, so a slow one causes a copy.
   const hasCopies = outcome.requests.some(({ kind, tookMs = 0 }) => kind === 'push' && tookMs + wayMs >= plan.setup.leaseMs);
   const broker = { ...plan.broker, ...(hasCopies && { duplicate: 1 }) };
-  return { ...outcome, plan: { ...plan, broker }, letters, runs: runs.filter(isBefore), effects: effects.filter(isBefore), wakeDelayMs };
+  return { ...outcome, plan: { ...plan, broker }, letters, runs, effects, wakeDelayMs };
 }
 
 /** The replies that must be published: those of messages that the first subscription has handled. */
