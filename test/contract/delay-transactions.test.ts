@@ -11,7 +11,7 @@ type Port = DelayTransactions<Transaction>;
 
 const databases = await firestoreDatabases();
 
-/** `store.test.ts` runs the contract on the unbroken store. */
+/** `store.long.test.ts` runs the contract on the unbroken store. */
 function open(): UnderTest {
   const { delays, delayTransactions, transaction } = firestoreStore(databases.open().client(), system.clock);
   return { delays, delayTransactions, transaction };

@@ -77,7 +77,7 @@ describe('inboxFifo', () => {
     expect(verdicts).toEqual([ack('processed'), nack('failed'), ack('processed')]);
     expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 2, attempts: 1, runId: '' }, 2]);
     const failed = await db.collection('ptk-dedup').where('state', '==', 'failed').get();
-    const failure = { name: 'Error', code: '', place: expect.stringContaining('inbox-fifo.test.ts:') };
+    const failure = { name: 'Error', code: '', place: expect.stringContaining('inbox-fifo.long.test.ts:') };
     expect(failed.docs.map((document) => document.data())).toMatchObject([{ attempts: 1, seqRef: { sequence: 3 }, failure }]);
     expect(await deliverAll(handle, [3])).toEqual(processed(1));
     expect([await cursor(), (await effects()).length]).toMatchObject([{ last: 3, attempts: 0 }, 3]);

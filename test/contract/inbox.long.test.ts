@@ -95,7 +95,12 @@ describe('inbox on firestore', () => {
       };
       for (const attempts of [1, 2]) {
         expect(await inbox(failing)(message, context())).toEqual(nack('failed'));
-        const failure = { name: 'RangeError', code: '', place: expect.stringContaining('inbox.test.ts:'), failedAt: expect.anything() };
+        const failure = {
+          name: 'RangeError',
+          code: '',
+          place: expect.stringContaining('inbox.long.test.ts:'),
+          failedAt: expect.anything(),
+        };
         expect([await balance(), await marker()]).toEqual([undefined, expect.objectContaining({ state: 'failed', attempts, failure })]);
       }
       expect(await inbox(handler)(message, context())).toEqual(ack('processed'));

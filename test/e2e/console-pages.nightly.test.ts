@@ -123,7 +123,7 @@ describe('during an outage', () => {
     const page = await fetchPage(`${url}message?key=invoice-9`);
     expect(sent.filter(({ body }) => body.includes('s3cret'))).toEqual([]);
     const look = page.formOf('Show error');
-    expect((await page.submit(look)).texts('pre')).toEqual(['card s3cret', expect.stringContaining('console.test.ts')]);
+    expect((await page.submit(look)).texts('pre')).toEqual(['card s3cret', expect.stringContaining('console-pages.nightly.test.ts')]);
     const hidden = await fetchPage(`${(await started({ payloads: false })).url}once`, {}, look);
     const redacted = await fetchPage(
       `${(await started({ redact: () => ({ kind: 'result', value: { message: '…' } }) })).url}once`,

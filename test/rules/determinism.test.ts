@@ -22,15 +22,16 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/support/careless-sink.ts': 'an error thrown in a timer is the subject',
   },
   'asserts on speed': {
-    'test/emulator/firestore-transactions.test.ts': 'only `npm run conformance` asserts it, and expects Google’s emulator to be slower',
+    'test/emulator/firestore-transactions.long.test.ts':
+      'only `npm run conformance` asserts it, and expects Google’s emulator to be slower',
   },
   'changes the environment of its process': {
-    'test/contract/connect-later.test.ts': 'reading the variables is the subject',
+    'test/contract/connect-later.long.test.ts': 'reading the variables is the subject',
     'test/crash/delay/stage.ts': ownProcess,
     'test/crash/emulator-process.ts': ownProcess,
-    'test/e2e/console-access.test.ts': 'google-auth-library reads its variables from process.env alone',
-    'test/e2e/examples.test.ts': 'the examples make their clients from the environment, as users do',
-    'test/emulator/pubsub-wiring.test.ts': 'how the client reads the variables is the subject',
+    'test/e2e/console-http-access.long.test.ts': 'google-auth-library reads its variables from process.env alone',
+    'test/e2e/examples.long.test.ts': 'the examples make their clients from the environment, as users do',
+    'test/emulator/pubsub-wiring.long.test.ts': 'how the client reads the variables is the subject',
     'test/package/programs/once.cjs': ownProcess,
     'test/package/programs/once.mjs': ownProcess,
     'test/soak/main.ts': ownProcess,

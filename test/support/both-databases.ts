@@ -2,11 +2,11 @@ import { imports, type Tier, tierOf } from './tiers.ts';
 
 /** Files that import `database-under-test.ts` and still run on Firestore alone, each with its reason. */
 export const firestoreOnly: Readonly<Record<string, string>> = {
-  'test/contract/broken-queries.long.test.ts': "It breaks the streams of Firestore's queries",
+  'test/contract/broken-queries.nightly.test.ts': "It breaks the streams of Firestore's queries",
   'test/contract/console-indexes.test.ts': 'On Postgres a migration creates every index',
-  'test/contract/console-size.nightly.test.ts': 'It counts billed reads; console-size.test.ts has the plans of Postgres',
-  'test/e2e/console-size.long.test.ts': "It counts billed reads, in the emulator's own console",
-  'test/terraform/roles.long.test.ts': 'It is about the roles that Terraform grants on Firestore',
+  'test/contract/console-size.nightly.test.ts': 'It counts billed reads; console-size.long.test.ts has the plans of Postgres',
+  'test/e2e/console-size.nightly.test.ts': "It counts billed reads, in the emulator's own console",
+  'test/terraform/roles.nightly.test.ts': 'It is about the roles that Terraform grants on Firestore',
   'test/contract/compact.test.ts': 'Postgres has no compact streams',
   'test/contract/connect-redrive.test.ts': 'Postgres has no compact streams',
 };

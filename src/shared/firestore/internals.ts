@@ -3,7 +3,7 @@ import { checkParts } from '../core/guards.ts';
 import type { Version } from '../core/ports.ts';
 import { type ClientConfig, service, withoutStreamRetries } from './settings.ts';
 
-// Every use of a private member of Google's Firestore client. `test/contract/firestore-internals.test.ts` fails when one is no longer needed.
+// Every use of a private member of Google's Firestore client. `test/contract/firestore-internals.long.test.ts` fails when one is no longer needed.
 
 /** The client's connections. A failed connection gets no new calls, and is closed when its running calls end. */
 type ClientPool = {
