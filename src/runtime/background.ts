@@ -69,6 +69,7 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     const pass = store.expire?.bind(store);
     const expiry =
       pass && startDueWork({ name: 'the expiry', pass, watch: () => () => {}, pollMs: () => expireEveryMs, clock: system.clock, log });
+    // Protection: a process creates missing tasks even if it uses no delays.
     const tasks = missingTasks.start(idlePollMs);
     return { releases, stop: () => Promise.all([tasks.stop(), relay.stop(), expiry?.stop(), releases?.stop()]) };
   };
@@ -83,7 +84,9 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
 
   const finishOwnWrites = async (ownWrites: OwnWrites, signal: AbortSignal, onProgress: () => void): Promise<void> => {
     const results = await Promise.allSettled([
+      // Protection: flush publishes what its process committed.
       !ownWrites.entries.isEmpty() && relayParts().then((parts) => createOutboxFlush(parts, ownWrites.entries)(signal, onProgress)),
+      // Protection: flush creates the tasks of its process.
       ownWrites.hasMarks() && delays.missingTasks().then(({ flush }) => flush(signal, onProgress, ownWrites)),
     ]);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
@@ -196,7 +199,9 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
       const { streams, delayTransactions } = await context.store();
       const nowMs = delayTransactions.nowMs();
       // Counters first: between the two reads a relay may turn what a counter carries into entries.
+      // Protection: a pass schedules a wake-up while a counter holds messages.
       if (await hasCarried(streams, nowMs + horizonMs)) return recheckTimeOf(nowMs);
+      // Protection: a pass schedules a wake-up while the outbox has entries.
       for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);
       return (await delayTransactions.marks(nowMs + horizonMs, 1)).length > 0 ? recheckTimeOf(nowMs) : delays.nextStoredAtMs();
     },
@@ -208,6 +213,7 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     /** Stops the timers, and flushes unless this process leaves that to others. What cannot be finished in time is logged. */
     async stop(): Promise<void> {
       const pending = Promise.allSettled([...flushes]);
+      // Protection: close flushes what its process wrote.
       const flushed = (config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending).catch((error: unknown) =>
         log.warn(
           { reason: textOf(error) },

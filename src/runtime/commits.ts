@@ -39,6 +39,7 @@ export function createCommits<Transaction>(context: Context<Transaction>, { fini
     const publishing = within(system.clock, afterCommitMs, 'SERVICE_UNAVAILABLE', 'the outbox', finishing)
       .catch((error: unknown) => {
         log.warn({ reason: textOf(error) }, 'the messages of a transaction are not published yet; a relay publishes them');
+        // Protection: a commit with unpublished messages schedules a wake-up.
         return check();
       })
       .finally(() => running.delete(publishing));
@@ -55,11 +56,13 @@ export function createCommits<Transaction>(context: Context<Transaction>, { fini
       writes = ownWrites.of(transaction);
       const result = await work(transaction);
       // Before the commit: no redelivery follows if the process dies directly after it.
+      // Protection: a transaction schedules a wake-up before it commits.
       if (!writes.isEmpty()) await check();
       return result;
     };
     const result = await store.transaction(attempt, { isUsers: true });
     try {
+      // Protection: a transaction publishes its messages before it resolves.
       if (writes) await finish(writes, transactionStallMs);
       return result;
     } catch (error) {

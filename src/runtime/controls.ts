@@ -52,6 +52,7 @@ export function createControls({ system, log }: Pick<Context, 'system' | 'log'>,
     guard:
       <Given extends Message | Message[]>(handle: (message: Given, context: HandlerContext) => unknown) =>
       (message: Given, context: HandlerContext): unknown => {
+        // Protection: a pause also stops messages that were already received.
         if (isPaused || (rate && isClosing)) return refuse(message);
         // With a slow store, a message may arrive here after the close timeout, or even after `close` has resolved.
         if (isClosing && context.signal.aborted) return refuse(message);

@@ -33,6 +33,7 @@ export const deadLetterCommandsOf = <Transaction>(context: Context<Transaction>,
     const work = async (verb: Verb, given: Work): Promise<number> => {
       const count = await commands.work(verb, given);
       // An earlier call may have stored a retry and ended before its wake-up. This call no longer finds that dead letter.
+      // Protection: a retried dead letter gets a wake-up.
       if (verb === 'retry') await Promise.all([...subscriptions].map((subscription) => subscription.checkRetries?.()));
       return count;
     };

@@ -61,6 +61,7 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
   const { records, keepMs } = config.deadLetters;
   const topic = config.deadLetterTopic ?? policyTopic;
   const target = topic ?? (config.mayCreate ? defaultDeadLetterTopic : undefined);
+  // Protection: a dead letter is not dropped for lack of a store and a topic.
   if (target === undefined && !records && config.preset.withoutDeadLetterTopic !== 'drop')
     return {
       refuses: true,
@@ -78,6 +79,7 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
   const route: DeadLetters = {
     async publish(message, verdict) {
       const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
+      // Protection: a dead letter is stored even without a topic.
       if (records && (await recordDeadLetter(await deadLetterPartsOf(context), ownerOf(message), message, verdict, kept))) count();
       try {
         await create();

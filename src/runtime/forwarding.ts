@@ -68,6 +68,7 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       const attributes = copy.attributes && withoutReceivedTrace(copy.attributes);
       const draft = attributes ? { ...copy, attributes } : copy;
       const source = attributes && Object.keys(attributes).some(isOurs) && sourceOf(draft, attributes, given);
+      // Protection: the toolkit's own attributes are not forwarded.
       if (!source) return draft;
       const { stream, orderingKey, id, delayMs, deliverAt } = given;
       const isOwn = (name: string, value: string) => !isOurs(name) || (!isStamp(name) && value !== source[name]);

@@ -27,6 +27,7 @@ export function createOperations<Transaction>(context: Context<Transaction>, del
           ? (await context.resolvedSettings()).deadLetterTopicOf(consumer, message.subscription)
           : resources.deadLetterPolicyTopic(subscription);
       const policyTopic = deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
+      // Protection: a message that an operator skips is stored.
       await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
     },
   });

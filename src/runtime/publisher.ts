@@ -180,6 +180,7 @@ export function createPublishing<Transaction>(
     checkTopicName(topic);
     const prepare = (list: readonly Outgoing[]) => list.map((one) => warnIfOwnCopy(prepared(context, topic, one, Boolean(transaction))));
     // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
+    // Protection: publish copies its messages before it returns.
     const messages = given instanceof Promise ? given.then(prepare) : prepare(given);
     if (transaction) return writer.publish(transaction, topic, messages);
     return inStartOrder(fullTopicName(topic, projectId), messages, (group) =>

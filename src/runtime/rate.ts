@@ -38,6 +38,7 @@ export function createRate(clock: Clock, perSecond: number) {
   const startDue = (graceMs: number) => {
     stopTimer();
     for (const waiter of waiters) {
+      // Protection: each handler call waits for the rate limit.
       if (leftMs() > 0) break;
       waiters.delete(waiter);
       record(graceMs);

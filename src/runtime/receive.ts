@@ -94,6 +94,7 @@ export async function receive<Transaction>(
     });
 
   const wake = async (wakeUp: WakeUp | undefined): Promise<HttpAnswer> => {
+    // Protection: a closing receiver leaves a wake-up to another instance.
     if (places.isPaused() || places.isClosing()) return notNow;
     context.registration.touch();
     await refresh(false);
@@ -152,6 +153,7 @@ export async function receive<Transaction>(
       // The Functions Framework passes the body of a request that is not a CloudEvent.
       const wakeUp = Object(event).ptkWake === undefined ? undefined : wakeUpOf(JSON.stringify(event));
       const { status, text = 'see the log' } = await (wakeUp ? wake(wakeUp) : take(messageOfEvent(event, eventContext)));
+      // Protection: an event that is not handled is rejected.
       if (status !== 204)
         throw new ToolkitError('SERVICE_UNAVAILABLE', `the message is not handled yet, and must be retried (${status}): ${text}`);
     },
@@ -164,6 +166,7 @@ export async function receive<Transaction>(
       },
     }),
     controls: controls.of(transport, undefined, () => current.shadowCounts(), batches),
+    // Protection: a receiver schedules a wake-up when it is offered a retry.
     offerRetry: () => wakes.orNextTick(wakes.at(0)),
     wakeNow: wakes.now,
     checkRetries: () => wakes.orNextTick(wakes.check()),

@@ -27,7 +27,10 @@ export function createRequestPasses<Transaction>(context: Context<Transaction>, 
     const runner = createRequestRetries({ ...parts, wake: (dueAtMs) => wakes.orNextTick(wakes.at(dueAtMs)) });
     runners.push(runner);
     return {
+      // Protection: a stored retry gets a wake-up.
+      // Protection: a delivery is acked only after its retry has a wake-up.
       expect: wakes.at,
+      // Protection: a message that is queued behind a retry gets a wake-up.
       async offer(id) {
         await places.inRequest((scope) => runner.run(id, scope));
         const dueAtMs = await runner.nextDueAtMs();
@@ -50,9 +53,12 @@ export function createRequestPasses<Transaction>(context: Context<Transaction>, 
   const run = async (scope: RequestScope, sweeps = true): Promise<SubscriptionPass> => {
     await waits.open();
     const letters = consuming.deadLetterRetries(scope);
+    // Protection: a pass runs retried dead letters.
     const retrying = [...runners.map((runner) => runner.runDue(scope)), letters ? runDueDeadLetterRetries(letters, scope.mayBegin) : 0];
+    // Protection: a pass sweeps parked messages.
     const sweeping = sweeps ? sweep?.(undefined, scope) : undefined;
     // A part that fails must not end the request before the others have begun their work.
+    // Protection: a pass waits for all of its parts.
     await Promise.allSettled([...retrying, sweeping]);
     const [retries, swept] = await Promise.all([Promise.all(retrying), sweeping]);
     return { retries: retries.reduce((sum, count) => sum + count, 0), parked: swept?.run ?? 0, isCutShort: !scope.mayBegin() };
@@ -61,8 +67,11 @@ export function createRequestPasses<Transaction>(context: Context<Transaction>, 
   const nextPassAtMs = async (scope: RequestScope, startedAtMs: number, isCutShort: boolean, isFull: boolean) => {
     const letters = consuming.deadLetterRetries(scope);
     const dueAtMs = await Promise.all([
+      // Protection: a pass schedules a wake-up for the next retry.
       ...runners.map((runner) => runner.nextDueAtMs()),
       letters && nextDeadLetterRetryAtMs(letters, horizonMs),
+      // Protection: a pass schedules a wake-up for the next sweep.
+      // Protection: a partial pass schedules a wake-up for a full one.
       ...(isFull ? [sweep && nextSweepAtMs(), shared.nextDueAtMs()] : [checkTimeOf(startedAtMs)]),
     ]);
     return nextPassOf({ dueAtMs, startedAtMs, nowMs: await wakes.nowMs(), isCutShort });
@@ -79,6 +88,7 @@ export function createRequestPasses<Transaction>(context: Context<Transaction>, 
     // A sweep may return while a slow handler continues, and only the end of its request waits for that.
     const [done, other] = await Promise.allSettled([
       places.inRequest((scope) => run(scope, isFull)),
+      // Protection: a wake-up runs the relay.
       isFull && cause === 'wake' && shared.run(),
     ]);
     if (done.status === 'rejected') throw done.reason;
@@ -87,6 +97,7 @@ export function createRequestPasses<Transaction>(context: Context<Transaction>, 
       const atMs = await nextPassAtMs(scope, startedAtMs, done.value.isCutShort, isFull);
       const waking = atMs === undefined ? Promise.resolve() : wakes.next(atMs, wakeUp !== undefined && isEarly(wakeUp, startedAtMs));
       // A wake-up that fails is retried by its queue.
+      // Protection: a wake-up fails if it cannot create the next one.
       await (cause === 'tick' ? wakes.orNextTick(waking) : waking);
     });
     return done.value;

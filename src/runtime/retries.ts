@@ -54,6 +54,7 @@ type RunnerOf = (parts: Omit<SchedulerParts, 'places' | 'sweep'> & Pick<StoredRe
 /** Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would redeliver a failed message at once. */
 export function defaultPolicyOf(context: Pick<Context, 'emulator'>, known: KnownSubscription | undefined): RetryPolicy | undefined {
   const hasNoPolicy = known !== undefined && !known.facts.retryPolicy && known.deadLetterTopic === undefined;
+  // Protection: a subscription without a policy gets a back-off.
   return hasNoPolicy && !retriesAtOnce(context, known) ? defaultBackOff : undefined;
 }
 
@@ -66,6 +67,7 @@ export async function waitPartsOf<Transaction>(
 ): Promise<Omit<WaitParts, 'owner'>> {
   const { config, system, log } = context;
   const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  // Protection: a stored duplicate is deleted before its dedup record expires.
   const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
   const { retries, payloads } = await context.store();
   const store = timed(retries, system.clock, storeTimeoutMs);
@@ -150,6 +152,7 @@ export function createRetries<Transaction>(
         try {
           const hasQueue = isOrdered() && message.orderingKey !== '' && !isInStream(message);
           const place = hasQueue && storesQueues ? await placeOf(message) : undefined;
+          // Protection: no delivery overtakes a stored message of its ordering key.
           if (place?.last) queued.add(message);
           const verdict = await layers(message, given);
           if (verdict.kind !== 'nack' || !(waitOf(verdict) || place?.last)) return verdict;
@@ -158,6 +161,7 @@ export function createRetries<Transaction>(
           return limited === verdict ? await store(message, verdict, place) : limited;
         } catch (error) {
           notStored(message, error);
+          // Protection: a message is acked only if its wait is stored.
           return nack('storeUnavailable', 1_000);
         }
       },

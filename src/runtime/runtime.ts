@@ -83,6 +83,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     isClosed = true;
     await Promise.allSettled(inFlight);
     // A subscribe call that was in flight may have started to pull.
+    // Protection: close ends subscriptions that started meanwhile.
     await closeSubscriptions();
     await left;
     await Promise.all([context.meter.close(), registration.close(), publishing.close().finally(background.stop).finally(delays.close)]);
@@ -108,6 +109,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
       if (published?.some(({ sequence, dueAt }) => sequence !== undefined && !dueAt) !== false) await publishing.flush();
       const hasLeft = leftCount !== publishing.leftCount();
       leftCount = publishing.leftCount();
+      // Protection: a publish that leaves an outbox entry schedules a wake-up.
       if (hasLeft) await platform.check();
     }
   };
@@ -137,6 +139,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const runTick = () =>
     whileOpen(() => {
       context.ticks.areExpected = true;
+      // Protection: a tick runs the relay.
       return tick(background.pass(), subscriptions).finally(registration.renewed);
     });
 
@@ -195,6 +198,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
           callers,
           delays,
           shared,
+          // Protection: a request waits for what its handler sent.
           beforeAnswer: commits.ended,
         });
         receivers.add(running);

@@ -33,12 +33,14 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
       );
     if (deliverAtMs !== undefined && rest.deliverAt !== undefined) throw malformed('deliverAtMs and deliverAt are both set');
     const isNumeral = typeof delayMs === 'string' && /^\d/.test(delayMs);
+    // Protection: send numbers the messages of a stream.
     const message = { ...rest, key, deliverAt: rest.deliverAt ?? deliverAtMs, delayMs: isNumeral ? Number(delayMs) : delayMs };
     const one = prepared(context, topic, message, true);
     const { delay } = one;
     if (!delay || message.id !== undefined) return one;
     // These attributes are instructions for a delay function, and the release service would remove them.
     const isForFunction = [attribute.target, attribute.delayId].some((name) => rest.attributes?.[name] !== undefined);
+    // Protection: send delays its message.
     if (!isForFunction) {
       // Two consumers of one message derive the same key. Under one id, the message of the second would replace that of the first.
       if (context.config.delays.queues.length > 0 || releasesWithoutQueue(context))

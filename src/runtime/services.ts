@@ -63,6 +63,7 @@ export async function fifoService<Transaction>(runtime: Runtime<Transaction>, si
   const handle = await runtime.consumer({ ...consumer, fifo }, sink.handle);
   register(runtime, { ...consumer, fifo });
   const relay: typeof pass = (how) => pass(how).finally(runtime.registration.renewed);
+  // Protection: the fifo function runs the relay on a schedule.
   return { ...pushService(runtime, handle), commands: { '/relay': relay, ...(handle.sweep && { '/sweep': handle.sweep }) } };
 }
 
@@ -131,6 +132,7 @@ function register<Transaction>({ config, registration }: Runtime<Transaction>, c
 
 function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consumer): PushService {
   const { system, log, isReady } = runtime;
+  // Protection: a function publishes its dead letters to the configured topic.
   const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   const push = createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name });

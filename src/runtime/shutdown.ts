@@ -1,6 +1,7 @@
 import type { Clock, Log } from '../shared/core/ports.ts';
 import { within } from '../shared/core/time.ts';
 
+// Protection: close resolves before the process is killed.
 /** Cloud Run kills a process 10 s after SIGTERM. Handlers get a second more once their signals have aborted, and the rest is for the outbox. */
 export const shutdownLimits = { handlersMs: 5_000, totalMs: 9_000 } as const;
 

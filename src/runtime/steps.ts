@@ -24,6 +24,7 @@ export function stepsOf(messages: readonly Prepared[]): PublishStep[] {
   for (const one of messages) {
     const queues = queuesOf(one);
     const last = Math.max(0, ...queues.map((name) => phaseOfQueue.get(name) ?? 0));
+    // Protection: a delayed message keeps its place in a list.
     const phase = (last % 2 === 1) === (one.delay !== undefined) ? last : last + 1;
     for (const name of queues) phaseOfQueue.set(name, phase);
     phases[phase] ??= [];

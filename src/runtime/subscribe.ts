@@ -26,8 +26,10 @@ export async function subscribe<Transaction>(
   const consuming = await openConsuming(context, config, parts, rules);
   const { described, deliver, sweep, deadLetters, waits, batches } = consuming;
   const periodic = sweep && skippingIdleSweeps(context, consumer.name, sweep);
+  // Protection: a subscription sweeps its parked messages.
   const handle = Object.assign<VerdictHandler, object>((...delivery) => deliver(...delivery), periodic ? { sweep: periodic.sweep } : {});
   const client = await broker.pull(name);
+  // Protection: a subscription does not start after close.
   if (closing.aborted) return { ...described, controls: noControls, offerRetry() {}, tick: async () => undefined, async close() {} };
   // An advance of manual time waits for each ack, a thousand times in a week of redeliveries.
   const ackDelayMs = context.emulator?.time.waitFor ? 1 : undefined;

@@ -42,6 +42,7 @@ export async function streamRulesOf<Transaction>(
     receives: await subscriptionPartsOf(context, name, known, consumer, fifo, isPushed),
     /** A subscription that replaces a deleted one, on the same topic and under the same consumer name, takes over what that one parked. */
     async owns({ stream }, { subscription }) {
+      // Protection: a sweep runs only what its own subscription parked.
       if (shortName(subscription) === shortName(name)) return true;
       if (!known) return false;
       const { state } = await (await context.store()).streams.look(stream, []);
@@ -95,6 +96,7 @@ async function subscriptionPartsOf<Transaction>(
       .catch((error: unknown) => log.warn({ subscription: name, reason: textOf(error) }, 'subscription not recorded yet'));
   const retentionMs = (known?.facts.retentionSeconds ?? longestRetentionSeconds) * 1_000;
   return {
+    // Protection: a new subscription joins existing streams.
     joins: fifo.startAt === undefined,
     hasFilter: filter !== '',
     mayHaveSiblings: !fullName.endsWith(`/${consumer}`),

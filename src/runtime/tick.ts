@@ -22,6 +22,7 @@ export type Tick = {
 
 /** One pass of all background work. Each part runs even if another fails. @throws the first failure */
 export async function tick(shared: Promise<BackgroundPass | undefined>, subscriptions: Iterable<RunningSubscription>): Promise<Tick> {
+  // Protection: a tick runs the stored work of receivers.
   const passes = [...subscriptions].flatMap((one) => (one.work && !one.work.isPaused() ? one.tick() : []));
   await Promise.allSettled([shared, ...passes]);
   const [relay, ...done] = await Promise.all([shared, ...passes]);

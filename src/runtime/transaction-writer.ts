@@ -54,6 +54,7 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
       if (!delay || !found) return { unnumbered };
       const { key, topic: target, stream, message } = unnumbered;
       const request = { id: delay.id, dueAtMs: instantOf(delay.when, found.nowMs, delay.name), target, key };
+      // Protection: a delayed message that is published again keeps its sequence number.
       return { unnumbered, found, request, kept: keptSequenceOf(found.stored, { ...request, stream, message }, found.nowMs) };
     });
     const inOutbox = planned.flatMap(({ unnumbered, request, kept }) =>

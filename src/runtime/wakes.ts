@@ -66,6 +66,7 @@ export function createWakes<Transaction>(context: Context<Transaction>, { subscr
     if (created.size > 1_000) created.clear();
     const creating = created.get(atMs) ?? create(atMs);
     created.set(atMs, creating);
+    // Protection: a wake-up that could not be created is tried again.
     creating.catch(() => created.delete(atMs));
     return creating;
   };

@@ -19,6 +19,7 @@ export const reportSplit = (log: Log, consumer: string, messages: number): void 
 /** Handles batches without a transaction. A batch that fails is split, down to single messages: only these can fail. */
 export function createCalls({ call, log, consumer }: { readonly call: Call; readonly log: Log; readonly consumer: string }) {
   const mayRun = (entry: ClaimedEntry): boolean => {
+    // Protection: a split batch does not continue a stream after a failure.
     if (!entry.line?.isStopped && !entry.context.signal.aborted) return true;
     if (entry.line) entry.line.isStopped = true;
     void entry.end(givenBack);
@@ -29,6 +30,7 @@ export function createCalls({ call, log, consumer }: { readonly call: Call; read
     const entries = given.filter(mayRun);
     if (entries.length === 0) return;
     const result = await resultOf(() => call(entries));
+    // Protection: a batch that fails is split.
     if (entries.length > 1 && decideResult(result) === 'split') {
       reportSplit(log, consumer, entries.length);
       for (const half of halvesOf(entries)) await handle(half);

@@ -84,6 +84,7 @@ export function createCommits<Transaction>(parts: CommitParts<Transaction>): (ba
     }
     attempt.isSent = true;
     const records = fresh.map(({ delivery: { documentId, claim }, record }) => ({ documentId, record, keepMs: claim.ttlMs }));
+    // Protection: a batch commits with its dedup records.
     return { records, cursors: attempt.moves.map(({ write }) => write) };
   };
 
@@ -127,6 +128,7 @@ export function createCommits<Transaction>(parts: CommitParts<Transaction>): (ba
     const result: Result | undefined = typeof answer === 'object' ? { status: 'rejected', reason: answer.error } : attempt.result;
     // If all other messages were duplicates, the handler received a single message, so its result belongs to that message.
     const isOwn = answer === 'nothing' && attempt.joint.filter(({ decision }) => decision.kind === 'run').length === 1;
+    // Protection: a batch that fails in a transaction is split.
     if (!result || (decideResult(result) === 'split' && !isOwn)) return 'split';
     if (typeof answer === 'object') giveBack(entries, answer.error);
     else for (const { entry, decision } of attempt.joint) if (decision.kind === 'run') Object.assign(entry, { isAlone: true, result });

@@ -22,6 +22,7 @@ export function decideBatch<Entry extends Sortable>(waiting: readonly Waiting<En
     if (alone === 0 && batch.length === 0) return entries.slice(0, 1);
     batch.push(...(alone === -1 ? entries : entries.slice(0, alone)));
     isDue ||= isLate || alone !== -1;
+    // Protection: a batch never exceeds its size.
     if (batch.length >= size) return batch.slice(0, size);
   }
   return isDue ? batch : [];
@@ -69,6 +70,7 @@ export type JoinDecision = Extract<InboxDecision, { kind: 'run' | 'duplicate' | 
  * as is a duplicate in shadow mode, which runs.
  */
 export function decideJoin(marker: Stored<DedupRecord> | undefined, claim: Claim, isShadow = false): JoinDecision {
+  // Protection: a batch in a transaction excludes duplicates.
   const decision = decideInbox(marker, claim);
   if (decision.kind === 'committed' || (decision.kind === 'duplicate' && !isShadow)) return decision;
   const hasFailed = marker !== undefined && marker.record.state !== 'done' && marker.record.attempts > 0;

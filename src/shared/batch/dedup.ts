@@ -29,6 +29,7 @@ const collecting =
   (collector: Collector<ClaimedEntry>, steps: Handler, seatOf?: (message: Message) => Seat | undefined): Handler =>
   async (message, context) => {
     const seat = seatOf?.(message);
+    // Protection: a batch has the messages of a stream in order.
     await seat?.earlier;
     if (seat?.line.isStopped) return nack('inProgress');
     return steps(

@@ -71,6 +71,7 @@ export function asHandlerFailure(error: unknown): Error {
  * that message nor have it retried without a counted attempt and its back-off.
  */
 export function failOwnCall(error: unknown): never {
+  // Protection: a failed publish in a handler is a failure of the handler.
   throw errorCodeOf(error) && !isHandlerFailure(error) ? asHandlerFailure(error) : error;
 }
 

@@ -91,6 +91,7 @@ export class Lease<R extends Leased> {
     if (!this.#abort) {
       this.#abort = new AbortController();
       askingSignal(this.#abort.signal, () => {
+        // Protection: reading a signal checks its lease.
         if (this.isOver()) this.#loseToTime();
       });
     }
@@ -207,6 +208,7 @@ export class Lease<R extends Leased> {
         const again = await settledPut(parts, this.#key, next, 'absent', keepMs);
         return again.kind === 'applied' ? this.#written(next, again, 'recordLost') : 'lost';
       }
+      // Protection: a result never overwrites the record of another run.
       if (current.record.runId !== this.#record.runId) return 'lost';
       // A record that was marked as given up has no lease, and this run needs one again.
       this.#record = { ...current.record, leaseMs: current.record.leaseMs || this.#record.leaseMs };
@@ -215,6 +217,7 @@ export class Lease<R extends Leased> {
   }
 
   #nextRev(): number {
+    // Protection: no revision is used twice.
     this.#sentRev = Math.max(this.#sentRev, this.#record.rev) + 1;
     return this.#sentRev;
   }
@@ -269,9 +272,11 @@ export class Lease<R extends Leased> {
       return;
     }
     this.#watchDeadline();
+    // Protection: a lease is renewed while its handler runs.
     this.renew()
       .catch((error: unknown) => this.#log.warn({ key: this.#key, reason: textOf(error) }, 'lease not renewed'))
       .finally(() => {
+        // Protection: a lease that has ended is not renewed.
         if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);
       });
   }
@@ -289,6 +294,7 @@ export class Lease<R extends Leased> {
     this.#stopDeadline = clock.after(Math.max(leftMs, 0), () => this.#loseToTime());
   }
 
+  // Protection: a signal aborts when its lease expires.
   #loseToTime(): void {
     this.#lose(`the lease of ${this.#record.leaseMs} ms is over`);
   }

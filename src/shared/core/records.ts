@@ -29,6 +29,7 @@ export async function settledPut<R extends Revised>(
     const result = await asked('put', () => parts.store.put(key, record, expected, keepMs));
     if (result !== none && 'version' in result) return { kind: 'applied', version: result.version, sentAtMs };
     const current = result === none ? await answered(asked, parts.store, key) : result.conflict;
+    // Protection: a write whose response was lost is recognized.
     if (current && isWrite(record, current.record)) return { kind: 'applied', version: current.version, sentAtMs };
     if ((current?.version ?? 'absent') !== expected) return { kind: 'lost', current, sentAtMs };
   }
@@ -76,6 +77,7 @@ function patient({ store, system, storeTimeoutMs }: { readonly store: object } &
   };
 }
 
+// Protection: a write is identified by its run, not only by its revision.
 /** Whether what is stored is this very write. */
 export const isWrite = ({ rev, runId, opId }: Revised, stored: Revised): boolean =>
   stored.rev === rev && stored.runId === runId && stored.opId === opId;

@@ -19,6 +19,7 @@ const jitter = 1.25;
  */
 export function backOffAfter({ minMs, maxMs }: RetryPolicy, failures: number, random: number): number {
   // A policy that starts at 0 still grows.
+  // Protection: the back-off doubles.
   const doubledMs = failures === 1 ? minMs : Math.max(minMs, 1) * 2 ** (failures - 1);
   const mostMs = Math.min(doubledMs * jitter, maxMs);
   const leastMs = Math.max(minMs, mostMs / jitter);
@@ -35,6 +36,7 @@ export const withBackOff = (policy: RetryPolicy | undefined, verdict: Verdict, a
 
 /** What a failure means outside of a stream: a back-off, or after the last attempt a dead letter. */
 export function decideRetry(policy: RetryPolicy | undefined, verdict: Verdict, attempt: number, random: number): Verdict {
+  // Protection: a message gets all of its attempts.
   const isLast = policy !== undefined && policy.attempts > 0 && attempt >= policy.attempts;
   if (isLast && isFailure(verdict)) return failedDeadLetter('attempts', `${attempt} attempts failed`, failureBehind(verdict));
   return withBackOff(policy, verdict, attempt, random);

@@ -116,6 +116,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
     };
   };
 
+  // Protection: a discarded dead letter does not run.
   const discard: Act = async (seen, batch) =>
     (await change(parts, seen, ({ record }) => ({ ...closed(record), batch }))) ? { kind: 'discarded' } : taken;
 

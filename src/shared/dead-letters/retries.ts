@@ -184,6 +184,7 @@ async function verdictOfRetry(parts: RetryParts, record: DeadLetterRecord, signa
   if (record.stream !== '' && message.attributes[attribute.tombstone] !== undefined) return ack('tombstone');
   const unnumbered = { ...message, attributes: withoutSequence(message).attributes };
   originals.set(unnumbered, message);
+  // Protection: a retried dead letter gets a new attempt.
   const attempt = async (key = record.key) =>
     (await freeKey(parts, { ...record, key })) ??
     parts.handle(unnumbered, lazyContext(signal, record.round > 0 ? { round: record.round } : {}));

@@ -110,6 +110,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   const { record, version, writtenAtMs, nowMs } = current;
   const found = formatFault(record);
   if (found !== undefined) return { kind: 'unreadable', found };
+  // Protection: a record is valid until its TTL expires.
   const isOver = record.state !== 'running' && nowMs >= writtenAtMs + record.ttlMs;
   if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
@@ -117,14 +118,17 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   if (record.state === 'running') {
     if (record.runId === claim.forsaken) return { kind: 'run', write: running(claim, record, record.attempts) };
     const leaseEndsAtMs = writtenAtMs + record.leaseMs;
+    // Protection: a key is held until its lease expires.
     if (nowMs >= leaseEndsAtMs) {
       if (claim.effects === 'external') return { kind: 'abandoned', record };
       // Enforce the limit here, because a crashed process cannot record its own failure.
+      // Protection: a crash counts as an attempt.
       if (isUsedUp) return { kind: 'exhausted', record };
       return { kind: 'run', write: running(claim, record, record.attempts + 1) };
     }
     return record.runId === claim.runId ? { kind: 'claimed', record, version } : { kind: 'busy', retryAfterMs: leaseEndsAtMs - nowMs };
   }
+  // Protection: a finished key does not run again.
   if (record.state === 'done') return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
   if (isUsedUp) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
@@ -132,6 +136,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
 
 function waitingIn(current: Stored<DedupRecord>): Extract<ClaimDecision, { kind: 'waiting' }> | undefined {
   const { wait, rev } = current.record;
+  // Protection: a duplicate waits for the retry of its message.
   const restMs = wait?.rev === rev ? restOfWait(wait, current) : 0;
   return restMs > 0 ? { kind: 'waiting', wait: waitFor(restMs) } : undefined;
 }
@@ -157,6 +162,7 @@ export function decideInbox(current: Stored<DedupRecord> | undefined, claim: Cla
   if (found !== undefined) return { kind: 'unreadable', found };
   if (nowMs >= writtenAtMs + record.ttlMs) return { kind: 'run', write: { ...running(claim, leftBy(record), 1), state: 'done' } };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
+  // Protection: a finished key does not run again in a transaction.
   if (record.state !== 'done') {
     const leftMs = record.state === 'running' && record.runId !== claim.runId ? writtenAtMs + record.leaseMs - nowMs : 0;
     if (leftMs > 0) return { kind: 'busy', retryAfterMs: leftMs };
@@ -216,6 +222,7 @@ function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempt
   return {
     v: 1,
     // The writer's clock gives the first revision: the store's would cost each key a round trip, or a script of its own.
+    // Protection: a fence grows even if the store has lost its record.
     rev: before?.rev === undefined ? firstRev(seenAtMs) : before.rev + 1,
     state: 'running',
     runId,

@@ -262,6 +262,7 @@ export const limitedBy = (policy: RetryPolicy | undefined, claim: Claim, context
 export function claimedBy(message: Message, { keyOf, fingerprintOf: own, formerFingerprintsOf = ofFirstVersion }: KeyRules): KeyedWork {
   return {
     key: dedupKeyOf(message, keyOf),
+    // Protection: a publisher retry with different attributes is a duplicate.
     fingerprint: own ? digestOf(callUserFunction('fingerprintOf', own, message)) : dataFingerprintOf(message),
     formerFingerprints: () => callUserFunction('formerFingerprintsOf', formerFingerprintsOf, message).map(digestOf),
     seqRef: sequenceRefOf(message) ?? null,
@@ -297,6 +298,7 @@ export function createJoining(parts: OutcomeParts, { clock }: Pick<System, 'cloc
     const verdict = await unlessAborted(delivery.context.signal, first.verdict);
     // The stream counted the first run as an attempt when this delivery took over.
     if (verdict.reason === 'failed' && isCountedOutside(delivery.context)) return nack('inProgress');
+    // Protection: a duplicate is not acked if the run that it joined failed.
     if (verdict.kind !== 'ack') return verdict;
     // Only the record has the result to replay.
     if (parts.replay) return await deliver(delivery);

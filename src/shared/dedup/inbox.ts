@@ -205,6 +205,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
   };
 
   const deliver = async (handle: Handler<InboxContext<Transaction>>, delivery: Delivery): Promise<Verdict> => {
+    // Protection: an inbox counts attempts.
     const isLimited = delivery.claim.maxAttempts > 0;
     const begun = { attempt: attemptOf(delivery.context, 1), hasRun: false };
     const next = (verdict: Verdict, hasFailed: boolean) => nextAttemptOf(parts, delivery, { verdict, attempt: begun.attempt, hasFailed });
@@ -215,6 +216,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
       // A nack from the handler, or a run that never started, is not a failure.
       const wait = begun.hasRun ? waitOf(verdict) : undefined;
       // A wait that is not recorded here is still stored with its message.
+      // Protection: a requested wait is not an attempt in a transaction.
       if (wait) await count(delivery, -1, wait, await next(verdict, false)).catch(() => undefined);
       else if (isLimited && verdict.kind !== 'ack') await count(delivery, verdict.kind === 'nack' ? -1 : 0);
       return verdict;

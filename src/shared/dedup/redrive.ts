@@ -35,6 +35,7 @@ export function decideRedrive(
   }
   if (isSame && record.state === 'done') return { kind: 'settled' };
   if (record.state === 'failed') {
+    // Protection: a redrive resets the attempts of a message.
     if (isSame && record.attempts === 0) return { kind: 'publish' };
     // There is no finished run to replace. A failed or previously accepted message may still arrive, and whichever arrives first runs.
     const supersedes = isReplaced(record, content) ? null : record.supersedes;

@@ -164,6 +164,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
   };
 
   const longest: Longest<DedupRecord> = {
+    // Protection: a handler that hangs loses its key.
     runMs: parts.maxRunMs,
     over({ key, messageId }) {
       count('ptk.dedup.given_up');
@@ -185,6 +186,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
   const held = async (asked: Asked, claimed: ClaimedRecord<DedupRecord>): Promise<RunOutcome<T>> => {
     const { claim } = asked;
     const lease = new Lease(parts, log, claimed, longest);
+    // Protection: a process that was frozen renews its lease before it runs the handler.
     if (lease.isOver() && !(await renewed(lease, claimed, claim))) return { kind: 'leaseLost' };
     const free = (attemptsBack: number, { failure: why, wait, retrying }: Pick<WorkEnd<T>, 'failure' | 'wait' | 'retrying'>) => {
       const nowMs = parts.system.clock.nowMs();
@@ -203,6 +205,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
       return { kind: 'threw', error };
     }
     if (ended.state !== 'done') {
+      // Protection: a requested wait is not an attempt.
       const freed = await free(ended.state === 'released' ? 1 : 0, ended);
       return { kind: 'ended', ended, isOutlived: freed === 'lost' };
     }
@@ -210,10 +213,12 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     const finish = () => lease.end((record) => ({ ...record, state: 'done', result }), claim.ttlMs);
     if (asked.standIn && !lease.hasSent()) {
       await lease.drop();
+      // Protection: a message gets a dedup record if its cursor did not move.
       asked.standIn(finish);
       return { kind: 'ended', ended };
     }
     const written = await finish().catch((error: unknown) => {
+      // Protection: a result that could not be stored is written later.
       void finishLater(claim, finish);
       // There may be no record at all, so a stream that stopped here would run the message again.
       const { standIn } = asked;
@@ -268,6 +273,7 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
       // The first renewal, or a failure, creates the record.
       if (asked.standIn) return await held(asked, { key, record, version: expected, sentAtMs: parts.system.clock.monotonicMs(), keepMs });
       const put = await settledPut(parts, key, record, expected, keepMs).catch((error: unknown) => {
+        // Protection: a claim that is applied late is released.
         if (record.state === 'running' && errorCodeOf(error) === 'STORE_UNAVAILABLE') late.forsake(key, claim, expected);
         throw error;
       });

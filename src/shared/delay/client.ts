@@ -140,6 +140,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     if (end.kind === 'changed') return { outcome: end.kind };
     if (end.kind !== 'written' || end.record.state !== 'cancelled') return { outcome: 'tooLate' };
     // Publish the tombstone first: if that fails, the remaining task will publish it.
+    // Protection: a cancelled message leaves a tombstone in its stream.
     await publishOwed(parts, end.record.owed);
     await deleteReplaced(entryParts, end.record, end.before);
     return { outcome: 'cancelled' };

@@ -237,6 +237,7 @@ export type CallDecision =
 export function decideCancel(current: Stored<DelayRecord>, opId: string): CallDecision {
   const record = readable(current);
   const { state, recurrence } = record;
+  // Protection: a message cannot be cancelled during its release.
   if (state === 'pending' || state === 'cancelled') return { kind: 'write', record: cancelled(record, current.nowMs, opId) };
   return state === 'releasing' && recurrence ? { kind: 'write', record: stopped(record, opId) } : { kind: 'tooLate', record };
 }
@@ -295,8 +296,10 @@ export type ReleaseDecision =
 export function decideRelease(current: Stored<DelayRecord> | undefined, task: Dispatched): ReleaseDecision {
   if (!current || readable(current).incarnation !== task.incarnation) return { kind: 'missing' };
   const { record, nowMs, writtenAtMs } = current;
+  // Protection: a cancelled message is not released.
   if (record.state === 'fired' || record.state === 'cancelled' || record.generation < task.generation) return { kind: 'ended', record };
   // The writer of the newer generation may have crashed before creating its task.
+  // Protection: a task of an older generation publishes nothing.
   if (record.generation > task.generation) return { kind: 'rearm', record };
   if (task.hasMoreHops) return { kind: 'hop', record };
   const leaseEndsMs = writtenAtMs + record.leaseMs;

@@ -63,6 +63,7 @@ export function createMissingTasks(parts: MissingTasksParts) {
     return undefined;
   };
 
+  // Protection: a task calls the release service of its publisher.
   const schedulerOf = ({ release }: TaskMark, { queue }: DelayRecord) =>
     release || queues.includes(queue) ? schedulerFor?.(release ?? parts.release, queue) : undefined;
 

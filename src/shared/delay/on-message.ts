@@ -187,6 +187,7 @@ async function scheduleById(
   const scheduled = await scheduleEntry(parts, { ...request, instr }, nowMs);
   const { kind, record } = scheduled;
   if (kind !== 'superseded' && record.state === 'pending') {
+    // Protection: a delayed message is acked only after its task exists.
     await armTask(parts, scheduled);
     return ack('scheduled');
   }

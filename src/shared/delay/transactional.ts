@@ -63,6 +63,7 @@ export async function createMarkedTask(
   markId: string,
 ): Promise<void> {
   const { scheduler, transactions } = parts;
+  // Protection: a mark is deleted only after its task exists.
   if (record.state === 'pending') await armEntry(scheduler, record);
   // A process that cancelled or replaced the message may have crashed before it published the tombstone for the sequence number.
   await publishOwed(parts, record.owed);

@@ -79,6 +79,7 @@ function ofCursor(facts: StreamFacts, cursor: Stored<Cursor>, head: StreamFacts[
   const { blocked, attempts, last, runId, leaseMs, started } = cursor.record;
   const tried = cursor.record.tried?.seq === last + 1 ? cursor.record.tried : undefined;
   const failure = tried?.failure ?? (run && lastFailureOf(run.record));
+  // Protection: a diagnosis detects a run that holds its stream.
   if (heldMs(cursor) > 0) {
     // Earlier versions do not record when a later attempt began.
     const sinceMs = (started > last && (tried?.attemptAtMs ?? (attempts === 0 && tried?.sinceMs))) || cursor.writtenAtMs;
@@ -154,6 +155,7 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
   const wasDelivered = cursor !== undefined && (cursor.record.attempts > 0 || cursor.record.started >= seq);
   const isRepublished = entry?.keepBody === true;
   const mayBeDelayed = isDelayUnknown || isForwarded(facts);
+  // Protection: skip is not offered for a late message.
   const isLost = !isRepublished && !mayBeDelayed && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
   const cause = entry || wasDelivered ? 'not-delivered' : 'never-published';
   return { cause, level: 'problem', sinceMs, isRepublished, mayBeDelayed, ...(isLost && skip) };

@@ -181,6 +181,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       const status = await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream)));
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
       // A stream whose first message is missing has no cursor yet.
+      // Protection: a stream whose first message is missing is listed.
       const isMissing =
         status.retryAtMs === undefined && (status.state === 'waiting' || status.state === 'unknown') && waitsMs >= gapTimeoutMs;
       const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
@@ -219,6 +220,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
     const current = await settledGet(storeParts, key);
     const before = current && cursorOf(current.record, `of stream ${stream}`);
     const left = heldMs(current);
+    // Protection: a command does not change a stream that is held.
     if (left > 0 && !force) return refused(`stream ${stream} is held for up to ${left} ms more; wait, or use force to take it over`);
     const next = plan(before);
     if (typeof next === 'string') return refused(next);
@@ -288,6 +290,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
           // Dead-letter while the stream is claimed, so the message cannot run, and before the cursor moves: a duplicate is better than a
           // loss.
           const detail = `number ${seq} was skipped by an operator`;
+          // Protection: a parked message that is skipped becomes a dead letter.
           await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
           unpark.push(place);
           return skippedNext(claimed, writeId);

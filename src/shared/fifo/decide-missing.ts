@@ -63,6 +63,7 @@ export function handledMsOf({ entry, createdAtMs, writtenAtMs }: DatedEntry, rec
 
 /** Decides on a missing sequence number by its outbox entry (protocol 4.13). @param delay its record in the delay ledger */
 export function decideMissing({ entry, createdAtMs, writtenAtMs }: DatedEntry, delay: DelayState | undefined, reach: Reach): Fate {
+  // Protection: a message that the filter excludes is skipped.
   if (isFilteredOut(entry, reach)) return 'unreachable';
   if (!reach.joins || createdAtMs > reach.existedMs || entry.state === 'pending') return 'expected';
   if (entry.state === 'dead' || delay?.state === 'cancelled') return 'unreachable';

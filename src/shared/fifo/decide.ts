@@ -155,19 +155,25 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   if (arrival.epoch > cursor.epoch) return { kind: 'newEpoch', cursor };
   if (arrival.epoch < cursor.epoch) return decideOldEpoch(cursor, arrival);
   const delta = arrival.sequence - cursor.last;
+  // Protection: a message behind the cursor does not run again.
   if (delta < 1) return decideOld(cursor, arrival);
   // A block caused by a new epoch still lets the remaining messages of the old epoch run.
   if (cursor.blocked?.reason === 'attempts' && !isDiverted(cursor)) return { kind: 'blocked' };
+  // Protection: a message waits for the one before it in its stream.
   if (delta > 1) return { kind: 'early', delta };
   const retryAfterMs = heldMs(current);
+  // Protection: a stream is held until its lease expires.
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
   const outlived = cursor.runId !== '' && cursor.started === arrival.sequence ? 1 : 0;
   const { nowMs, backOffMs, ...holder } = taking;
   const restMs = restOfWaitMs(current);
+  // Protection: a parked message waits for its retry.
   if (restMs !== undefined && restMs > 0) return { kind: 'waiting', retryAfterMs: restMs };
   const leftMs = restMs === undefined ? backOffLeftMs(current, backOffMs) : 0;
+  // Protection: an attempt waits for its back-off.
   if (leftMs > 0) return { kind: 'backOff', retryAfterMs: leftMs };
   const begun = nowMs === undefined ? { started: arrival.sequence } : tried(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
+  // Protection: a crash counts as an attempt in a stream.
   const write = { ...cursor, rev: cursor.rev + 1, ...holder, ...begun, ...withoutWait(cursor), attempts: cursor.attempts + outlived };
   return { kind: 'process', write };
 }
@@ -181,6 +187,7 @@ function decideOld({ start, skipped, recent }: Cursor, { sequence, key, originMs
   if (isTombstone) return { kind: 'old' };
   const lost = (reason: 'skipped' | 'sequenceReused' | 'beforeStart', detail: string): FifoDecision => ({ kind: 'lost', reason, detail });
   if (sequence < start) return lost('beforeStart', `number ${sequence} is below ${start}, where this consumer started`);
+  // Protection: a skipped message that arrives later is not a duplicate.
   if (skipped.includes(sequence)) return lost('skipped', `number ${sequence} was passed over without its message`);
   const done = recent.find(({ seq }) => seq === sequence);
   const [oldest] = recent;

@@ -46,6 +46,7 @@ export function createFailures(layer: FifoLayer) {
     publish: () => Promise<unknown>,
   ) => {
     try {
+      // Protection: a dead letter is saved before the cursor passes it.
       await publish();
       return { kind: 'passes', verdict: ack('skipped'), blocked } satisfies Passes;
     } catch (error) {
@@ -109,6 +110,8 @@ export function createFailures(layer: FifoLayer) {
     /** @param verdict the handler's verdict, other than an ack */
     afterRun(item: Item, head: HeadState, verdict: Exclude<Verdict, { kind: 'ack' }>): Promise<Passes | Stops> | Stops {
       if (verdict.kind === 'deadLetter') return blocksOnDeadLetter ? usedUp(item, head) : bury(item, head, verdict);
+      // Protection: a stream stops at a message that waits.
+      // Protection: a requested wait is not an attempt in a stream.
       if (verdict.reason !== 'failed') return verdict.wait ? waits(verdict.wait, released) : stops(verdict, released);
       if (isUsedUp(head.attempts + 1, maxAttempts)) return lastAttemptFailed(item, head, verdict);
       const wait = retryWaitOf(verdict, head);

@@ -119,6 +119,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
   const parkOrTake = async (delivery: LocalDelivery, reason: ParkReason, delta: number): Promise<TurnTaken | 'parked' | 'passed'> => {
     const { place, message } = delivery;
     deliveries.parks(place);
+    // Protection: an early message is acked only after it is stored.
     const there = await store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs));
     if (there && isReused(arrivalOf(there, place), arrivalOf(message, place)))
       return { kind: 'lost', reason: 'sequenceReused', detail: `another message waits under number ${place.seq}` };

@@ -18,6 +18,7 @@ export function missingMs(current: Stored<Cursor> | undefined, parkedForMs: numb
 /** Reports a stream that makes no progress although its next message has arrived: the handler hangs or keeps failing. */
 export function tellIfStuck({ telemetry, gapTimeoutMs }: FifoLayer, stream: string, current: Stored<Cursor> | undefined): void {
   const forMs = current ? triedMs(current) : 0;
+  // Protection: a stream whose handler hangs is logged.
   if (!current || forMs < gapTimeoutMs) return;
   const { epoch, last, attempts } = current.record;
   telemetry.count('ptk.fifo.stuck');

@@ -211,6 +211,7 @@ function createInboxCommit<Transaction>(
         throw error;
       });
       lock.release(found?.version === lock.version ? undefined : found);
+      // Protection: the cursor shows whether a transaction committed.
       if (found && isWrite(cursor, found.record)) {
         if (!end.isHeld) await lease.drop();
         return end;

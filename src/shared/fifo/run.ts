@@ -187,6 +187,7 @@ function createStandIns({ commitEvery }: FifoLayer, { lease, touched, readAtMs }
   return {
     turnOf({ message, place }: Item): StreamTurn | undefined {
       const { seq } = place;
+      // Protection: the cursor replaces the dedup record only for the first run.
       const isFirst = seq > begun;
       begun = Math.max(begun, seq);
       unrecorded = undefined;
@@ -238,6 +239,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
       following.prefetch(after(one));
       const { context } = one.delivery ?? guard;
       const attempt = one === items[0] ? attempts + 1 : 1;
+      // Protection: a replay uses new dedup keys.
       return lazyContext(() => anySignal(context.signal, lease.signal()), { fence: lease.fence, attempt, ...(round > 0 && { round }) });
     };
     const { turnOf, isUnrecorded, record } = createStandIns(layer, turn);
@@ -273,6 +275,7 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
         const [stopped, ...rest] = items;
         giveBack(rest, nack('inProgress'));
         if (!stops || !stopped) return { last: place, guard, count, stop: undefined };
+        // Protection: a timer ends the wait of a stream.
         if (stops.wait) await layer.wake?.(place.stream, stops.wait);
         // A guard whose own message is done is acked if the message that stopped the stream is safely parked.
         const stop = stops.verdict.kind === 'nack' || guard === stopped.delivery ? stops.verdict : guard.verdict;

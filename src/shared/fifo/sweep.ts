@@ -56,6 +56,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
     };
     while (bounds.mayContinue()) {
       const lowest = await store.lowest(consumer, stream);
+      // Protection: a sweep runs parked messages that were left behind.
       if (!lowest) return;
       const { parkedAtMs, ...place } = lowest;
       const { cursor, parked } = await store.look(cursorKeyOf(consumer, stream), place);
@@ -171,6 +172,7 @@ export async function clearPassed({ consumer, store, deadLetters, startAt }: Fif
   if (!parked) return false;
   const decision = decideSequence(cursor, arrivalOf(parked, place), { runId: '', leaseMs: 0, by: 0 }, startAt);
   if (decision.kind !== 'old' && decision.kind !== 'lost') return false;
+  // Protection: a parked message that a reset passes becomes a dead letter.
   if (decision.kind === 'lost') await deadLetters.publish(parked, { ...decision, kind: 'deadLetter' });
   await store.unpark(place, parkedVersion);
   return true;

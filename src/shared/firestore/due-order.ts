@@ -5,6 +5,8 @@ import type { RetryOwner } from '../dead-letters/store.ts';
 /** A name and a number in one string that sorts by both (**wire**). A query on it needs no composite index. */
 export const orderOf = (scope: string, number: number): string => `${scope}~${String(Math.floor(number)).padStart(16, '0')}`;
 
+// Protection: a dead letter is retried only by its own consumer.
+// Protection: a stored retry runs only in its own subscription.
 const scopeOf = ({ consumer, subscription }: RetryOwner): string => hash(JSON.stringify([consumer, subscription])).slice(0, 32);
 
 /** The field `retryOrder`: owner and due time. */

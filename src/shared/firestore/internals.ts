@@ -43,6 +43,7 @@ export function withWorkarounds(db: Firestore): Firestore {
     if (typeof update !== 'function') return runTransaction.call(this, update, options) as never;
     const end: End = { mayHaveCommitted: false, work: [] };
     const running = runTransaction.call(this, notingReturn(update, end), options);
+    // Protection: runTransaction waits for its messages.
     return running.finally(() => (end.mayHaveCommitted ? Promise.all(end.work.map((work) => work())) : undefined)) as never;
   };
   return db;

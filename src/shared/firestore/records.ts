@@ -60,6 +60,8 @@ export function recordStoreOf<R extends Revised>(
       const batch = db.batch();
       beside?.(batch);
       try {
+        // Protection: a new record never overwrites an existing one.
+        // Protection: a record is updated only if it is unchanged since the read.
         if (expected === 'absent') batch.create(ref, fields);
         else batch.update(ref, clearsExpiry ? { expireAt: null, ...fields } : fields, unchangedSince(db, expected));
         const version = (await calls.commit(batch)).at(-1) ?? '';
@@ -108,6 +110,7 @@ const isTimestamp = (value: unknown): value is { toMillis(): number } =>
 /** A record as the fields of a document. Timestamps are written as `Date`: a client rejects the `Timestamp` of a second copy of the package. */
 export function fieldsOf(record: object, clock: Pick<Clock, 'nowMs'>, keepMs: number | 'forever'): Record<string, unknown> {
   const fields = toWire(record, (atMs) => new Date(atMs));
+  // Protection: a record has a TTL.
   return keepMs === 'forever' ? fields : { ...fields, expireAt: expiryOf(clock, keepMs) };
 }
 

@@ -60,6 +60,7 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
   const writeOne = shareCalls({
     ...writing,
     isDueToOne: (error) => isInvalid(error) || isConflict(error),
+    // Protection: each write of a shared call gets its own result.
     sendTogether: async (commits) => (await writeEach(db, writesOf(commits))).map(resultOf),
   });
 
@@ -86,6 +87,7 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
 /** After any error other than a conflict, the write is sent alone, so that the client retries it and reports the error as usual. */
 function resultOf(status: Version | Error): SharedResult<readonly Version[]> {
   if (typeof status === 'string') return { response: [status] };
+  // Protection: a write that fails in a shared call is sent again.
   return isConflict(status) ? { error: status } : 'alone';
 }
 

@@ -101,6 +101,7 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     async append(stream, { counter, expected, entries, keepMs }) {
       const batch = db.batch();
       const fields = { ...counter, ...(counter.carried && { carried: carriedFields(counter.carried) }) };
+      // Protection: a counter assigns each sequence number once.
       if (expected === 'absent') batch.create(counterOf(stream), fields);
       else batch.update(counterOf(stream), fields, unchangedSince(db, expected));
       const stored = (entry: Entry) => (keepMs === undefined ? fieldsOfEntry(entry) : fieldsOfPublished(entry, null, keepMs));

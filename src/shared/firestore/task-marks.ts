@@ -37,6 +37,7 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
       const key = ledgerKeyOf(record.id);
       const { write } = attemptOf(transaction);
       write({ kind: 'set', ref: entryOf(key), fields: fieldsOf(withKeyHash(record), clock, keepMsOf(record)), value: record });
+      // Protection: a transaction stores a mark for each task to be created.
       write({ kind: 'create', ref: marks.doc(markId), fields: { v: 1, entry: key, dueAt: new Date(dueAtMs), attempts: 0, ...named } });
     },
     async marks(nowMs, limit) {

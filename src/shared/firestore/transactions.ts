@@ -206,6 +206,7 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
         return snapshot && storedOf<DedupRecord>(snapshot);
       },
       mark: (documentId, record, keepMs) => void own.push({ name: 'set', args: [markerRef(documentId), fieldsOf(record, clock, keepMs)] }),
+      // Protection: a message that reads an uncommitted write gets its own transaction.
       isStale: () => stale || reads.areLost,
       keep: () => (attempt.calls.isIdle() ? keep() : attempt.calls.finish().then(keep)),
       discard: attempt.abandon,

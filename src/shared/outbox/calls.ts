@@ -12,6 +12,7 @@ export function createCalls(): TransactionCalls & { isIdle(): boolean } {
   return {
     isIdle: () => pending.size === 0,
     run(call) {
+      // Protection: the calls of a transaction run one at a time.
       const running = last.then(call);
       last = running.catch(() => undefined);
       // A separate promise, so that Node reports a rejection that neither the caller nor `finish` handles.

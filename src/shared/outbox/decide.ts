@@ -135,6 +135,7 @@ export function carries(state: CounterState | undefined, entries: readonly Entry
  * @param published the group that this publisher has published last, which the counter may drop
  */
 export function planCarrying(state: CounterState, planned: Numbering, published: readonly Entry[], keepMs: number): Numbering {
+  // Protection: a counter drops only published messages.
   if (carriedBy(state) && !carries(state, published)) return planned;
   const { counter, entries } = planned;
   const bytes = entries.reduce((sum, { message, topic }) => sum + topic.length + (message ? sizeOf(message) : 0), 0);
@@ -308,6 +309,7 @@ export function refusalOf(entry: Entry | undefined): ToolkitError | undefined {
 /** The error for a message whose key already belongs to other data in its stream. An entry without a fingerprint matches any data. */
 export function keyConflictOf(first: Pick<Entry, 'fingerprint'> | undefined, message: Unnumbered): ToolkitError | undefined {
   const { key, stream, fingerprint } = message;
+  // Protection: reusing a key of a stream with different data is rejected.
   if (first?.fingerprint === undefined || fingerprint === undefined || first.fingerprint === fingerprint) return undefined;
   const used = `key ${JSON.stringify(key.slice(0, 100))} is already used for other data in stream ${JSON.stringify(stream.slice(0, 100))}`;
   return new ToolkitError('KEY_CONFLICT', `${used}; this message was not published. Use a different key, or retry with the same data`);

@@ -182,6 +182,7 @@ export function createNumbering(parts: NumberingParts): Numberer {
         if (planned && isApplied) return ended(planned.entries, old);
         continue;
       }
+      // Protection: a key keeps its sequence number.
       old.push(...seen.entries.filter((entry) => entry !== undefined));
       rest = rest.filter((_, index) => !seen.entries[index]);
       if (rest.length === 0) return done();

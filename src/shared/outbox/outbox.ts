@@ -38,6 +38,7 @@ export type Sent = { readonly key: string };
 export const collectedIdOf = (message: Pick<Unnumbered, 'stream' | 'key' | 'dueAtMs'>): string =>
   `${entryIdOf(message)}${message.dueAtMs === undefined ? '' : '~delayed'}`;
 
+// Protection: the entry of a delayed message keeps its attributes.
 /** The body of a delayed message is stored in the ledger. The entry keeps its attributes for filtered subscriptions. */
 const withoutDelayedBody = (entry: Entry): Entry =>
   entry.dueAtMs === undefined ? entry : { ...entry, message: null, attributes: keptAttributesOf(entry) ?? {} };
@@ -248,6 +249,7 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
       // A message whose `add` was not awaited is part of the transaction too.
       await Promise.all(looks);
       for (const [stream, { writesBefore, fresh }] of [...byStream]) {
+        // Protection: a call sees the sequence numbers that other calls assigned.
         if ((writes.get(stream) ?? 0) === writesBefore) continue;
         // Another call has written to the stream since `add` read it.
         byStream.delete(stream);

@@ -80,6 +80,7 @@ export function createStreamRelay(
   };
 
   const publish = async (entries: readonly PendingEntry[]): Promise<void> => {
+    // Protection: an entry is marked only after its message is published.
     const messageIds = await publishRequest(publisher, entries);
     await mark(entries.map(({ id, entry }, index) => ({ id, entry, messageId: messageIds[index] ?? '' }))).catch((error: unknown) => {
       // Whatever the store says, the messages are in their topic and were not refused.
@@ -107,6 +108,7 @@ export function createStreamRelay(
           turn.published += request.entries.length;
         } catch (error) {
           const [lowest] = request.entries;
+          // Protection: a relay that is denied a topic leaves the entry to others.
           if (lowest && isPermissionDenied(error)) {
             noteDenial(parts, lowest, error, turn);
             return 0;

@@ -207,6 +207,7 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
   const round = async (signal: AbortSignal, isWhole = false): Promise<typeof nothing> => {
     const after = from;
     const work = async (stream: string) => {
+      // Protection: the relay publishes what a publisher left behind.
       if (atWork.has(stream)) return;
       from = stream;
       // Entries without a stream are claimed individually, so several turns can process them concurrently.
@@ -215,6 +216,7 @@ function createRounds(given: RelayParts, own?: OwnOutbox) {
       atWork.set(name, turn);
       await within(system.clock, slowMs, 'SERVICE_UNAVAILABLE', 'a turn', turn).catch(() => {});
     };
+    // Protection: a relay moves messages from counters to the outbox.
     const notUnloaded = await unloadDue(signal, isWhole);
     done.failed += notUnloaded;
     await atOnce(streamsAtOnce, streams.dueStreams(system.clock.nowMs(), after), work, () => !signal.aborted);

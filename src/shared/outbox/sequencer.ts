@@ -140,6 +140,7 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
       if (entry && typeof outcome !== 'object') resolve(sequencedOf(entry, outcome));
       else reject(outcome);
     }
+    // Protection: a group that was not published stays in its counter.
     if (isStillCarried && fresh[0] && outcomes.size === fresh.length) carrier?.published(fresh[0].stream, fresh, sinceMs);
     if (isDirect || isStillCarried) return;
     const marks = fresh.flatMap((entry) => {

@@ -60,6 +60,7 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
     isSequenceConsumed: consumesSequence(reason),
     attempts: parseCount(attributes[deadAttempts] ?? attributes[policy.attempts]),
     evidence,
+    // Protection: a redrive finds the record of a replayed message.
     documentId: evidence && recordIdOf(consumerScope(evidence.consumer), evidence.keyHash, evidence.round),
   };
 }

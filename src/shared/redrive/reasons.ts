@@ -10,6 +10,7 @@ export type Reason = DeadLetterReason | 'deliveries' | 'unknown';
 const sequenceConsumedBy: Readonly<Record<Reason, boolean>> = {
   malformed: true,
   conflict: true,
+  // Protection: a redrive renumbers a message that used up its attempts.
   attempts: true,
   abandoned: true,
   oldEpoch: true,

@@ -45,11 +45,13 @@ export async function claim(parts: RunParts, id: string): Promise<Claimed> {
     // A timer that is lost in a crash is covered by the sweep. A deletion whose response was lost looks like another process's, so both sweep.
     if (!record.message) return store.remove(id, version).then(() => () => parts.sweep(record.stream).then(() => ({})));
     const first = record.queue === '' ? undefined : await store.endOf(record.queue, 'first');
+    // Protection: the stored messages of an ordering key run in order.
     const ahead = first?.id === id ? undefined : first?.record;
     const isWaiting = ahead !== undefined || record.waitsUntilMs > nowMs;
     const place = { isQueued: ahead !== undefined, dueAtMs: ahead ? queuedDueAtMs(ahead, nowMs) : record.waitsUntilMs };
     if (isWaiting && record.checkFromMs > nowMs) return (isDue || !ahead) && postponed(parts, id, current, place);
     // Time spent in a queue does not count as time spent failing.
+    // Protection: a queued message does not age.
     const agedFromMs = record.isQueued ? Math.ceil(nowMs) : record.agedFromMs;
     const holder = { runId: system.randomId(), leaseMs, dueAtMs: Math.ceil(nowMs + leaseMs) };
     const claimed = { ...record, rev: record.rev + 1, ...holder, isQueued: place.isQueued, agedFromMs };
@@ -155,6 +157,7 @@ async function verdictOfRun(parts: RunParts, lease: Lease<RetryRecord>, handle: 
     await parts.deadLetters.publish(message, verdict);
   } catch (error) {
     parts.log.error({ ...about, reason: textOf(error) }, 'dead letter not published');
+    // Protection: a stored retry is kept until its dead letter is saved.
     return nack('storeUnavailable');
   }
   logDeadLetter(parts, message, verdict);

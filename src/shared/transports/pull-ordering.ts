@@ -58,6 +58,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       const { messageId: id } = delivery.message;
       // What arrives ahead of `nextId` may be an earlier message of the same batch.
       if (id === messageId || (id === nextId && late?.length === 0)) forget(key);
+      // Protection: a message waits for the one before it in its ordering key.
       const behind = failed.get(key)?.late ?? queues.get(key);
       if (behind) {
         behind.push(delivery);
@@ -74,6 +75,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       if (queue?.[0] !== delivery) return;
       queue.shift();
       const [next] = queue;
+      // Protection: no message overtakes a nacked one of its ordering key.
       if (isAcked && next && !next.isSettled) {
         count -= 1;
         admit(next);
@@ -83,6 +85,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       nackAll(queue);
       // A next delivery that is settled already was lost while it waited.
       const nacked = isAcked ? next : delivery;
+      // Protection: no late delivery overtakes a nacked one of its ordering key.
       if (nacked) fail(key, nacked.message);
     },
     /** How many deliveries wait behind another message. */

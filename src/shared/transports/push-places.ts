@@ -84,6 +84,7 @@ export function createPushPlaces(concurrency: number, clock: Clock, pace?: Pace)
           return await answer({ signal: stop.signal, inPlace, mayBegin });
         } finally {
           while (started.size > 0) await Promise.allSettled(started);
+          // Protection: no handler starts after its request is answered.
           isAnswered = true;
         }
       };

@@ -25,6 +25,8 @@ const checkEveryMs = 10_000;
 
 const roundedUp = (atMs: number, stepMs: number): number => Math.ceil(atMs / stepMs) * stepMs;
 
+// Protection: a wake-up comes within a second of its retry.
+// Protection: a long wait needs few wake-ups.
 /**
  * When to schedule the wake-up for a due time. All work due in the same second shares one task, named after this time. The time is always
  * in the future, so a task with that name has not started yet, and will find everything stored before this call.
@@ -41,6 +43,7 @@ export const recheckTimeOf = (nowMs: number): number => roundedUp(nowMs + checkE
 /** When to check for work that a process may have left unfinished: in 10 to 20 s, so that a busy service creates one task in 10 s. */
 export const checkTimeOf = (nowMs: number): number => roundedUp(nowMs + checkEveryMs, checkEveryMs);
 
+// Protection: a redelivery after a crash schedules a wake-up for the relay.
 /**
  * Whether the ack of a delivery may leave work that no other delivery would find. A parked message needs sweeps. A duplicate may be the redelivery
  * after a crash between a commit and the publishing of what the handler sent.
@@ -64,5 +67,6 @@ export type PassEnd = {
 /** When the next pass is due; `undefined` if nothing is stored. Work that was due during a whole pass is held by another process, or keeps failing. */
 export function nextPassOf({ dueAtMs, startedAtMs, nowMs, isCutShort }: PassEnd): number | undefined {
   const times = dueAtMs.flatMap((atMs) => (atMs === undefined ? [] : atMs > startedAtMs || isCutShort ? atMs : checkTimeOf(nowMs)));
+  // Protection: wake-ups end when nothing is stored.
   return times.length === 0 ? undefined : Math.min(...times);
 }
