@@ -2,12 +2,13 @@ import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import { plant, readMarkedSources } from './planting/plant.ts';
 import type { Protection } from './protection.ts';
 import { protections } from './protections.ts';
 import { unpackReleased } from './released.ts';
 import recorded from './seeds.json' with { type: 'json' };
 import { type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
-import type { Done, Job, Tested } from './worker.ts';
+import type { Done, Job, Removal, Tested } from './worker.ts';
 
 const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--without PROTECTION]
 
@@ -34,10 +35,16 @@ const range = (from: number, count: number): number[] => Array.from({ length: co
 const seedsOf = (scenario: ScenarioName | undefined, seeds: number[]): number[] =>
   seeds.filter((seed) => scenario === undefined || scenarioNameOf(seed) === scenario);
 
+const sources = readMarkedSources();
+const removalOf = (protection: Protection): Removal => ({ name: protection.name, sources: plant(protection, sources) });
+
 /** A change of the toolkit or the simulator may make another run of a recorded seed; then the search begins at 1. */
 function searchFor(without: Protection, count: number): Job {
   const seed = recordedSeeds[without.name] ?? 1;
-  return { without, seeds: seedsOf(without.scenario ?? 'shop', [...new Set([Math.min(seed, count), ...range(1, count)])]) };
+  return {
+    without: removalOf(without),
+    seeds: seedsOf(without.scenario ?? 'shop', [...new Set([Math.min(seed, count), ...range(1, count)])]),
+  };
 }
 
 const run = (job: Job): Promise<Done> =>
@@ -93,7 +100,7 @@ async function main(): Promise<number> {
     throw new Error(`--scenario is ${values.scenario}; it must be one of ${scenarioNames.join(', ')}`);
   const missing = unpackReleased();
   if (missing) console.log(`No run mixes versions: ${missing}`);
-  const taken = without ? { without } : {};
+  const taken = without ? { without: removalOf(without) } : {};
   if (values.seed !== undefined) return tell({ ...taken, seeds: [whole('seed', values.seed)], tells: true });
   if (without) {
     const { broken } = await run(searchFor(without, whole('seeds', values.seeds ?? String(mostSeeds))));

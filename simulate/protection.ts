@@ -1,24 +1,15 @@
+import type { Mutation } from './planting/mutations.ts';
 import type { ScenarioName } from './seeds.ts';
 
-/** A line of the toolkit, and what stands there without it. */
-export type Cut = {
-  /** Under `src/`. */
-  readonly file: string;
-  /** Once in the file. */
-  readonly line: string;
-  readonly without: string;
-};
+/** The code that follows the comment `// Protection: NAME.` in `src/`, and the change that disables it. */
+export type Site = { readonly name: string; readonly bug: Mutation };
 
-/** A line that keeps a promise. */
-export type Protection = Cut & {
-  /** What `--without` takes. */
-  readonly name: string;
-  /** A line of another file that would keep the promise in its place. */
-  readonly also?: Cut;
-  /** Whose runs miss it; by default the shop's. */
+/** Code that a guarantee depends on. `--without` takes its name. */
+export type Protection = Site & {
+  /** Other code that would hide the bug, and is disabled too. */
+  readonly also?: Site;
+  /** The scenario that detects the bug. The default is `shop`. */
   readonly scenario?: ScenarioName;
 };
 
-export const cut = (name: string, file: string, line: string, without: string): Protection => ({ name, file, line, without });
-
-export const cutsOf = (protection: Protection): readonly Cut[] => (protection.also ? [protection, protection.also] : [protection]);
+export const sitesOf = (protection: Protection): readonly Site[] => (protection.also ? [protection, protection.also] : [protection]);

@@ -1,10 +1,12 @@
-import { enableCompileCache } from 'node:module';
+import { enableCompileCache, registerHooks } from 'node:module';
+import { pathToFileURL } from 'node:url';
 import { parentPort, workerData } from 'node:worker_threads';
-import type { Protection } from './protection.ts';
-import { takeOut } from './protections.ts';
+import type { Sources } from './planting/plant.ts';
 
-/** What one thread does: it runs seeds, or tells the story of one. Without a protection it ends with the first seed that breaks a promise. */
-export type Job = { readonly seeds: readonly number[]; readonly without?: Protection; readonly tells?: boolean };
+/** The name of a protection, and the files to load instead of the originals in order to remove it. */
+export type Removal = { readonly name: string; readonly sources: Sources };
+/** The seeds for one thread; `tells` asks for a timeline. If a protection is removed, the thread stops at the first seed that fails. */
+export type Job = { readonly seeds: readonly number[]; readonly without?: Removal; readonly tells?: boolean };
 export type Broken = { readonly seed: number; readonly row: string; readonly what: string };
 export type Tested = { readonly runs: number; readonly times: number };
 export type Done = {
@@ -23,7 +25,12 @@ export type Done = {
 const { seeds, without, tells = false } = workerData as Job;
 // Each protection takes a thread of its own, which loads the whole toolkit.
 enableCompileCache();
-if (without) takeOut(without);
+for (const [path, source] of without?.sources ?? []) {
+  const { href } = pathToFileURL(path);
+  registerHooks({
+    load: (url, context, nextLoad) => (url === href ? { format: 'module-typescript', shortCircuit: true, source } : nextLoad(url, context)),
+  });
+}
 // Thousands of errors are made on purpose, and nobody reads where.
 Error.stackTraceLimit = 0;
 const { scenarioOf } = await import('./scenarios.ts');

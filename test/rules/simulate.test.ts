@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
-import { cutsOf } from '../../simulate/protection.ts';
+import { markersIn, plant, readMarkedSources } from '../../simulate/planting/plant.ts';
+import { sitesOf } from '../../simulate/protection.ts';
 import { protections } from '../../simulate/protections.ts';
 import { scenarios } from '../../simulate/scenarios.ts';
+import recorded from '../../simulate/seeds.json' with { type: 'json' };
 import { nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 const promises = Object.values(scenarios).flatMap(({ rows }) => rows.map((row) => ({ row })));
@@ -16,11 +18,21 @@ test('each promise that the simulator checks begins a row of docs/internals/veri
   ).toEqual([]);
 });
 
-test('each protection that `npm run simulate` takes out is one line of the toolkit', () => {
-  expect(protections.length).toBeGreaterThanOrEqual(30);
-  expect(new Set(protections.map(({ name }) => name)).size).toBe(protections.length);
-  const times = (text: string, part: string) => text.split(part).length - 1;
-  expect(protections.flatMap(cutsOf).filter(({ file, line }) => times(textOf(`src/${file}`), line) !== 1)).toEqual([]);
+const sources = readMarkedSources();
+const namesOf = (items: readonly { name: string }[]) => items.map(({ name }) => name).toSorted();
+
+test('the protection markers in src/ and the planted bugs correspond one to one', () => {
+  const marked = namesOf(nonEmpty(markersIn(sources)));
+  expect(marked).toEqual(namesOf(protections.flatMap(sitesOf)));
+  expect(marked).toEqual([...new Set(marked)]);
+});
+
+test('each planted bug applies to its marked code, and the result parses', () => {
+  for (const protection of nonEmpty(protections)) expect.soft(() => plant(protection, sources)).not.toThrow();
+});
+
+test('each planted bug has a recorded seed', () => {
+  expect(Object.keys(recorded).toSorted()).toEqual(namesOf(protections));
 });
 
 /** The functions that the runtime assembles the product from. */
