@@ -59,7 +59,7 @@ describe('time, chance and environment', () => {
   });
 
   test('of the emulator are its Time; ids that it gives, and when the event loop turns, are the machine’s', () => {
-    const withIds = ['firestore/transactions', 'firestore/write-methods', 'pubsub/snapshots'];
+    const withIds = ['firestore/transactions', 'firestore/write-methods', 'pubsub/serials', 'pubsub/snapshots'];
     expect(
       offences(
         'src/emulator',

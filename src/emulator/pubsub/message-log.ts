@@ -18,7 +18,7 @@ export function createMessageLog(journal: Journal, owner: string): MessageLog {
   return {
     add(message) {
       messages.push(message);
-      // Message ids have one length, so that their order as texts is that of publishing.
+      // As strings, message ids sort in publish order. That includes the shorter ids of earlier versions, which start with 10.
       journal.put(kind, message.messageId, message);
     },
     dropUntil(atMs) {

@@ -1,11 +1,14 @@
 import { invalidArgument } from '../core/grpc.ts';
 import type { Journal } from '../core/journal.ts';
 
-/** Ids that never come twice, after a restart neither. */
+/** Generates ids that do not repeat, even after a restart. */
 export type Serials = { nextMessageId(): string; nextAckId(): string };
 
-/** Ids are unique over all topics; the service promises it for one. */
-const firstMessageId = 10_000_000_000;
+/**
+ * Message ids count up from the real time in microseconds, also in manual time. A subscriber's database may outlive the emulator's state, and would
+ * treat a repeated id as a duplicate.
+ */
+const firstMessageId = (): number => Date.now() * 1_000;
 
 /** Refuses what was never an ack id, which a stale one was. */
 export function checkMade(field: string, ackIds: readonly string[]): void {
@@ -18,7 +21,8 @@ type Counts = { starts: number; messages: number };
 export function createSerials(journal: Journal): Serials {
   const kind = 'pubsub/serials';
   const [saved] = journal.load<Counts>(kind);
-  const counts: Counts = saved?.[1] ?? { starts: 0, messages: firstMessageId };
+  const counts: Counts = saved?.[1] ?? { starts: 0, messages: 0 };
+  counts.messages = Math.max(counts.messages, firstMessageId());
   let acks = 0;
   // No lease survives a restart: the number of the start tells its ack ids from all before.
   counts.starts += 1;
