@@ -56,6 +56,9 @@ function checkMessage({ data, attributes, orderingKey }: MessageContent): void {
     if (nameBytes === 0 || nameBytes > limits.attributeNameBytes) {
       throw invalidArgument(`an attribute name takes ${nameBytes} bytes; 1 to ${limits.attributeNameBytes} are allowed`);
     }
+    if (/^goog/i.test(name) && !name.startsWith('googclient_')) {
+      throw invalidArgument(`the attribute name ${name} starts with "goog", which is reserved`);
+    }
     if (valueBytes > limits.attributeValueBytes) {
       throw invalidArgument(`the value of attribute ${name} takes ${valueBytes} bytes; at most ${limits.attributeValueBytes} are allowed`);
     }

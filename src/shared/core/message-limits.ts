@@ -70,15 +70,20 @@ export function sizeOf({ data, attributes, orderingKey = '' }: OutgoingMessage):
 /** Pub/Sub's limits for a message (`docs/internals/facts.md` A.3): how many attributes, and lengths in bytes. */
 export const most = { attributes: 100, name: 256, value: 1_024, orderingKey: 1_024 };
 
+/** Pub/Sub accepts only the prefix of Google's own clients, which set the trace and schema attributes. */
+const reservedName = /^(?!googclient_)[Gg][Oo]{2}[Gg]/;
+
 /**
  * Rejects attributes and ordering keys that Pub/Sub would reject at publish time, which may be a year later.
- * @throws MESSAGE_TOO_LARGE, or MALFORMED_MESSAGE for an empty attribute name
+ * @throws MESSAGE_TOO_LARGE, or MALFORMED_MESSAGE for an empty or reserved attribute name
  */
 export function refuseUnpublishable({ attributes, orderingKey = '' }: Omit<OutgoingMessage, 'data'>): void {
   const count = Object.keys(attributes).length;
   if (count > most.attributes) throw tooMuch(`the message has ${count} attributes`, most.attributes);
   for (const name in attributes) {
     if (name === '') throw malformed('an attribute of the message has an empty name');
+    if (reservedName.test(name))
+      throw malformed(`the attribute name ${shown(name)} starts with "goog", which Pub/Sub reserves; rename the attribute`);
     refuseLonger(name, most.name, () => `the attribute name ${shown(name)}`);
     refuseLonger(attributes[name] ?? '', most.value, () => `the value of attribute ${shown(name)}`);
   }

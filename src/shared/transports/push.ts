@@ -158,6 +158,7 @@ export function messageOf(request: PushRequest, { subscription = '', newId }: Un
     return unwrappedMessage(headers, data);
   }
   const isBare = newId && data?.length && envelopeId === undefined && isWithoutMetadata(headers);
+  if (!isBare) refuseOtherEvent(headers['ce-type'] ?? eventTypeOf(body));
   if (isMessageEvent(body) && !isBare)
     return wrappedMessage(body.data, { ...(typeof body.id === 'string' && { 'ce-id': body.id }), ...headers });
   const event = backgroundEvent(body);
@@ -175,6 +176,23 @@ export function messageOf(request: PushRequest, { subscription = '', newId }: Un
 export function messageOfEvent(event: unknown, context?: unknown): Message {
   const isBackground = isObject(context) && typeof context.eventId === 'string' && !isMessageEvent(event);
   return messageOf({ headers: {}, body: asObject(isBackground ? { data: event, context } : event, 'the event') });
+}
+
+/** The type of a whole CloudEvent or of a background function's event. A push envelope has none. */
+function eventTypeOf(body: unknown): unknown {
+  if (!isObject(body) || idOfEnvelope(body) !== undefined) return undefined;
+  return body.type ?? body.eventType ?? (isObject(body.context) ? body.context.eventType : undefined);
+}
+
+/** Matches the CloudEvent type, its Knative predecessor, and both generations of background events. */
+const pubsubEventType = /pubsub.*publish/i;
+
+/** The data of another service's event may look like an envelope, and would be acked as an empty message. */
+function refuseOtherEvent(type: unknown): void {
+  if (typeof type !== 'string' || type === '' || pubsubEventType.test(type)) return;
+  throw malformed(
+    `the event has the type ${JSON.stringify(type.slice(0, 100))}, but only Pub/Sub events (google.cloud.pubsub.topic.v1.messagePublished) are accepted; publish the event to a topic, or deduplicate it with createIdempotent`,
+  );
 }
 
 /** Whether a body is a whole CloudEvent of Pub/Sub, whose data is the push envelope. */
