@@ -6,10 +6,12 @@ import { createBatchInboxFifo } from '../shared/batch/inbox.ts';
 import type { Call, Member } from '../shared/batch/member.ts';
 import type { BatchLimits } from '../shared/batch/options.ts';
 import type { BatchTransactions } from '../shared/batch/store.ts';
+import { matchVerdicts, PerMessage } from '../shared/batch/verdicts.ts';
 import { anySignal, type Context as Given, lazyContext } from '../shared/core/delivery.ts';
 import { invalid } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
+import { replayed, resultOf } from '../shared/core/result.ts';
 import { sentKeyOf } from '../shared/dedup/inbox.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import type { BatchLayers, ConsumerConfig, Sink } from './consumer.ts';
@@ -79,6 +81,10 @@ export function createBatches<Transaction>(context: Context<Transaction>, parts:
   return withControls(collector, { inboxFifo: (inbox) => createBatchInboxFifo<unknown>(inbox, collector, call as Call<unknown>) });
 }
 
+/** Like `Promise.all`, but rejects only after all promises have settled: a split must not run a message that is still running. */
+const awaitElements = async (elements: readonly unknown[]): Promise<unknown[]> =>
+  Promise.all((await Promise.allSettled(elements)).map(replayed));
+
 const sendUsage =
   'in a batch handler, send needs the source message to derive a key that does not depend on the batch: call send({ topic, … }, message), or call publish with an explicit key and the transaction';
 
@@ -87,6 +93,18 @@ function createCall<Transaction>(
   { consumer, batch, write, around }: BatchParts<Transaction>,
 ): Call<Transaction> {
   const sentMessage = createSentMessages(context);
+
+  const handle = async (members: readonly Member[], given: BatchContext): Promise<unknown> => {
+    const messages = members.map(({ message }) => message);
+    // The handler may sort or empty its array.
+    const passed = [...messages];
+    const returned = await batch.handle(passed, given);
+    const values = Array.isArray(returned) && matchVerdicts(await awaitElements(returned), messages, passed);
+    if (!values) return returned;
+    if (values.length === 1) return values[0];
+    const results = messages.map((message, index) => resultOf(() => around(async () => values[index])(message, given)));
+    return new PerMessage(await Promise.all(results));
+  };
 
   const run = async (members: readonly Member[], given: Given, transaction: Transaction | undefined): Promise<unknown> => {
     const keys = new Map(members.map(({ message, context: { idempotencyKey = '' } }) => [message, idempotencyKey]));
@@ -98,9 +116,7 @@ function createCall<Transaction>(
     const idempotencyKeyOf = (message: Message) =>
       keyOf(message, 'idempotencyKeyOf takes one of the messages of this batch; pass the original object, not a copy');
     const own = Object.assign(given, { attempt: given.attempt ?? 1, idempotencyKeyOf });
-    // The handler may sort or empty its array.
-    const messages = members.map(({ message }) => message);
-    if (transaction === undefined) return batch.handle(messages, own);
+    if (transaction === undefined) return handle(members, own);
 
     const sends: SendResult[] = [];
     const counts = new Map<Message, number>();
@@ -112,7 +128,7 @@ function createCall<Transaction>(
       sends.push(result);
       return result;
     };
-    const returned = await batch.handle(messages, Object.assign(own, { transaction, send }));
+    const returned = await handle(members, Object.assign(own, { transaction, send }));
     // If a `send` fails and the handler did not await it, the batch must not commit.
     await Promise.all(sends.filter(({ isAwaited }) => !isAwaited));
     return returned;

@@ -4,6 +4,7 @@ import { type Result, resultOf } from '../core/result.ts';
 import { decideResult } from './decide.ts';
 import type { Line } from './line.ts';
 import { type Call, givenBack, type Member } from './member.ts';
+import { perMessageIn } from './verdicts.ts';
 
 /** A message whose key is claimed, and that waits for its result. */
 export type ClaimedEntry = Member & {
@@ -34,7 +35,7 @@ export function createCalls({ call, log, consumer }: { readonly call: Call; read
     if (entries.length > 1 && decideResult(result) === 'split') {
       reportSplit(log, consumer, entries.length);
       for (const half of halvesOf(entries)) await handle(half);
-    } else await Promise.all(entries.map((entry) => entry.end(result)));
+    } else await Promise.all(entries.map((entry, index) => entry.end(perMessageIn(result)?.[index] ?? result)));
   };
 
   return (batch: readonly ClaimedEntry[]): Promise<void> => {

@@ -9,7 +9,7 @@ import { contentionPauseMs, contentionTries } from '../dedup/inbox.ts';
 import { type Delivery, duplicateOf } from '../dedup/outcomes.ts';
 import type { Item } from '../fifo/waiting.ts';
 import { reportSplit } from './calls.ts';
-import { decideJoin, decideResult, headsOf, type JoinDecision, jointOf } from './decide.ts';
+import { decideJoin, decideResult, headsOf, type JoinDecision, jointOf, resultsToRecord } from './decide.ts';
 import type { Line } from './line.ts';
 import { type Call, givenBack, type Member } from './member.ts';
 import type { Move, Progress } from './progress.ts';
@@ -126,12 +126,13 @@ export function createCommits<Transaction>(parts: CommitParts<Transaction>): (ba
     // A late renewal of a stream's lease fails the commit, through no fault of the handler.
     if (answer === 'contended' || cursors.includes('changed')) return 'contended';
     const result: Result | undefined = typeof answer === 'object' ? { status: 'rejected', reason: answer.error } : attempt.result;
+    const received = attempt.joint.flatMap(({ entry, decision }) => (decision.kind === 'run' ? [entry] : []));
     // If all other messages were duplicates, the handler received a single message, so its result belongs to that message.
-    const isOwn = answer === 'nothing' && attempt.joint.filter(({ decision }) => decision.kind === 'run').length === 1;
+    const isOwn = answer === 'nothing' && received.length === 1;
     // Protection: a batch that fails in a transaction is split.
     if (!result || (decideResult(result) === 'split' && !isOwn)) return 'split';
     if (typeof answer === 'object') giveBack(entries, answer.error);
-    else for (const { entry, decision } of attempt.joint) if (decision.kind === 'run') Object.assign(entry, { isAlone: true, result });
+    else for (const [entry, own] of resultsToRecord(received, result)) Object.assign(entry, { isAlone: true, result: own });
     return 'changed';
   };
 

@@ -3,6 +3,7 @@ import type { Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import type { Result } from '../core/result.ts';
 import { type Claim, type DedupRecord, decideInbox, type InboxDecision } from '../dedup/decide.ts';
+import { perMessageIn } from './verdicts.ts';
 
 /** `isAlone`: it is handled in a call of its own. `line`: the same object for consecutive messages of one stream. */
 export type Sortable = { readonly isAlone: boolean; readonly line?: object | undefined };
@@ -30,12 +31,26 @@ export function decideBatch<Entry extends Sortable>(waiting: readonly Waiting<En
 
 /**
  * Decides what a handler's result means for its batch. `split`: the result would use up an attempt or create a dead letter, and the faulty
- * message is unknown. `each`: the result uses no attempt (a requested retry, for example) and applies to every message.
+ * message is unknown. `each`: the result uses no attempt (a requested retry, for example) and applies to every message, or each message has its own.
  */
 export function decideResult(result: Result): 'done' | 'split' | 'each' {
+  if (perMessageIn(result)) return 'each';
   const verdict = result.status === 'fulfilled' ? verdictOf(result.value) : verdictOfError(result.reason);
   if (verdict.kind === 'ack') return 'done';
   return verdict.kind === 'deadLetter' || verdict.reason === 'failed' ? 'split' : 'each';
+}
+
+/**
+ * The results to record after a shared transaction was rolled back; all other entries run again. With a result for each message, only the first
+ * unsuccessful message of a stream counts: the later ones have seen its writes.
+ * @param entries those that the handler received
+ */
+export function resultsToRecord<Entry extends Sortable>(entries: readonly Entry[], result: Result): [Entry, Result][] {
+  const own = perMessageIn(result);
+  const all = entries.map((entry, index): [Entry, Result] => [entry, own?.[index] ?? result]);
+  if (!own) return all;
+  const heads = new Set(headsOf(all.flatMap(([entry, one]) => (decideResult(one) === 'done' ? [] : [entry]))));
+  return all.filter(([entry]) => heads.has(entry));
 }
 
 /** The entries that can share a transaction now. Excludes entries that must run alone and any that follow them in a stream. */

@@ -426,3 +426,34 @@ describe('the option batch', () => {
     expectTypeOf(use).toBeFunction();
   });
 });
+
+describe.each([false, true])('a batch handler that returns an array (transaction: %s)', (transaction) => {
+  const refusing = (bad: string) => (text: string) => (text === bad ? deadLetter('refused', 'on purpose') : undefined);
+  const forms: Record<string, (bad: string) => Handle> = {
+    verdicts: (bad) => (texts) => texts.map(refusing(bad)),
+    promises: (bad) => (texts) => texts.map(async (text) => refusing(bad)(text)),
+    'settled promises': (bad) => (texts) => Promise.allSettled(texts.map(refusing(bad))),
+    'verdicts for messages that it has sorted': (bad) => (_, __, messages) => messages.reverse().map(({ key }) => refusing(bad)(key)),
+    'verdicts for its failures only': (bad) => (texts) => texts.map(refusing(bad)).filter(Boolean),
+  };
+
+  test.each(Object.keys(forms).flatMap((form) => ['', 'a'].map((stream) => [form, stream])))(
+    'of %s dead-letters only the refused message (stream "%s")',
+    async (form, stream) => {
+      const { subscribe, inject, advance, letters, stored, unacked } = serviceWith(transaction);
+      await subscribe({}, forms[form]?.(`${stream}2`));
+      await inject(range(4, stream));
+      await advance(10_000);
+      expect([await letters(), unacked()]).toEqual([[`${stream}2 refused`], 0]);
+      expect((await stored('rows')).map(({ id }) => id).sort()).toEqual(transaction ? [1, 3, 4].map((n) => `${stream}${n}`) : []);
+    },
+  );
+
+  test('with more verdicts than messages fails', async () => {
+    const { subscribe, inject, advance, letters } = serviceWith(transaction);
+    await subscribe({ retry: { attempts: 1 } }, () => [undefined, retry({ delayMs: 1 })]);
+    await inject(['1']);
+    await advance(10_000);
+    expect(await letters()).toEqual(['1 attempts']);
+  });
+});
