@@ -101,9 +101,16 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
     await startRelay();
     // A delayed message without a stream does not pass through the outbox.
     if (group.some(({ unnumbered, delay }) => unnumbered.stream !== '' || !delay)) await context.storeSetup.requireRelay();
-    const { published } = await publishWithin(transaction, group, undefined, sender);
-    parts.onWritten(transaction);
-    return published;
+    for (;;) {
+      try {
+        const { published } = await publishWithin(transaction, group, undefined, sender);
+        parts.onWritten(transaction);
+        return published;
+      } catch (error) {
+        // A call through another object for this transaction took the sequence numbers. Each such call wins once, so the loop ends.
+        if (errorCodeOf(error) !== 'STREAM_CONTENDED') throw error;
+      }
+    }
   };
 
   const writeSent = async (transaction: Transaction, sender: string, one: Prepared): Promise<Published> => {

@@ -1,6 +1,6 @@
-import type { DocumentReference, DocumentSnapshot, Transaction } from '@google-cloud/firestore';
+import type { DocumentReference, DocumentSnapshot, Precondition, Transaction } from '@google-cloud/firestore';
 import { createCalls, type TransactionCalls } from '../outbox/calls.ts';
-import { hasReturned, hookAttempts, readAfterWrites } from './internals.ts';
+import { hasReturned, hookAttempts, mayHaveWritten, readAfterWrites } from './internals.ts';
 
 /** `value` is what a later read in the same attempt gets. */
 type Write = {
@@ -8,6 +8,8 @@ type Write = {
   readonly ref: DocumentReference;
   readonly fields: Readonly<Record<string, unknown>>;
   readonly value?: unknown;
+  /** Fails the commit if an update through a wrapper of the same transaction, which has its own attempt, came first. */
+  readonly unchanged?: () => Precondition;
 };
 
 /**
@@ -81,9 +83,10 @@ export function createAttempt(below: Pick<Attempt, 'read'> & Partial<Pick<Attemp
   };
 }
 
-export function writeTo(transaction: Transaction, { kind, ref, fields }: Write): void {
+export function writeTo(transaction: Transaction, { kind, ref, fields, unchanged }: Write): void {
   if (kind === 'create') transaction.create(ref, fields);
   else if (kind === 'set') transaction.set(ref, fields);
+  else if (unchanged && mayHaveWritten(transaction, ref)) transaction.update(ref, fields, unchanged());
   else transaction.update(ref, fields);
 }
 

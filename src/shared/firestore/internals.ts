@@ -153,6 +153,12 @@ export function encodedWritesOf(batch: WriteBatch): readonly EncodedWrite[] | un
   return isKnown ? operations.map(({ docPath, op }) => ({ path: docPath, proto: op() })) : undefined;
 }
 
+/** Whether a transaction already has a write of this document. True for a wrapper that hides the writes. */
+export function mayHaveWritten(transaction: Transaction, { path }: DocumentReference): boolean {
+  const operations: readonly Operation[] | undefined = Reflect.get(transaction, '_writeBatch')?._ops;
+  return operations?.some(({ docPath }) => docPath === path) ?? true;
+}
+
 function batchOf(db: Firestore, writes: readonly EncodedWrite[]): WriteBatch {
   const batch = db.batch();
   Reflect.get(batch, '_ops').push(...writes.map(({ path, proto }): Operation => ({ docPath: path, op: () => proto })));

@@ -131,8 +131,14 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
 
     appendWithin(transaction, stream, { counter, expected, entries }: Numbering) {
       const { write } = attemptOf(transaction);
-      // Without a precondition: the transaction has read counter and entries.
-      write({ kind: expected === 'absent' ? 'create' : 'update', ref: counterOf(stream), fields: { ...counter }, value: counter });
+      const unchanged = () => unchangedSince(db, expected);
+      write({
+        kind: expected === 'absent' ? 'create' : 'update',
+        ref: counterOf(stream),
+        fields: { ...counter },
+        value: counter,
+        unchanged,
+      });
       for (const entry of entries) {
         const id = entry.dueAtMs === undefined ? entryIdOf(entry) : delayedIdOf(entry);
         write({ kind: 'create', ref: outbox.doc(id), fields: fieldsOfNew(entry), value: entry });

@@ -17,7 +17,7 @@ export type KyselyTransaction = { withoutPlugins(): { executeQuery(query: never)
 /** The `tx` of Prisma's `$transaction(async (tx) => …)`. */
 export type PrismaTransaction = { $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown> };
 
-/** The toolkit keeps what it knows about a transaction by object identity, so a transaction must always get the same adapter. */
+/** Calls through one adapter keep their order and share statements, so a transaction always gets the same adapter. */
 const adapters = new WeakMap<object, AdaptedTransaction>();
 
 function adapterOf(transaction: object, run: (text: string, values: readonly unknown[]) => PromiseLike<unknown>): AdaptedTransaction {

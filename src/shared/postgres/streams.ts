@@ -75,17 +75,28 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     return { counters, found: ids.length > 0 ? await outbox.select(hasId(ids), { run: inside.run }) : [] };
   });
 
+  /** The row locks exclude other transactions. This excludes another call in the same transaction, whatever object or package copy it uses. */
+  const areUnchanged = (counters: readonly Write<Numbering['counter']>[]): Sql => {
+    const seen = list(counters.map(({ id, expected }) => `${expected} ${storedName(id)}`));
+    return sql`NOT EXISTS (SELECT FROM ${streams.name} t WHERE ${hasId(counters.map(({ id }) => id))}
+      AND t.record IS NOT NULL AND t.version || ' ' || t.id <> ALL (${seen}))`;
+  };
+
   type Change = { readonly counter?: Write<Numbering['counter']>; readonly entries: readonly Write<StoredEntry>[] };
   const write = gathering(async (inside, changes: readonly Change[]) => {
     const counters = changes.flatMap(({ counter }) => counter ?? []);
     const entries = [...new Map(changes.flatMap((change) => change.entries).map((entry) => [entry.id, entry])).values()];
     const version = newVersion();
     inside.wrote(outbox.tableName);
-    await inside.write((isOpen) => {
-      const counting = counters.length > 0 ? sql`counted AS (${streams.insert(counters, version, 'replace', isOpen)}), ` : raw('');
-      return sql`WITH ${counting}written AS (${outbox.insert(entries, version, 'replace', isOpen)})
-        SELECT ${server.notifying(outbox.tableName)} AS notified WHERE ${isOpen}`;
+    const [row] = await inside.write((isOpen) => {
+      const mayWrite = sql`${isOpen} AND (SELECT is_current FROM checked)`;
+      const counting = counters.length > 0 ? sql`counted AS (${streams.insert(counters, version, 'replace', mayWrite)}), ` : raw('');
+      return sql`WITH checked AS (SELECT ${counters.length > 0 ? areUnchanged(counters) : always} AS is_current),
+        ${counting}written AS (${outbox.insert(entries, version, 'replace', mayWrite)})
+        SELECT ${server.notifying(outbox.tableName)} AS notified, is_current::text FROM checked WHERE ${isOpen}`;
     });
+    if (row?.is_current !== 'true')
+      throw new ToolkitError('STREAM_CONTENDED', 'another call in this transaction has changed the stream counter; nothing was written');
   });
 
   const newEntry = (id: string, entry: Entry): Write<StoredEntry> =>
@@ -128,9 +139,9 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
       return { state: stateOf(counters.get(counterIdOf(stream))), entries: entriesOf(found, ids) };
     },
 
-    appendWithin: (transaction, stream, { counter, entries }) =>
+    appendWithin: (transaction, stream, { counter, expected, entries }) =>
       write(transaction, {
-        counter: { id: counterIdOf(stream), record: counter, keepMs: 'forever' },
+        counter: { id: counterIdOf(stream), record: counter, expected, keepMs: 'forever' },
         entries: entries.map((entry) => newEntry(entry.dueAtMs === undefined ? entryIdOf(entry) : delayedIdOf(entry), entry)),
       }),
 

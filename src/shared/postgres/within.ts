@@ -57,7 +57,7 @@ function withinUsers(client: Queryable): Within {
     const forget = () => {
       reading = undefined;
     };
-    reading = send(sql`SELECT pg_current_xact_id()::text AS id`);
+    reading = send(sql`SELECT pg_current_xact_id()::text AS id, pg_backend_pid() || ' ' || pg_postmaster_start_time() AS session`);
     reading.then(forget, forget);
     return reading;
   };
@@ -68,8 +68,9 @@ function withinUsers(client: Queryable): Within {
       run(call) {
         const read = readId();
         return calls.run(async () => {
-          id = (await read)[0]?.id ?? null;
-          return call();
+          const [row] = await read;
+          id = row?.id ?? null;
+          return inTurn(`${row?.session} ${id}`, call);
         });
       },
     },
@@ -82,6 +83,20 @@ function withinUsers(client: Queryable): Within {
     },
     wrote() {},
   };
+}
+
+/** The pending calls of each open transaction. */
+const callsByTransaction = new Map<string, ReturnType<typeof createCalls>>();
+
+/** Several objects may carry one transaction. Their calls take turns, because a row lock does not exclude its own transaction. */
+async function inTurn<T>(transactionId: string, call: () => Promise<T>): Promise<T> {
+  const calls = callsByTransaction.get(transactionId) ?? createCalls();
+  callsByTransaction.set(transactionId, calls);
+  try {
+    return await calls.run(call);
+  } finally {
+    if (calls.isIdle()) callsByTransaction.delete(transactionId);
+  }
 }
 
 /** `pg` deprecates a query on a client that is busy. */
