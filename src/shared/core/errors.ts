@@ -31,8 +31,11 @@ export class ToolkitError extends Error {
   readonly code: ErrorCode;
   /** For IN_PROGRESS: the time until the other attempt's lease expires. */
   readonly retryAfterMs?: number;
-  /** From `ptk.transaction`: the transaction is committed, `result` is what its function returned, and only the publishing failed. */
-  declare readonly committed?: true;
+  /**
+   * From `ptk.transaction`. `true`: the transaction is committed, `result` is what its function returned, and only the publishing failed.
+   * `'unknown'`: the database could not say whether it committed, so check your data before you run it again.
+   */
+  declare readonly committed?: true | 'unknown';
   declare readonly result?: unknown;
   constructor(code: ErrorCode, message: string, cause?: unknown, retryAfterMs?: number) {
     super(message, cause === undefined ? undefined : { cause });
@@ -233,3 +236,9 @@ export function failureOf(error: unknown): {
 
 /** Without the head of the stack, which repeats the message. */
 const placesOf = ({ stack = '' }: Error): string[] => stack.split('\n').filter((line) => /^\s+at /.test(line));
+
+/** The error of a user's transaction whose commit was sent, and whose outcome the database could not report. */
+export function unknownCommit(database: string, cause: unknown): ToolkitError {
+  const text = `${database}: the transaction may or may not be committed, so check its writes before you run it again: ${textOf(cause)}`;
+  return Object.assign(new ToolkitError('STORE_UNAVAILABLE', text, cause), { committed: 'unknown' as const });
+}

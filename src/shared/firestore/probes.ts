@@ -14,7 +14,7 @@ const hourMs = 3_600_000;
 /** Bounds the two queries that also return documents of other processes. */
 const mostScanned = 2_000;
 
-/** The lock is a document of `ptk-relays`, where every other id is a digest. */
+/** The lock is a document of `ptk-relays`, where every other id is a digest or random. */
 export function firestoreProbeStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix: string): ProbeStore {
   const collection = (name: string) => db.collection(`${prefix}${name}`);
   const withId = (name: string, id: string) => collection(name).where('__name__', '==', id);

@@ -21,6 +21,7 @@ import { checkFirestoreSetup } from './setup.ts';
 import { firestoreStreamStore } from './streams.ts';
 import { firestoreDelayTransactions } from './task-marks.ts';
 import { firestoreBatchTransactions, firestoreFifoTransactions, firestoreInbox, isHandlers } from './transactions.ts';
+import { runUserTransaction } from './user-transaction.ts';
 
 /**
  * The store on Firestore. It has no `migrate` and no `expire`: Terraform creates the indexes, and TTL policies delete expired documents.
@@ -53,9 +54,11 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     probes: firestoreProbeStore(db, clock, prefix),
     afterCommit: (transaction, work) => afterCommit(transaction, isHandlers(transaction) ? async () => void work() : work),
     transaction: (work, how) =>
-      db.runTransaction(work).catch((error: unknown) => {
-        throw how?.isUsers || errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
-      }),
+      how?.isUsers
+        ? runUserTransaction({ db, clock, collection: `${prefix}ptk-relays` }, work)
+        : db.runTransaction(work).catch((error: unknown) => {
+            throw errorCodeOf(error) || codeOf(error) === undefined ? error : storeError(error);
+          }),
     checkSetup: (projectId) => checkFirestoreSetup(db, prefix, projectId),
     // Every deployable may read this collection; the document need not exist.
     ready: () => db.collection(keys).doc('ready').get(),

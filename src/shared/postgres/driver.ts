@@ -26,7 +26,8 @@ export interface Driver<Client extends Queryable = Queryable> {
   /**
    * Commits if `work` resolves, and rolls back otherwise. A transaction that a failed statement has aborted is rejected with 25P02.
    * @param opening statements without parameters to run first, if possible in the round trip of BEGIN
-   * @throws the error of `work` or of a rejected commit; STORE_UNAVAILABLE without a connection, and then the commit may have been applied
+   * @throws the error of `work` or of a rejected commit; STORE_UNAVAILABLE without a connection, and then the commit may have been applied.
+   *   For the owner `user`, such an error has `committed: 'unknown'`
    */
   transaction<T>(owner: Owner, work: (session: Session<Client>) => Promise<T>, opening?: string): Promise<T>;
   /** Whether handlers are using the connections, so that waiting for a connection is not a sign of an outage. */

@@ -1,11 +1,12 @@
 import type { Duplex } from 'node:stream';
 import type { Pool, PoolClient, PoolConfig } from 'pg';
-import { ToolkitError, textOf } from '../core/errors.ts';
+import { ToolkitError, textOf, unknownCommit } from '../core/errors.ts';
 import { within } from '../core/time.ts';
 import { createLimiter } from '../outbox/limiter.ts';
 import type { DatabaseParts } from '../store/database.ts';
+import { commitStatusOf, identifyTransaction } from './commit-status.ts';
 import { isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
-import type { Driver, Session, Statement } from './driver.ts';
+import type { Driver, Row, Session, Statement } from './driver.ts';
 import { handlerSlotsOf } from './handler-slots.ts';
 import { startListener } from './listener.ts';
 import type { PostgresSettings } from './options.ts';
@@ -66,6 +67,22 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     });
   };
 
+  const query: Driver['query'] = async (statement) => {
+    const client = await own.connect();
+    try {
+      if (!tuned.has(client)) await client.query(tuning, [Object(client).processID]);
+      tuned.add(client);
+      const { rows } = await execute(client, statement);
+      client.release();
+      return rows;
+    } catch (error) {
+      // `pool.query` would close the connection after a lock timeout or a conflict too.
+      const state = sqlStateOf(error);
+      client.release(!isContention(state) && state !== sqlState.lockNotAvailable && state !== sqlState.uniqueViolation);
+      throw error;
+    }
+  };
+
   /** @param onReleased called once the transaction no longer holds a connection */
   async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>, onReleased = () => {}) {
     /** Why the connection cannot be used any more. */
@@ -116,26 +133,31 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     }
   }
 
+  /** Handlers and the toolkit learn the outcome of a commit from their records. A user's transaction may have written none. */
+  async function transactForUser<T>(beginning: string, work: (session: Session<PoolClient>) => Promise<T>): Promise<T> {
+    let committing: { readonly result: T; readonly identity: Row } | undefined;
+    try {
+      return await transact(pool, beginning, async (session) => {
+        const result = await work(session);
+        const [identity = {}] = await session.query(identifyTransaction);
+        committing = { result, identity };
+        return result;
+      });
+    } catch (error) {
+      if (!committing || !(error instanceof ToolkitError || isOutage(sqlStateOf(error)))) throw error;
+      const status = await commitStatusOf(query, clock, committing.identity);
+      if (status === 'committed') return committing.result;
+      const cause = error instanceof ToolkitError ? error.cause : error;
+      throw status === 'aborted' ? storeError(cause) : unknownCommit('Postgres', cause);
+    }
+  }
+
   return {
-    async query(statement) {
-      const client = await own.connect();
-      try {
-        if (!tuned.has(client)) await client.query(tuning, [Object(client).processID]);
-        tuned.add(client);
-        const { rows } = await execute(client, statement);
-        client.release();
-        return rows;
-      } catch (error) {
-        // `pool.query` would close the connection after a lock timeout or a conflict too.
-        const state = sqlStateOf(error);
-        client.release(!isContention(state) && state !== sqlState.lockNotAvailable && state !== sqlState.uniqueViolation);
-        throw error;
-      }
-    },
+    query,
     transaction(owner, work, opening) {
       const beginning = `${owner === 'toolkit' ? begin.toolkit : begin.user}${opening ? `; ${opening}` : ''}`;
       if (owner === 'toolkit') return limited(() => transact(own, beginning, work));
-      if (owner === 'user') return transact(pool, beginning, work);
+      if (owner === 'user') return transactForUser(beginning, work);
       return handlers.inSlot((free) => transact(pool, beginning, (session) => handlers.counted(() => work(session)), free));
     },
     isBusy: handlers.isBusy,
