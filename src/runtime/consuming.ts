@@ -47,6 +47,7 @@ export type SubscriptionPass = { readonly retries: number; readonly parked: numb
 export type RunningSubscription = {
   readonly name: string;
   readonly consumer: string;
+  readonly mode: ConsumerConfig['mode'];
   /** `undefined` if the subscription may not be read. */
   readonly known?: KnownSubscription | undefined;
   readonly controls: Controls;
@@ -117,6 +118,7 @@ export async function openConsuming<Transaction>(
     isOrdered: given.isOrdered,
     unlessPaused: controls.unlessPaused,
     isExpiring,
+    isTransactional: consumer.mode === 'inbox',
     hasAttemptLimit: consumer.retry !== undefined,
     dedup,
   });
@@ -131,7 +133,7 @@ export async function openConsuming<Transaction>(
   const batches = batch && createBatches(context, { consumer, batch, write, around });
   const shadow = withShadow(context, (...parts) => createConsumer(...parts, deadLetters));
   const layersOf = (config: ConsumerConfig) => shadow.create({ ...config, batchLayers: batches?.layers }, dueSink);
-  const onDatabase = async () => void (await Promise.all([startBackground(), waits.open()]));
+  const onDatabase = async () => void (await Promise.all([startBackground(), waits.useDatabase()]));
   // In shadow mode the redelivery would run again after its copy. A pull without a retry policy gets the message again at once.
   const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
   const keepsCopies = isBackedOff && context.config.deadLetters.records && !consumer.lease?.shadow;
@@ -142,7 +144,14 @@ export async function openConsuming<Transaction>(
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
   const keeping = (handle: VerdictHandler) => (deadLetters.refuses ? keepingDeadLetters(context, handle) : handle);
   return {
-    described: { name, known, consumer: consumer.name, fifoOptions: consumer.fifo?.options, startAt: consumer.fifo?.startAt },
+    described: {
+      name,
+      known,
+      consumer: consumer.name,
+      mode: consumer.mode,
+      fifoOptions: consumer.fifo?.options,
+      startAt: consumer.fifo?.startAt,
+    },
     /** Takes the deliveries of the transport. */
     deliver: markingLastDeliveries(context, consumer, known, keeping(guardingRetention(isExpiring, waits.storing(layers)))),
     sweep: layers.sweep,
@@ -218,13 +227,16 @@ function checkFits({ log, config }: Pick<Context, 'log' | 'config'>, name: strin
  */
 function markingLastDeliveries<Transaction>(
   context: Context<Transaction>,
-  { name, keys }: ConsumerConfig,
+  { name, keys, mode }: ConsumerConfig,
   known: KnownSubscription | undefined,
   handle: VerdictHandler,
 ): VerdictHandler {
   const most = known?.facts.maxDeliveryAttempts;
   if (most === undefined) return handle;
-  const marks = keyingDeadLetters(markingRecords(context, name, false, { async publish() {} }), keys?.keyOf);
+  const marks = keyingDeadLetters(
+    markingRecords(context, name, { isTransactional: mode === 'inbox', hasEnded: true }, { async publish() {} }),
+    keys?.keyOf,
+  );
   return async (message, given) => {
     const verdict = await handle(message, given);
     if (isFailure(verdict) && (message.deliveryAttempt ?? 0) >= most)

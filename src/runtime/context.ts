@@ -68,6 +68,12 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
   onStoreOpened = registration.touch;
   const registry = async (limit = mostRegistrations) => readRegistry(await store(), limit);
 
+  const records = lazy(async () => {
+    const opened = await openRecords();
+    if (preset.writesProbes) await checkStore(opened, system);
+    return opened;
+  });
+
   return {
     config,
     /** Names this process for an operator who must restart it. */
@@ -85,11 +91,10 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     ticks: { areExpected: config.platform.cpu === 'requests' },
     redis,
     /** The dedup records. @throws INVALID_SETTINGS */
-    records: lazy(async () => {
-      const records = await openRecords();
-      if (preset.writesProbes) await checkStore(records, system);
-      return records;
-    }),
+    records,
+    /** The dedup records of one consumer. With transactions they are in the database, whichever store other consumers use. */
+    recordsOf: async (isTransactional: boolean): Promise<RecordStore<DedupRecord>> =>
+      isTransactional && (keyStore === 'redis' || typeof keyStore === 'object') ? (await store()).records : records(),
     /** Also stores duplicate counts next to the records, for the console. A custom record store does not support this. */
     meter: storedDuplicates({
       keep: async (hour) => (typeof keyStore === 'object' ? undefined : (await keys()).duplicates(hour)),

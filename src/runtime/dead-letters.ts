@@ -47,7 +47,10 @@ export type DeadLetterSource = {
 /** The topic set by an option, a variable or a flag. */
 export const namedDeadLetterTopic = (config: Context['config']): string | undefined => config.deadLetterTopic;
 
-export type DeadLetterContext = Pick<Context, 'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'records'> & {
+export type DeadLetterContext = Pick<
+  Context,
+  'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'records' | 'recordsOf'
+> & {
   store(): Promise<Pick<Awaited<ReturnType<Context['store']>>, 'deadLetters' | 'payloads' | 'cursors'>>;
 };
 
@@ -93,24 +96,32 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
     },
   };
   const hasRecords = consumer !== '' && (mode ?? config.settings.DEDUP_MODE) !== 'off';
-  return { ...(hasRecords ? markingRecords(context, consumer, mode === 'inbox', route) : route), topic };
+  return { ...(hasRecords ? markingRecords(context, consumer, { isTransactional: mode === 'inbox' }, route) : route), topic };
 }
 
-/** Marks the dedup record of each dead letter. @param isTransactional a stream's transaction holds the record meanwhile, and marks it itself */
-export function markingRecords(context: DeadLetterContext, consumer: string, isTransactional: boolean, route: DeadLetters): DeadLetters {
+/**
+ * Marks the dedup record of each dead letter, unless a stream's transaction holds the record and marks it itself.
+ * @param hasEnded the delivery is over, so no transaction is open
+ */
+export function markingRecords(
+  context: DeadLetterContext,
+  consumer: string,
+  { isTransactional, hasEnded = false }: { readonly isTransactional: boolean; readonly hasEnded?: boolean },
+  route: DeadLetters,
+): DeadLetters {
   const { config, system, log } = context;
   // Records that cannot be opened must not hold up a dead letter.
   const store: RecordStore<DedupRecord> = {
-    get: async (id) => (await context.records()).get(id),
-    put: async (...write) => (await context.records()).put(...write),
+    get: async (id) => (await context.recordsOf(isTransactional)).get(id),
+    put: async (...write) => (await context.recordsOf(isTransactional)).put(...write),
   };
   const roundOf = async (stream: string) => (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
   return {
     async publish(message, verdict) {
       const stream = validSequenceRefOf(message)?.stream;
-      if (isTransactional && stream !== undefined) return route.publish(message, verdict);
+      if (isTransactional && !hasEnded && stream !== undefined) return route.publish(message, verdict);
       const idOf = async () => {
-        const round = stream === undefined || !config.hasDatabase ? 0 : await roundOf(stream);
+        const round = stream === undefined || !(config.hasDatabase || isTransactional) ? 0 : await roundOf(stream);
         return dedupIdOf({ consumer, key: verdict.key ?? keyOrIdOf(message), round });
       };
       return markingGivenUp({ store, system, log }, idOf, () => route.publish(message, verdict));

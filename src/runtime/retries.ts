@@ -29,6 +29,8 @@ export type RetryRules = {
   readonly unlessPaused: (work: Promise<unknown>) => Promise<unknown>;
   /** Whether the option `retry` is set. Without it a message may fail for as long as its subscription would have kept it. */
   readonly hasAttemptLimit: boolean;
+  /** A consumer with transactions has a database, even if other consumers of its program use only Redis. */
+  readonly isTransactional: boolean;
   readonly isExpiring: IsExpiring;
   /** The subscription's own options; others come from the environment or are defaults. */
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
@@ -77,13 +79,14 @@ export async function waitPartsOf<Transaction>(
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
 export function createRetries<Transaction>(
   context: Context<Transaction>,
-  { owner, isOrdered, unlessPaused, hasAttemptLimit, isExpiring, dedup }: RetryRules,
+  { owner, isOrdered, unlessPaused, hasAttemptLimit, isTransactional, isExpiring, dedup }: RetryRules,
 ) {
   const { config, system, log, meter, storeSetup } = context;
   /** Messages that go through the layers only to find out whether they are duplicates. */
   const queued = new WeakSet<Message>();
+  let hasDatabase = config.hasDatabase || isTransactional;
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend on the database for that, unless it asks for retries.
-  const storesQueues = config.hasDatabase || hasAttemptLimit;
+  const storesQueues = hasDatabase || hasAttemptLimit;
   const schedulers: Runner[] = [];
   let running: (StoredRetries & { readonly schedulerOf: RunnerOf }) | undefined;
 
@@ -91,7 +94,7 @@ export function createRetries<Transaction>(
 
   /** `undefined` for a program with Redis alone that has no database. */
   const open = async (): Promise<WaitParts | undefined> => {
-    if (!config.hasDatabase && !(await storeSetup.exists())) return undefined;
+    if (!hasDatabase && !(await storeSetup.exists())) return undefined;
     const parts = await openParts();
     if (running && schedulers.length === 0) {
       const { handle, replaces, schedulerOf, ...rest } = running;
@@ -122,6 +125,8 @@ export function createRetries<Transaction>(
   const store = async (message: Message, verdict: Verdict, place: QueuePlace | undefined): Promise<Verdict> => {
     const parts = await open();
     if (!parts) return warnOfNoDatabase().then(() => verdict);
+    // The subscription closed before its first retry, so nothing could schedule a wake-up.
+    if (schedulers.length === 0) return verdict;
     const { id, dueAtMs } = await recordWait(parts, message, verdict, place);
     const reason = place?.last ? 'queued' : verdict.reason;
     meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
@@ -181,9 +186,14 @@ export function createRetries<Transaction>(
     },
     start(given: StoredRetries, schedulerOf: RunnerOf): void {
       running = { ...given, schedulerOf };
-      if (config.hasDatabase) void this.open();
+      if (hasDatabase) void this.open();
     },
-    /** Starts to run what is stored. A program with Redis alone calls it once it has found a database. */
+    /** Like `open`, for a program with Redis that has found its database. A second check could fail, and nothing would repeat it. */
+    useDatabase(): Promise<unknown> {
+      hasDatabase = true;
+      return this.open();
+    },
+    /** Starts to run what is stored, if there is a database. */
     open: (): Promise<unknown> =>
       open().catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'stored retries not started')),
     /** Runs what is due, and waits for it. @returns whether there was anything */

@@ -31,7 +31,7 @@ export async function streamRulesOf<Transaction>(
   context: Context<Transaction>,
   name: string,
   known: KnownSubscription | undefined,
-  { name: consumer, fifo }: ConsumerConfig,
+  { name: consumer, fifo, mode }: ConsumerConfig,
   isPushed = false,
 ): Promise<FifoConfig | undefined> {
   if (!fifo) return undefined;
@@ -39,7 +39,7 @@ export async function streamRulesOf<Transaction>(
   return {
     ...fifo,
     ...(retriesAtOnce(context, known) && { backOffMs: undefined }),
-    receives: await subscriptionPartsOf(context, name, known, consumer, fifo, isPushed),
+    receives: await subscriptionPartsOf(context, name, known, { name: consumer, mode }, fifo, isPushed),
     /** A subscription that replaces a deleted one, on the same topic and under the same consumer name, takes over what that one parked. */
     async owns({ stream }, { subscription }) {
       // Protection: a sweep runs only what its own subscription parked.
@@ -62,7 +62,7 @@ async function subscriptionPartsOf<Transaction>(
   context: Context<Transaction>,
   name: string,
   known: KnownSubscription | undefined,
-  consumer: string,
+  { name: consumer, mode }: Pick<ConsumerConfig, 'name' | 'mode'>,
   fifo: FifoConfig,
   isPushed: boolean,
 ): Promise<SubscriptionParts> {
@@ -90,7 +90,7 @@ async function subscriptionPartsOf<Transaction>(
     subscription: { name: fullName, topic, filter, absentMs },
   });
   // Otherwise, and after a failure, the first early message registers it.
-  if (config.hasDatabase)
+  if (config.hasDatabase || mode === 'inbox')
     await membership
       .register()
       .catch((error: unknown) => log.warn({ subscription: name, reason: textOf(error) }, 'subscription not recorded yet'));

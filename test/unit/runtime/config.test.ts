@@ -84,6 +84,7 @@ describe('a dead letter', () => {
         system,
         meter: { record() {}, async close() {} },
         records: (async () => memoryRecordStore(system.clock)) as never,
+        recordsOf: (async () => memoryRecordStore(system.clock)) as never,
         store: async () =>
           ({ deadLetters: { get: async () => undefined, put: async () => ({ version: String(events.push('stored')) }) } }) as never,
         resources: { topic: async () => {}, subscription: async () => void events.push('created') } as never,
