@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { projectId } from './cases.ts';
-import { otherRefusals, sentence, testRefusedChanges } from './changes.ts';
+import { sentence, testRefusedChanges } from './changes.ts';
 
-const { withChange, cloud } = testRefusedChanges(otherRefusals);
+const { withChange, cloud } = testRefusedChanges();
 
 test('what must stay for messages that wait can stay beside what is new', async () => {
   const queues = { count: 1, draining: 2 };

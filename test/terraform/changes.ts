@@ -48,13 +48,8 @@ const refusals: readonly (readonly [string, Readonly<Record<string, unknown>>, s
   ['the database', { firestore: { name: 'another' } }, 'firestore.name was "pubsub-toolkit" and is now "another"'],
 ];
 
-/** One of each kind of loss: tasks, messages, and stored state. */
-const sampled = ['a queue with its tasks', 'the topic of a subscription', 'the database'];
-export const sampleOfRefusals = refusals.filter(([what]) => sampled.includes(what));
-export const otherRefusals = refusals.filter(([what]) => !sampled.includes(what));
-
 /** Applies a deployment before the tests of a file, and defines one test for each refusal. Returns the deployment for further tests. */
-export function testRefusedChanges(chosen: typeof refusals) {
+export function testRefusedChanges() {
   let provider: Provider;
   let workspace: Workspace;
   /** The deployment with messages in it, with other inputs. */
@@ -74,7 +69,7 @@ export function testRefusedChanges(chosen: typeof refusals) {
     workspace.remove();
   });
 
-  test.each(chosen)('the plan refuses to take away %s', async (_, change, says) => {
+  test.each(refusals)('the plan refuses to take away %s', async (_, change, says) => {
     expect(sentence(await withChange(change).plan())).toContain(says);
   });
 

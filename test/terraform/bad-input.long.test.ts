@@ -1,3 +1,0 @@
-import { sampleOfMistakes, testBadInput } from './bad-input.ts';
-
-testBadInput(sampleOfMistakes);

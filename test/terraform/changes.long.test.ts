@@ -1,3 +1,0 @@
-import { sampleOfRefusals, testRefusedChanges } from './changes.ts';
-
-testRefusedChanges(sampleOfRefusals);
