@@ -1,4 +1,5 @@
-import { describe, expect, test } from 'vitest';
+import { v1 } from '@google-cloud/pubsub';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { onFirestore } from '../support/database-under-test.ts';
@@ -40,9 +41,11 @@ describe('delayed messages without a queue', () => {
   test('recur, are tried again after a failure, and are still released once there is a queue', async () => {
     const { ptk, tickAfter, keys } = await started();
     await ptk.delays.schedule('calls', { key: 'often', text: 'a' }, { everyMs: 10 * minute });
-    const removeFault = emulator().faults.add({ kind: 'fail-before', rpc: 'Publisher.Publish', resource: ptk.projectId });
+    // The client would retry a fault of the emulator until its timeout, in real time.
+    const failing = vi.spyOn(v1.PublisherClient.prototype, 'publish').mockRejectedValue(new Error('unavailable'));
+    onTestFinished(() => failing.mockRestore());
     expect(await tickAfter(10 * minute)).toBe(0);
-    removeFault();
+    failing.mockRestore();
     expect(await tickAfter(2 * minute)).toBe(1);
     await advance(10 * minute);
     const queued = await withQueue.connected({ relay: false });

@@ -29,14 +29,20 @@ export type SyntaxNode = { readonly type: string; readonly [field: string]: unkn
 
 const isNode = (value: unknown): value is SyntaxNode => typeof value === 'object' && value !== null && 'type' in value;
 
+/** Many rules read the same files, and parsing takes most of their time. */
+const nodesByText = new Map<string, readonly SyntaxNode[]>();
+
 /** Every node of a TypeScript text, outermost first. */
 export function nodesOf(text: string): readonly SyntaxNode[] {
+  const cached = nodesByText.get(text);
+  if (cached) return cached;
   const nodes: SyntaxNode[] = [];
   const visit = (value: unknown): void => {
     if (isNode(value)) nodes.push(value);
     if (isNode(value) || Array.isArray(value)) for (const child of Object.values(value)) visit(child);
   };
   visit(parseAst(text, { lang: 'ts' }));
+  nodesByText.set(text, nodes);
   return nodes;
 }
 
