@@ -3,7 +3,7 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { postgresTierOf, runsOnFirestore, runsOnPostgres } from './test/support/both-databases.ts';
-import { isSeeded, type Tier, testFiles, tierOf, tiers } from './test/support/tiers.ts';
+import { isSeeded, type Tier, testFiles, tierOf, tiers, usesBrowser, usesGoogleEmulators } from './test/support/tiers.ts';
 
 /** Node keeps what it has compiled: hundreds of processes of one run load the same clients. */
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), 'pubsub-toolkit-compiled');
@@ -33,7 +33,7 @@ const project = (name: string, include: readonly string[], extra: Record<string,
     // Time limits only end a hang. No busy machine may reach them.
     testTimeout: 120_000,
     hookTimeout: 120_000,
-    expect: { poll: { timeout: 60_000 } },
+    expect: { poll: { timeout: 60_000, interval: 20 } },
     ...extra,
   },
 });
@@ -58,8 +58,9 @@ const onBothDatabases = (tier: Tier | undefined, name: string, globalSetup: read
 
 /** With `EMULATORS=official`: the tests that can run on Google's emulators. The other files of `test/e2e` are about our own command. */
 function officialProjects() {
-  const portable = /^test\/e2e\/(bad-input|crash|delay|examples|functions|sigterm)\.(long\.)?test\.ts$/;
-  const filesOf = (folder: string) => testFiles(folder).filter((file) => tierOf(file) !== 'nightly' && runsOnFirestore(file));
+  const portable = /^test\/e2e\/(bad-input|crash|delay|examples|functions|sigterm)\.(long\.|nightly\.)?test\.ts$/;
+  const tooLarge = /^test\/contract\/(behaviour\/.*|console-size|under-faults)\.nightly\.test\.ts$/;
+  const filesOf = (folder: string) => testFiles(folder).filter((file) => !tooLarge.test(file) && runsOnFirestore(file));
   return [
     project('contract', filesOf('contract'), { globalSetup: [redis, postgres, google] }),
     project('emulator', filesOf('emulator'), { globalSetup: [postgres, google] }),
@@ -71,11 +72,11 @@ function officialProjects() {
   ];
 }
 
-/** Without a tier, as in `npx vitest run FILE`, every file is found that `.ci/run` runs. */
+/** Without a tier, as in `npx vitest run FILE`, files of every tier are found. */
 function isIn(tier: Tier | undefined, file: string, own = tierOf(file)): boolean {
-  if (tier === undefined) return own !== 'nightly';
+  if (tier === undefined) return true;
   // At night, files with random input run with a fresh seed, and the emulator's statements on Google's emulators too.
-  return own === tier || (tier === 'nightly' && (isSeeded(file) || file.startsWith('test/emulator/')));
+  return own === tier || (tier === 'nightly' && (isSeeded(file) || usesGoogleEmulators(file)));
 }
 
 function projects(tier: Tier | undefined) {
@@ -97,7 +98,7 @@ function projects(tier: Tier | undefined) {
     ...onBothDatabases(tier, 'contract', [redis, postgres]),
     ...onBothDatabases(tier, 'emulator', [postgres, google]),
     project('package', filesOf('package'), { globalSetup: [build, pack, postgres] }),
-    ...onBothDatabases(tier, 'e2e', [build, chromium, postgres]),
+    ...onBothDatabases(tier, 'e2e', [build, postgres, ...(filesOf('e2e').some(usesBrowser) ? [chromium] : [])]),
   ];
 }
 
@@ -108,9 +109,9 @@ export default defineConfig(({ mode }) => {
   if (tier === 'nightly') process.env.TEST_SEED ||= String(randomInt(2 ** 32));
   return {
     test: {
-      // More than the cores, because many tests wait for a process to start or a server to answer.
-      maxWorkers: availableParallelism() + 1,
-      reporters: ['default', './test/support/totals-reporter.ts'],
+      // More than the cores, because tests wait for processes and servers. Those of the long tier wait about half of their time.
+      maxWorkers: availableParallelism() + (tier === 'long' ? 2 : 1),
+      reporters: ['default', './test/support/budget-reporter.ts', './test/support/totals-reporter.ts'],
       projects: process.env.EMULATORS === 'official' ? officialProjects() : projects(tier),
     },
   };

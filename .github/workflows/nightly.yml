@@ -3,6 +3,7 @@ name: Nightly
 on:
   schedule:
     - cron: "17 2 * * *"
+  workflow_call:
   workflow_dispatch:
     inputs:
       seed:
@@ -15,11 +16,15 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v5
         with:
-          # The simulator also runs a released version, which it takes from the history.
+          # The simulator also runs released versions, which it takes from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/setup
@@ -32,6 +37,6 @@ jobs:
         with:
           install_components: beta,pubsub-emulator,cloud-firestore-emulator
       - run: npm ci
-      - run: npm run test:nightly
+      - run: npm run test:nightly -- --shard=${{ matrix.shard }}/${{ strategy.job-total }}
         env:
           TEST_SEED: ${{ inputs.seed }}

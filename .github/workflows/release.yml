@@ -8,8 +8,11 @@ permissions:
   contents: read
 
 jobs:
-  test:
+  ci:
     uses: ./.github/workflows/ci.yml
+
+  nightly:
+    uses: ./.github/workflows/nightly.yml
 
   pack:
     runs-on: ubuntu-24.04
@@ -35,7 +38,7 @@ jobs:
 
   # A separate job, so that no dependency runs with the permission to publish.
   publish:
-    needs: [test, pack]
+    needs: [ci, nightly, pack]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -1,39 +1,66 @@
 import { execFileSync } from 'node:child_process';
 import { relative } from 'node:path';
 import { expect, test } from 'vitest';
-import { firestoreOnly, runsOnFirestore, runsOnPostgres } from '../support/both-databases.ts';
-import { imports, isSeeded, tierOf } from '../support/tiers.ts';
+import { firestoreOnly, postgresTierOf, runsOnFirestore, runsOnPostgres } from '../support/both-databases.ts';
+import { imports, isSeeded, type Tier, tierOf, usesBrowser } from '../support/tiers.ts';
 import { nonEmpty, ourFiles, root, textOf } from './source.ts';
 
 const { scripts } = JSON.parse(textOf('package.json')) as { readonly scripts: Readonly<Record<string, string>> };
 
-/** The test files that a script of package.json runs, as Vitest itself lists them. */
-function filesOf(script: string): readonly string[] {
+const onPostgres = (path: string) => `${path} on Postgres`;
+
+/** The test files that a script of package.json runs, once per database, as Vitest itself lists them. */
+function runsOf(script: string): readonly string[] {
   const flags = (scripts[script] ?? '').replace(/^vitest run /, '').split(' ');
   const { EMULATORS: _, ...env } = process.env;
   const command = ['node_modules/vitest/vitest.mjs', 'list', '--filesOnly', ...flags, '--json'];
-  const listed: readonly { file: string }[] = JSON.parse(execFileSync(process.execPath, command, { cwd: root, env, encoding: 'utf8' }));
-  return nonEmpty(listed.map(({ file }) => relative(root, file)));
+  const listed: readonly { file: string; projectName: string }[] = JSON.parse(
+    execFileSync(process.execPath, command, { cwd: root, env, encoding: 'utf8' }),
+  );
+  return nonEmpty(
+    listed.map(({ file, projectName }) => (projectName.endsWith('-postgres') ? onPostgres(relative(root, file)) : relative(root, file))),
+  );
 }
 
 const all = nonEmpty(ourFiles('test').filter((path) => /\.test\.[cm]?[jt]s$/.test(path)));
 
-test('.ci/run runs each test file once for each of its databases, except those named *.nightly.test.ts', () => {
-  const files = all.filter((path) => tierOf(path) !== 'nightly');
-  const runs = [...files.filter(runsOnFirestore), ...nonEmpty(files.filter(runsOnPostgres))];
-  expect(['test', 'rules', 'test:long'].flatMap(filesOf).sort()).toEqual(runs.sort());
-  expect(textOf('.ci/run').match(/^run npm .*/gm)).toEqual([
-    'run npm test',
-    'run npm run check',
-    'run npm run docs:build',
-    'run npm run test:long',
+const runsIn = (tier: Tier) =>
+  nonEmpty([
+    ...all.filter((path) => runsOnFirestore(path) && tierOf(path) === tier),
+    ...all.filter((path) => runsOnPostgres(path) && postgresTierOf(path) === tier).map(onPostgres),
   ]);
+
+test.each([
+  ['quick', ['test', 'rules']],
+  ['long', ['test:long']],
+] as const)('the %s tier runs each of its files once per database', (tier, names) => {
+  expect(names.flatMap(runsOf).sort()).toEqual(runsIn(tier).toSorted());
+});
+
+test('the nightly tier runs everything else, and every file with random input', () => {
+  const earlier = new Set([...runsIn('quick'), ...runsIn('long')]);
+  const everything = [...all.filter(runsOnFirestore), ...nonEmpty(all.filter(runsOnPostgres)).map(onPostgres)];
+  const expected = [...everything.filter((run) => !earlier.has(run)), ...nonEmpty(all.filter(isSeeded).filter(runsOnFirestore))];
+  const nightly = new Set(runsOf('test:nightly'));
+  expect(expected.filter((run) => !nightly.has(run))).toEqual([]);
+});
+
+test('no quick test uses a browser', () => {
+  expect(nonEmpty(all.filter(usesBrowser)).filter((path) => tierOf(path) === 'quick')).toEqual([]);
+});
+
+test('.ci/run and the CI workflow run the same commands', () => {
+  const commands = ['npm test', 'npm run check', 'npm run docs:build', 'npm run test:long'];
+  expect(textOf('.ci/run').match(/(?<=^run )npm .*/gm)).toEqual(commands);
+  expect(textOf('.github/workflows/ci.yml').match(/npm (test|run \S+)/g)).toEqual(commands);
   expect(scripts.check).toContain('npm run rules');
 });
 
-test('the nightly tier runs those, and every file with random input', () => {
-  const expected = [...nonEmpty(all.filter((path) => tierOf(path) === 'nightly')), ...nonEmpty(all.filter((path) => isSeeded(path)))];
-  expect(filesOf('test:nightly')).toEqual(expect.arrayContaining(expected));
+test('a release is published only after every tier has passed', () => {
+  const release = textOf('.github/workflows/release.yml');
+  for (const name of ['ci', 'nightly']) expect(release).toContain(`  ${name}:\n    uses: ./.github/workflows/${name}.yml`);
+  expect(release).toContain('  publish:\n    needs: [ci, nightly, pack]');
+  expect(textOf('.github/workflows/nightly.yml')).toContain('npm run test:nightly');
 });
 
 test('a file is listed as running on Firestore alone only if it would otherwise run on Postgres too', () => {

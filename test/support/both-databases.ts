@@ -17,5 +17,16 @@ export const runsOnPostgres = (path: string): boolean => !(path in firestoreOnly
 /** A file named `postgres-*` is about Postgres alone, so it runs only there. */
 export const runsOnFirestore = (path: string): boolean => !(path.includes('/postgres-') && runsOnPostgres(path));
 
-/** The second run of a quick file belongs to the long tier, which keeps `npm test` short. */
-export const postgresTierOf = (path: string): Tier => (tierOf(path) === 'quick' && runsOnFirestore(path) ? 'long' : tierOf(path));
+/** Tests of the console, of commands, and of the parts of `connect` that depend little on the database. */
+const nightlyOnPostgres = [
+  /^test\/(e2e|emulator)\//,
+  /^test\/contract\/(console-[a-z-]+|overview|registry)\./,
+  /^test\/contract\/connect-(adoption|controls|flush|forwarding|joining|logs|many-publishes|missing|options|parts)\./,
+  /^test\/contract\/connect-(processes|publish-order|pull|release|schema|settled|setup|tracing|types)\./,
+];
+
+/** The tier of a file's run on Postgres. The second run of a file is never quick. */
+export function postgresTierOf(path: string): Tier {
+  if (!runsOnFirestore(path)) return tierOf(path);
+  return tierOf(path) === 'nightly' || nightlyOnPostgres.some((pattern) => pattern.test(path)) ? 'nightly' : 'long';
+}

@@ -5,6 +5,9 @@ import { dirname, join } from 'node:path';
 export const tiers = ['quick', 'long', 'nightly'] as const;
 export type Tier = (typeof tiers)[number];
 
+/** The reporter lists files that take longer than this many seconds. */
+export const fileBudgets: Readonly<Record<Tier, number>> = { quick: 5, long: 60, nightly: 600 };
+
 const root = join(import.meta.dirname, '../..');
 
 /** A file's name gives its tier: `a.test.ts`, `a.long.test.ts` or `a.nightly.test.ts`. */
@@ -16,11 +19,26 @@ export const testFiles = (folder: string): string[] => globSync(`test/${folder}/
 /** Whether a file takes its random input from `seed.ts`. */
 export const isSeeded = (path: string): boolean => imports(path, 'test/support/seed.ts');
 
+export const usesBrowser = (path: string): boolean => imports(path, 'test/support/browser.ts');
+
+/** Whether a file may compare our emulator with Google's. */
+export const usesGoogleEmulators = (path: string): boolean => path.startsWith('test/emulator/') && imports(path, 'test/support/targets.ts');
+
 /** Whether a file imports a module, directly or through other files of `test/`. */
 export function imports(path: string, module: string, seen = new Set<string>()): boolean {
   if (path === module) return true;
   if (seen.has(path) || !path.startsWith('test/')) return false;
   seen.add(path);
+  return directImports(path).some((target) => imports(target, module, seen));
+}
+
+const importsByFile = new Map<string, readonly string[]>();
+
+function directImports(path: string): readonly string[] {
+  const cached = importsByFile.get(path);
+  if (cached) return cached;
   const found = readFileSync(join(root, path), 'utf8').matchAll(/^(?:import (?!type )[^;']*|\} )from '(\.[^']+\.ts)';$/gm);
-  return [...found].some(([, target = '']) => imports(join(dirname(path), target), module, seen));
+  const targets = [...found].map(([, target = '']) => join(dirname(path), target));
+  importsByFile.set(path, targets);
+  return targets;
 }
