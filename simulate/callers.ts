@@ -29,7 +29,7 @@ async function publish(world: World, sent: Sent): Promise<void> {
     const { firestore } = toolkit;
     tries += 1;
     // A tracer gives each try attributes of its own, which 0.1.0 took for another message.
-    const traced = !plan.setup.mixesVersions && dueMs === undefined && { attributes: { span: system.randomId() } };
+    const traced = !plan.setup.hasFirstRelease && dueMs === undefined && { attributes: { span: system.randomId() } };
     const outgoing: Outgoing = { key, text, ...due, ...traced, ...(stream !== undefined && { stream }) };
     tell(() => `${machine.name}: publishes ${key}`);
     if (way === 'direct') return publishDirectly(outgoing);

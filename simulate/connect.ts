@@ -1,7 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../src/connect/api.ts';
-import { configOfOptions, toolkitOf } from '../src/connect/toolkit.ts';
-import { createRuntime } from '../src/runtime/runtime.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import type { Handle } from './billing.ts';
 import type { Setup } from './plan.ts';
@@ -12,10 +10,11 @@ import type { Releaser } from './tasks.ts';
 
 /** `connect` on the ports of a simulated machine. The app runs on App Engine, so its tasks need no token. */
 export function connectOn(
-  { ports, firestore }: Host,
+  { machine, ports, firestore }: Host,
   { store, ...options }: Pick<ConnectOptions, 'store' | 'relay' | 'numbering' | 'queues' | 'release' | 'create' | 'deadLetterTopic'>,
   variables: Environment = environment,
 ): Toolkit {
+  const { configOfOptions, createRuntime, toolkitOf } = machine.library;
   // The runtime reaches Redis and Pub/Sub through its ports, and calls neither of these clients.
   const unused = {} as never;
   const keys = store !== undefined && store !== 'firestore' && { store, redis: unused, firestore };

@@ -1,9 +1,7 @@
 import type { Transaction } from '@google-cloud/firestore';
-import { configOf } from '../src/runtime/config.ts';
-import { createRuntime, type Runtime } from '../src/runtime/runtime.ts';
-import { dedupService, delayService, fifoService, type PushService, releaseService } from '../src/runtime/services.ts';
+import type { Runtime } from '../src/runtime/runtime.ts';
+import type { PushService } from '../src/runtime/services.ts';
 import type { Deployable } from '../src/runtime/settings.ts';
-import { createTaskCalls } from '../src/runtime/task-calls.ts';
 import { lazy } from '../src/shared/core/lazy.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import { envelopeOf } from '../src/shared/transports/push.ts';
@@ -23,7 +21,10 @@ const instanceOf = <Service>(
   deployable: Deployable,
   variables: Environment,
   serve: (runtime: Runtime<Transaction>) => Promise<Service>,
-): Instance<Service> => lazy(() => untilStarted(host, deployable, () => serve(createRuntime(configOf(deployable, variables), host.ports))));
+): Instance<Service> => {
+  const { configOf, createRuntime } = host.machine.library;
+  return lazy(() => untilStarted(host, deployable, () => serve(createRuntime(configOf(deployable, variables), host.ports))));
+};
 
 const dedupVariables = (setup: Setup, subscription: string): Environment => ({
   ...billingEnvironment(setup),
@@ -37,7 +38,9 @@ const dedupVariables = (setup: Setup, subscription: string): Environment => ({
 });
 
 export const dedupFunction = (host: Host, setup: Setup, handle: Handle): Instance<PushService> =>
-  instanceOf(host, 'dedup', dedupVariables(setup, subscriptions.plain), (runtime) => dedupService(runtime, { handle }));
+  instanceOf(host, 'dedup', dedupVariables(setup, subscriptions.plain), (runtime) =>
+    host.machine.library.dedupService(runtime, { handle }),
+  );
 
 export function fifoFunction(host: Host, setup: Setup, handle: Handle): Instance<PushService> {
   const variables = {
@@ -49,15 +52,21 @@ export function fifoFunction(host: Host, setup: Setup, handle: Handle): Instance
     FIFO_GAP_TIMEOUT_MS: String(gapTimeoutMs),
     FIFO_ON_POISON: setup.onPoison === 'block' ? 'block' : 'dead-letter',
   };
-  return instanceOf(host, 'fifo', variables, (runtime) => fifoService(runtime, { handle }));
+  return instanceOf(host, 'fifo', variables, (runtime) => host.machine.library.fifoService(runtime, { handle }));
 }
 
 export const delayFunction = (host: Host, { ledgerAll }: Setup): Instance<PushService> =>
-  instanceOf(host, 'delay', { ...environment, SUBSCRIPTION: subscriptions.delay, DELAY_LEDGER: ledgerAll ? 'all' : 'ids' }, delayService);
+  instanceOf(
+    host,
+    'delay',
+    { ...environment, SUBSCRIPTION: subscriptions.delay, DELAY_LEDGER: ledgerAll ? 'all' : 'ids' },
+    host.machine.library.delayService,
+  );
 
 /** The App Engine app that releases delayed messages. */
 export function releaseApp(host: Host, { store }: Setup): Releaser['answer'] {
   const variables = { ...environment, ...keysIn(store) };
+  const { createTaskCalls, releaseService } = host.machine.library;
   const instance = instanceOf(host, 'appengine', variables, async (runtime) => createTaskCalls(await releaseService(runtime)));
   return async (call) => (await instance())(call);
 }

@@ -1,6 +1,7 @@
-import { ToolkitError } from '../src/shared/core/errors.ts';
+import type { ToolkitError } from '../src/shared/core/errors.ts';
 import type { Clock, System } from '../src/shared/core/ports.ts';
 import type { Dice } from './chance.ts';
+import type { Library } from './library.ts';
 import type { VirtualTime } from './time.ts';
 
 /** How likely a call of a machine to a service is to end badly. */
@@ -19,6 +20,7 @@ export type CallTrouble = {
 
 export type Machine = {
   readonly name: string;
+  readonly library: Library;
   readonly system: System;
   isAlive(): boolean;
   /** Alive and not frozen. */
@@ -52,6 +54,7 @@ export type Machine = {
 
 export type MachineParts = {
   readonly name: string;
+  readonly library: Library;
   readonly time: VirtualTime;
   readonly dice: Dice;
   /** How far its clock is ahead. */
@@ -81,7 +84,7 @@ const ends = {
 /** What Google's clients throw for a service that gave no answer. */
 const unavailable = () => Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
 
-export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell }: MachineParts): Machine {
+export function createMachine({ name, library, time, dice, skewMs, trouble, isDown, tell }: MachineParts): Machine {
   const bootedAtMs = time.nowMs();
   let isDead = false;
   let frozenUntilMs = 0;
@@ -178,6 +181,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
 
   return {
     name,
+    library,
     system: { clock, randomId: () => `${name}-${++ids}`, random: () => dice.next() },
     isAlive: () => !isDead,
     isRunning: () => !isDead && time.nowMs() >= frozenUntilMs,
@@ -204,7 +208,7 @@ export function createMachine({ name, time, dice, skewMs, trouble, isDown, tell 
     freeze,
     here: (run) => void at(time.nowMs() + 1 + dice.below(10), run),
     call,
-    reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE', Failure = ToolkitError): Port {
+    reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE', Failure = library.ToolkitError): Port {
       const failure = () => new Failure(code, 'no answer');
       const calls = Object.entries(port).map(([name, member]: [string, unknown]) => [
         name,

@@ -5,12 +5,11 @@ import { Worker } from 'node:worker_threads';
 import { plant, readMarkedSources } from './planting/plant.ts';
 import type { Protection } from './protection.ts';
 import { protections } from './protections.ts';
-import { unpackReleased } from './released.ts';
 import recorded from './seeds.json' with { type: 'json' };
 import { type ScenarioName, scenarioNameOf, scenarioNames } from './seeds.ts';
 import type { Done, Job, Removal, Tested } from './worker.ts';
 
-const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--without PROTECTION]
+const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed S] [--mixed] [--without PROTECTION]
 
 Runs the toolkit's own code in virtual time with injected faults, and checks its guarantees (docs/internals/verification.md).
 
@@ -19,6 +18,8 @@ Runs the toolkit's own code in virtual time with injected faults, and checks its
   --scenario NAME       only the runs and protections of one scenario: ${scenarioNames.join(', ')}
   --minutes M           run fresh seeds for M minutes
   --seed S              print one run as a timeline; a failing run is minimized first
+  --mixed               run version 0.3.0 beside the current code in every run, and remove no protections.
+                        By default, every fifth seed is repeated in this way
   --record              save the failing seed for each protection in simulate/seeds.json, to be tried first next time
   --threads N           how many runs at a time; as many as there are cores by default
   --without PROTECTION  remove one protection and search for a failing run; an unknown name lists them all`;
@@ -27,6 +28,8 @@ Runs the toolkit's own code in virtual time with injected faults, and checks its
 const mostSeeds = 4_000;
 /** A thread is slow until V8 has compiled what it runs. */
 const seedsAtOnce = 2_500;
+/** Shares no factor with the periods by which a seed selects its scenario and setup. */
+const mixedEvery = 5;
 
 const recordedSeeds: Readonly<Record<string, number>> = recorded;
 
@@ -82,6 +85,7 @@ async function main(): Promise<number> {
       without: text,
       threads: text,
       scenario: text,
+      mixed: { type: 'boolean' },
       record: { type: 'boolean' },
       help: { type: 'boolean' },
     },
@@ -98,10 +102,10 @@ async function main(): Promise<number> {
   const scenario = scenarioNames.find((name) => name === values.scenario);
   if (values.scenario !== undefined && !scenario)
     throw new Error(`--scenario is ${values.scenario}; it must be one of ${scenarioNames.join(', ')}`);
-  const missing = unpackReleased();
-  if (missing) console.log(`No run mixes versions: ${missing}`);
+  const isMixed = values.mixed === true;
+  if (isMixed && (without || values.record)) throw new Error('--mixed removes no protections; omit --without and --record');
   const taken = without ? { without: removalOf(without) } : {};
-  if (values.seed !== undefined) return tell({ ...taken, seeds: [whole('seed', values.seed)], tells: true });
+  if (values.seed !== undefined) return tell({ ...taken, seeds: [whole('seed', values.seed)], tells: true, isMixed });
   if (without) {
     const { broken } = await run(searchFor(without, whole('seeds', values.seeds ?? String(mostSeeds))));
     if (!broken[0]) console.log(`no run missed it: ${without.name}`);
@@ -115,6 +119,7 @@ async function main(): Promise<number> {
     records: values.record === true,
     threads,
     scenario,
+    isMixed,
   });
 }
 
@@ -132,6 +137,7 @@ type Proof = {
   readonly minutes: number | undefined;
   readonly scenario: ScenarioName | undefined;
   readonly records: boolean;
+  readonly isMixed: boolean;
 };
 
 function add(sums: Map<string, Tested>, counts: Readonly<Record<string, Tested>>): void {
@@ -146,8 +152,8 @@ function print(heading: string, sums: ReadonlyMap<string, Tested>): void {
   for (const [name, { runs, times }] of sums) console.log(`${String(runs).padStart(8)}  ${String(times).padStart(15)}  ${name}`);
 }
 
-async function proof({ seeds, firstSeed, threads, minutes, scenario, records }: Proof): Promise<number> {
-  const sum = { seeds: 0, messages: 0, kills: 0, faults: 0, promises: 0, broken: 0, planted: 0, found: 0 };
+async function proof({ seeds, firstSeed, threads, minutes, scenario, records, isMixed }: Proof): Promise<number> {
+  const sum = { seeds: 0, mixed: 0, messages: 0, kills: 0, faults: 0, promises: 0, broken: 0, planted: 0, found: 0 };
   const tests = new Map<string, Tested>();
   const situations = new Map<string, Tested>();
   const missedBy = new Map<string, number | undefined>(protections.map(({ name }) => [name, recordedSeeds[name]]));
@@ -157,12 +163,16 @@ async function proof({ seeds, firstSeed, threads, minutes, scenario, records }: 
     // By the clock, so that no two such runs are the same.
     const first = minutes === undefined ? firstSeed : Date.now();
     const isLeft = (from: number) => (minutes === undefined ? from < first + seeds : performance.now() < untilMs);
-    for (let from = first; isLeft(from); from += seedsAtOnce)
-      yield { seeds: seedsOf(scenario, range(from, minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce)) };
-    if (minutes === undefined) for (const without of planted) yield searchFor(without, mostSeeds);
+    for (let from = first; isLeft(from); from += seedsAtOnce) {
+      const chunk = seedsOf(scenario, range(from, minutes === undefined ? Math.min(seedsAtOnce, first + seeds - from) : seedsAtOnce));
+      if (!isMixed) yield { seeds: chunk };
+      yield { seeds: chunk.filter((seed) => isMixed || seed % mixedEvery === 0), isMixed: true };
+    }
+    if (minutes === undefined && !isMixed) for (const without of planted) yield searchFor(without, mostSeeds);
   }
-  let firstBroken: number | undefined;
-  await all(jobs(), threads, (done, { without }) => {
+  let firstBroken: string | undefined;
+  await all(jobs(), threads, (done, job) => {
+    const { without } = job;
     if (without) {
       sum.planted += 1;
       missedBy.set(without.name, done.broken[0]?.seed);
@@ -170,13 +180,18 @@ async function proof({ seeds, firstSeed, threads, minutes, scenario, records }: 
       else console.log(`not missed in ${mostSeeds} runs: ${without.name}`);
       return;
     }
-    for (const name of ['seeds', 'messages', 'kills', 'faults'] as const) sum[name] += done[name];
-    add(tests, done.tests);
-    add(situations, done.situations);
+    if (job.isMixed) sum.mixed += done.seeds;
+    // The statistics count each seed once.
+    if (isMixed || !job.isMixed) {
+      for (const name of ['seeds', 'messages', 'kills', 'faults'] as const) sum[name] += done[name];
+      add(tests, done.tests);
+      add(situations, done.situations);
+    }
     for (const { seed, row, what } of done.broken) {
       sum.broken += 1;
-      firstBroken ??= seed;
-      console.log(`seed ${seed} breaks “${row}”: ${what}`);
+      const label = `${seed}${job.isMixed ? ' --mixed' : ''}`;
+      firstBroken ??= label;
+      console.log(`seed ${label} breaks “${row}”: ${what}`);
     }
   });
   if (firstBroken !== undefined) console.log(`npm run simulate -- --seed ${firstBroken} tells why`);

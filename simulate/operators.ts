@@ -1,13 +1,9 @@
 import type { Toolkit } from '../src/connect/api.ts';
-import { configOf } from '../src/runtime/config.ts';
-import { createRuntime } from '../src/runtime/runtime.ts';
 import type { CommandOutcome, FifoCommands } from '../src/shared/fifo/commands.ts';
 import { type Command, minute } from './plan.ts';
 import type { Host } from './ports.ts';
 import { billingEnvironment, consumer, environment, subscriptions } from './shop.ts';
 import type { World } from './world.ts';
-
-const fifoCommand = configOf('fifoCommand', { ...environment, CONSUMER: consumer });
 
 /** How likely a command is to be broken off half way, while things go wrong. */
 const brokenOff = 0.2;
@@ -45,8 +41,8 @@ function terminalOf({ diceOf, startHost, isTroubled, time, tell }: World, name: 
 }
 
 /** The commands of `pubsub-toolkit fifo`. */
-function commandsOn({ ports }: Host): Promise<FifoCommands> {
-  const runtime = createRuntime(fifoCommand, ports);
+function commandsOn({ machine: { library }, ports }: Host): Promise<FifoCommands> {
+  const runtime = library.createRuntime(library.configOf('fifoCommand', { ...environment, CONSUMER: consumer }), ports);
   return runtime.streamCommands(consumer, { bring: runtime.redeliver });
 }
 
@@ -138,7 +134,7 @@ async function redriveFrom(world: World, name: string, atMs: number): Promise<ne
   for (await time.pause(atMs); ; await time.pause(minute)) {
     if (letters.waiting() === 0) continue;
     await terminal(({ machine, ports }) =>
-      createRuntime(configOf('redrive', billingEnvironment(plan.setup)), ports).redrive({
+      machine.library.createRuntime(machine.library.configOf('redrive', billingEnvironment(plan.setup)), ports).redrive({
         ...{ consumer, keyOf: undefined, as: 'accept-new', dryRun: false, messageIds: new Set(), limit: Number.POSITIVE_INFINITY },
         deadLetters: machine.reach(letters.box, 'SERVICE_UNAVAILABLE'),
         report: ({ key, reason }, fate) => tell(() => `${machine.name}: the dead letter of ${key} (${reason}) is ${fate}`),

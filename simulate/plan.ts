@@ -69,7 +69,7 @@ export type Setup = Deployment & {
   /** Publishers number in compact mode. */
   readonly isCompact: boolean;
   /** Some processes run version 0.1.0. */
-  readonly mixesVersions: boolean;
+  readonly hasFirstRelease: boolean;
 };
 
 /** How likely a run of a handler is to end badly. */
@@ -97,6 +97,8 @@ export type Troubles = {
   readonly skewsMs: readonly number[];
   /** What would go wrong by chance, and does not. */
   readonly spared: readonly string[];
+  /** Each new process runs either version 0.3.0 or the current code, so the run includes rollouts and rollbacks. */
+  readonly isMixed?: boolean;
 };
 
 /** Everything that is to happen in a run of the shop, so that a run can be repeated and shortened. */
@@ -122,13 +124,13 @@ const places = 3;
 export function planOf(seed: number): Plan {
   const plan = eventsOf(seed);
   const dice = createDice(seed, 'deployment', { spared: new Set(), struck: [] });
-  const { store, isCompact, mixesVersions } = plan.setup;
+  const { store, isCompact, hasFirstRelease } = plan.setup;
   const billedBy = dice.isBelow(0.5) ? 'connect' : 'functions';
   // An app that is given Redis starts its relay only at its first `subscribe` or its first write to the outbox.
   const mayRelease = billedBy === 'connect' || store === 'firestore';
   const releasedBy = mayRelease && dice.isBelow(billedBy === 'connect' ? 0.75 : 0.5) ? 'connect' : 'appengine';
   const splitsPlain = isCompact || dice.isBelow(billedBy === 'connect' ? 0.1 : 0.4);
-  const relays = billedBy === 'functions' && !mixesVersions && dice.isBelow(0.2) ? 'none' : dice.isBelow(0.15) ? 'all' : 'one';
+  const relays = billedBy === 'functions' && !hasFirstRelease && dice.isBelow(0.2) ? 'none' : dice.isBelow(0.15) ? 'all' : 'one';
   const deployed: Plan = { ...plan, setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays } };
   return relays === 'none' ? withoutOwnDelays(deployed) : deployed;
 }
@@ -198,7 +200,7 @@ function eventsOf(seed: number): Events {
       onPoison: pick('block', 'deadLetter'),
       maxAttempts: pick(0, 2, 2, 5),
       isCompact: seed % 3 === 0,
-      mixesVersions: false,
+      hasFirstRelease: false,
     },
     acts: delayed.flatMap(({ key, atMs, dueMs }): Act[] => {
       if (dice.isBelow(0.5)) return [];
@@ -298,7 +300,7 @@ const withPausedQueue = (plan: Events): Events => ({
 /** 0.1.0 is known to break promises where writes land late and processes freeze, so a run with it has neither. */
 const withReleased = (plan: Events): Events => ({
   ...plan,
-  setup: { ...plan.setup, mixesVersions: true },
+  setup: { ...plan.setup, hasFirstRelease: true },
   disasters: plan.disasters.map((disaster) => (disaster.kind === 'failover' ? disaster : { ...disaster, kind: 'kill' })),
   calls: { ...plan.calls, late: 0, slow: 0, frozen: 0 },
   handler: { ...plan.handler, frozen: 0 },

@@ -2,7 +2,6 @@ import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { Ports } from '../src/runtime/ports.ts';
 import type { Log, Publisher } from '../src/shared/core/ports.ts';
 import { pause } from '../src/shared/core/time.ts';
-import { firestoreStore } from '../src/shared/firestore/store.ts';
 import type { Broker } from './broker.ts';
 import { type Documents, documentsClient } from './documents.ts';
 import type { Machine } from './machine.ts';
@@ -55,7 +54,7 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
   const ports: Ports<Transaction> = {
     system,
     log: { ...output, debug: notingReasons('debug'), warn: notingReasons('warn') },
-    store: async () => firestoreStore(firestore, system.clock),
+    store: async () => machine.library.firestoreStore(firestore, system.clock),
     redis: async () => ({
       records: inRedis(services.redis.records),
       done: inRedis(services.redis.done),

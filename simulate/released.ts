@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { textOf } from '../src/shared/core/errors.ts';
+import type { Library } from './library.ts';
 
 /** What 0.1.0 offered works today as it did, so today's types describe it. */
 export type Released = typeof import('../src/entry/index.ts') &
@@ -11,38 +12,59 @@ export type Released = typeof import('../src/entry/index.ts') &
   typeof import('../src/entry/delays.ts') &
   typeof import('../src/entry/two-tier.ts');
 
-const commit = '202a925';
-const root = dirname(import.meta.dirname);
-/** Within the checkout, so that it finds the installed packages. */
-const folder = join(root, '.released', commit);
-const adapters = ['firestore', 'firestore-streams', 'firestore-fifo', 'firestore-delays', 'two-tier'];
+/** `modules` are paths within `tree` at that commit. They do not change when today's files move. */
+const releases = {
+  '0.1.0': {
+    commit: '202a925',
+    tree: 'src/shared',
+    modules: [
+      'index',
+      ...['firestore', 'firestore-streams', 'firestore-fifo', 'firestore-delays', 'two-tier'].map((name) => `adapters/${name}`),
+    ],
+  },
+  '0.3.0': {
+    commit: 'eab7dcf9',
+    tree: 'src',
+    modules: [
+      'connect/toolkit',
+      ...['config', 'runtime', 'services', 'task-calls'].map((name) => `runtime/${name}`),
+      ...['core/delivery', 'core/errors', 'firestore/store', 'retries/verdict'].map((name) => `shared/${name}`),
+    ],
+  },
+};
 
-/**
- * Takes the library of 0.1.0 out of the history of the repository, unless that was done before.
- * @returns why it cannot be had, as in a shallow clone
- */
-export function unpackReleased(): string | undefined {
-  if (existsSync(folder)) return undefined;
+type Libraries = { '0.1.0': Released; '0.3.0': Library };
+
+const root = dirname(import.meta.dirname);
+
+/** Extracts a release from the Git history, once. @returns its folder, which is inside the checkout so that it finds the installed packages */
+function unpack(version: keyof Libraries): string {
+  const { commit, tree } = releases[version];
+  const folder = join(root, '.released', commit);
+  if (existsSync(folder)) return folder;
   mkdirSync(dirname(folder), { recursive: true });
   const unpacked = mkdtempSync(`${folder}-`);
   try {
-    const input = execFileSync('git', ['archive', `${commit}:src/shared`], { cwd: root, stdio: 'pipe', maxBuffer: 64_000_000 });
+    const input = execFileSync('git', ['archive', `${commit}:${tree}`], { cwd: root, stdio: 'pipe', maxBuffer: 64_000_000 });
     execFileSync('tar', ['-x', '-C', unpacked], { input });
     renameSync(unpacked, folder);
-    return undefined;
   } catch (error) {
     rmSync(unpacked, { recursive: true });
     // Another process may have been quicker.
-    return existsSync(folder) ? undefined : `commit ${commit} is not in this checkout (git fetch --unshallow): ${textOf(error).trim()}`;
+    if (!existsSync(folder))
+      throw new Error(
+        `cannot extract version ${version} from commit ${commit}; in a shallow clone, run git fetch --unshallow: ${textOf(error).trim()}`,
+      );
   }
+  return folder;
 }
 
-let loaded: { readonly library: Released | undefined } | undefined;
+const loaded: Partial<Libraries> = {};
 
-/** The library of 0.1.0, where the checkout has it. */
-export function released(): Released | undefined {
-  const load = (file: string) => createRequire(import.meta.url)(join(folder, `${file}.ts`));
-  const files = ['index', ...adapters.map((name) => `adapters/${name}`)];
-  loaded ??= { library: unpackReleased() === undefined ? Object.assign({}, ...files.map(load)) : undefined };
-  return loaded.library;
+/** The code of an earlier release. @throws Error if the checkout does not have its commit */
+export function released<Version extends keyof Libraries>(version: Version): Libraries[Version] {
+  const load = (file: string) => createRequire(import.meta.url)(join(unpack(version), `${file}.ts`));
+  const library: Libraries[Version] = loaded[version] ?? Object.assign({}, ...releases[version].modules.map(load));
+  loaded[version] = library;
+  return library;
 }

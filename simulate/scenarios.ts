@@ -32,9 +32,9 @@ export type Report = {
 export type Scenario = {
   /** The promises that it checks. */
   readonly rows: readonly string[];
-  run(seed: number, isTold?: boolean): Promise<Report>;
+  run(seed: number, isTold?: boolean, isMixed?: boolean): Promise<Report>;
   /** The story of the shortest run that breaks a promise as this seed does. */
-  shortestStory(seed: number, row: string): Promise<readonly string[]>;
+  shortestStory(seed: number, row: string, isMixed: boolean): Promise<readonly string[]>;
 };
 
 type AnyPlan = Troubles & { readonly setup: object; readonly disasters: readonly unknown[] };
@@ -57,8 +57,8 @@ function scenario<List extends string, Plan extends AnyPlan & Record<List, reado
 ): Scenario {
   return {
     rows: parts.promises.map(({ row }) => row),
-    async run(seed, isTold = false) {
-      const plan = parts.planOf(seed);
+    async run(seed, isTold = false, isMixed = false) {
+      const plan = { ...parts.planOf(seed), isMixed };
       const outcome = await parts.simulate(plan, isTold);
       return {
         messages: outcome.accepted.size,
@@ -69,9 +69,9 @@ function scenario<List extends string, Plan extends AnyPlan & Record<List, reado
         story: outcome.story,
       };
     },
-    async shortestStory(seed, row) {
+    async shortestStory(seed, row, isMixed) {
       const brokenIn = (outcome: Outcome) => parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
-      const plan = await shortened(parts.planOf(seed), parts, async (tried) => {
+      const plan = await shortened({ ...parts.planOf(seed), isMixed }, parts, async (tried) => {
         const outcome = await parts.simulate(tried, false);
         return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
       });

@@ -1,9 +1,11 @@
 import type { BrokerTrouble } from './broker.ts';
 import { createDice, type Dice } from './chance.ts';
 import { createDocuments } from './documents.ts';
+import { currentLibrary } from './library.ts';
 import { createMachine, type Machine } from './machine.ts';
 import { startMs, type Troubles } from './plan.ts';
 import { createRedis } from './redis.ts';
+import { released } from './released.ts';
 import { virtualTime } from './time.ts';
 
 export const calmCalls = { refused: 0, lost: 0, late: 0, slow: 0, frozen: 0 };
@@ -35,8 +37,12 @@ export function createStage(plan: Troubles, isTold: boolean) {
     /** Looks into Firestore, without a call. */
     all: <T>(collection: string): T[] => [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
-    startMachine: (name: string, skewMs: number): Machine =>
-      createMachine({ name, time, dice: diceOf(name), skewMs, trouble: callTrouble, isDown, tell }),
+    startMachine(name: string, skewMs: number): Machine {
+      const isOld = plan.isMixed && diceOf(`library of ${name}`).strikes('0.3.0', 0.5);
+      if (isOld) tell(() => `${name} has version 0.3.0`);
+      const library = isOld ? released('0.3.0') : currentLibrary;
+      return createMachine({ name, library, time, dice: diceOf(name), skewMs, trouble: callTrouble, isDown, tell });
+    },
     /** Calls, deliveries and handlers go wrong again, as in the first minutes. */
     resumeTrouble(forMs: number): void {
       troubledUntilMs = sinceMs() + forMs;

@@ -6,7 +6,7 @@ import type { Sources } from './planting/plant.ts';
 /** The name of a protection, and the files to load instead of the originals in order to remove it. */
 export type Removal = { readonly name: string; readonly sources: Sources };
 /** The seeds for one thread; `tells` asks for a timeline. If a protection is removed, the thread stops at the first seed that fails. */
-export type Job = { readonly seeds: readonly number[]; readonly without?: Removal; readonly tells?: boolean };
+export type Job = { readonly seeds: readonly number[]; readonly without?: Removal; readonly tells?: boolean; readonly isMixed?: boolean };
 export type Broken = { readonly seed: number; readonly row: string; readonly what: string };
 export type Tested = { readonly runs: number; readonly times: number };
 export type Done = {
@@ -22,7 +22,7 @@ export type Done = {
   readonly story: readonly string[];
 };
 
-const { seeds, without, tells = false } = workerData as Job;
+const { seeds, without, tells = false, isMixed = false } = workerData as Job;
 // Each protection takes a thread of its own, which loads the whole toolkit.
 enableCompileCache();
 for (const [path, source] of without?.sources ?? []) {
@@ -46,7 +46,7 @@ const count = (counts: Record<string, Tested>, name: string, more: number) => {
 };
 for (const seed of seeds) {
   if (without && broken.length > 0) break;
-  const report = await scenarioOf(seed).run(seed, tells);
+  const report = await scenarioOf(seed).run(seed, tells, isMixed);
   done.seeds += 1;
   for (const name of ['messages', 'kills', 'faults'] as const) done[name] += report[name];
   for (const found of report.checks) {
@@ -57,5 +57,5 @@ for (const seed of seeds) {
   ({ story } = report);
 }
 const [first] = broken;
-if (tells && first) story = await scenarioOf(first.seed).shortestStory(first.seed, first.row);
+if (tells && first) story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, isMixed);
 parentPort?.postMessage({ ...done, tests, situations, broken, story } satisfies Done);

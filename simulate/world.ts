@@ -169,7 +169,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     const skewMs = plan.skewsMs[place] ?? 0;
     const host = startHost(name, skewMs);
     const { machine } = host;
-    const old = plan.setup.mixesVersions && diceOf(`version of ${name}`).strikes('0.1.0', 0.5) ? released() : undefined;
+    const old = plan.setup.hasFirstRelease && diceOf(`version of ${name}`).strikes('0.1.0', 0.5) ? released('0.1.0') : undefined;
     seen.machines.push(machine);
     if (old) seen.released.push(machine);
     const isRelay = relays === 'all' || (relays === 'one' && place === 0);

@@ -1,10 +1,9 @@
 import { basename } from 'node:path';
 import type { Transaction } from '@google-cloud/firestore';
 import type { Delivered } from '../../src/runtime/message.ts';
-import { deadLetter, type Verdict } from '../../src/shared/core/delivery.ts';
+import type { Verdict } from '../../src/shared/core/delivery.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { pause } from '../../src/shared/core/time.ts';
-import { retry } from '../../src/shared/retries/verdict.ts';
 import { handlerStops } from '../disasters.ts';
 import { effectsCollection } from '../once.ts';
 import { startMs } from '../plan.ts';
@@ -32,12 +31,13 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     const steps = call.flatMap((run) => [stepOf(run)].flatMap((step) => (step ? [{ run, step }] : [])));
     const { run, step } = steps.find((one) => one.step.kind !== 'wait') ?? steps[0] ?? {};
     if (!run || !step) return undefined;
-    if (step.kind === 'deadLetter') return { end: call.length > 1 ? 'split' : 'deadLetter', verdict: deadLetter('refused', 'by the plan') };
+    if (step.kind === 'deadLetter')
+      return { end: call.length > 1 ? 'split' : 'deadLetter', verdict: machine.library.deadLetter('refused', 'by the plan') };
     if (step.kind === 'fail' && call.length > 1) return { end: 'split' };
     if (step.kind === 'wait' || !step.repeats) stepsDone.push(run);
     if (step.kind === 'fail') return { end: 'failed' };
     const untilMs = sinceMs() + step.ms;
-    return { end: 'waits', untilMs, verdict: retry(step.by === 'at' ? { at: startMs + untilMs } : { delayMs: step.ms }) };
+    return { end: 'waits', untilMs, verdict: machine.library.retry(step.by === 'at' ? { at: startMs + untilMs } : { delayMs: step.ms }) };
   };
 
   const handle = async (call: readonly Run[], messages: readonly Delivered[], given: Given): Promise<End> => {

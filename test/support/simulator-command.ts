@@ -16,5 +16,6 @@ export async function expectSoundRuns(seeds: number, from: number): Promise<void
   expect(code, lines.join('\n')).toBe(0);
   const { simulate: sum } = JSON.parse(lines.findLast((line) => line.startsWith('{')) ?? '');
   expect(sum).toMatchObject({ seeds, broken: 0, found: sum.planted });
+  expect(sum.mixed).toBeGreaterThanOrEqual(Math.floor(seeds / 5));
   expect(sum.planted).toBeGreaterThanOrEqual(30);
 }

@@ -3,6 +3,7 @@ import { createBroker } from '../../../simulate/broker.ts';
 import { createDice } from '../../../simulate/chance.ts';
 import { connectOn } from '../../../simulate/connect.ts';
 import { createDocuments } from '../../../simulate/documents.ts';
+import { currentLibrary } from '../../../simulate/library.ts';
 import { createMachine } from '../../../simulate/machine.ts';
 import { minute, startMs } from '../../../simulate/plan.ts';
 import { hostOf } from '../../../simulate/ports.ts';
@@ -21,7 +22,7 @@ function twoProcesses() {
   const queue = createQueue({ ...calm, releasers: () => [] });
   const services = { broker, queue, publisher: broker.publisher, documents: createDocuments(time.nowMs), redis: createRedis(time.nowMs) };
   const start = (name: string) => {
-    const machine = createMachine({ ...calm, name, skewMs: 0 });
+    const machine = createMachine({ ...calm, name, library: currentLibrary, skewMs: 0 });
     return { machine, toolkit: connectOn(hostOf(machine, services, { debug() {}, info() {}, warn() {}, error() {} }), { relay: false }) };
   };
   /** Lets a second pass, in which a process that is not frozen finishes its call. */

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { planOf } from '../../../simulate/plan.ts';
 import { promises } from '../../../simulate/promises.ts';
-import { unpackReleased } from '../../../simulate/released.ts';
 import { situations as retriesSituations } from '../../../simulate/retries/situations.ts';
 import { scenarioOf, scenarios } from '../../../simulate/scenarios.ts';
 import recorded from '../../../simulate/seeds.json' with { type: 'json' };
@@ -47,13 +46,11 @@ test('the runs that break a promise without one of the protections break none wi
   expect(broken).toEqual([]);
 });
 
-test('processes of 0.1.0 and of today share the messages of a run, and break no promise', async ({ skip }) => {
-  const missing = unpackReleased();
-  skip(missing !== undefined, missing);
+test('processes of 0.1.0 and of today share the messages of a run, and break no promise', async () => {
   const ranOld = new Set<boolean>();
   for (const plan of seeds(1, 80)
     .map(planOf)
-    .filter(({ setup }) => setup.mixesVersions)) {
+    .filter(({ setup }) => setup.hasFirstRelease)) {
     const outcome = await simulate(plan);
     expect(promises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
     for (const { machine } of outcome.runs) ranOld.add(outcome.released.includes(machine));
@@ -64,7 +61,7 @@ test('processes of 0.1.0 and of today share the messages of a run, and break no 
 test('each program runs, under the preset of connect or of functions, and some runs mix the two', async () => {
   const deployments = new Set<string>();
   for (const plan of seeds(1, 40).map(planOf)) {
-    if (plan.setup.mixesVersions) continue;
+    if (plan.setup.hasFirstRelease) continue;
     const { story } = await simulate(plan, true);
     const lines = story.join('\n');
     for (const [, subscription, route] of lines.matchAll(/ from ([\w-]+) by (push|pull) ends with ack \((?:processed|scheduled)\)/g))
