@@ -45,14 +45,14 @@ async function findDeadLetterSubscriptions(runtime: OpenRuntime, known?: Registe
  * The settings of a subscription from which dead letters are about to be read; `undefined`, with a warning, if this account may not read them.
  * @throws INVALID_SETTINGS if reading would harm its messages
  */
-export async function readableSubscription(runtime: OpenRuntime, name: string): Promise<SubscriptionSetup | undefined> {
+export async function readableSubscription(runtime: OpenRuntime, name: string, force = false): Promise<SubscriptionSetup | undefined> {
   const setup = await readSubscription(await runtime.pubsub(), name).catch((error: unknown) => {
     if (isPermissionDenied(error)) return undefined;
     throw new Error(`cannot pull dead letters from ${fullSubscriptionName(name, runtime.config.projectId)}: ${textOf(error)}`, {
       cause: error,
     });
   });
-  const refusal = setup && refusalOfReading(setup);
+  const refusal = setup && refusalOfReading(setup, force);
   if (refusal !== undefined) throw invalid(refusal);
   if (!setup)
     runtime.log.warn(

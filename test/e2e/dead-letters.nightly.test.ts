@@ -245,6 +245,7 @@ describe('the commands', () => {
     await ptk.publish('orders', { key: 'healthy', text: 'x' });
     for (const line of ['redrive --list', 'dead-letters import'])
       await expect(command(`${line} --subscription guarded`)).rejects.toThrow('uses up one of its 5 delivery attempts');
+    expect((await command('redrive --list --subscription guarded --force')).last().redrive).toMatchObject({ left: 1 });
     await expect(command('dead-letters import --subscription billing')).rejects.toThrow('a service receives billing');
     await expect(command('dead-letters import --subscription unregistered')).rejects.toThrow('holds messages that are not dead letters');
     expect([['guarded', 'billing', 'unregistered'].map(backlog), await keysOf(ptk)]).toEqual([[1, 1, 1], ['a']]);

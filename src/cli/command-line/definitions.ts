@@ -130,6 +130,7 @@ const redriveFlags = {
     choices: ['firestore', 'redis', 'two-tier', 'postgres'],
   },
   ...databaseFlags,
+  force: { type: 'boolean', about: 'read a subscription that has a dead-letter policy, although each read uses up a delivery attempt' },
   'dry-run': { type: 'boolean', about: 'print the action for each dead letter, and change nothing' },
   json: { ...json, about: 'print one line of JSON for each dead letter' },
 } as const satisfies Flags;

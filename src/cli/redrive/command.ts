@@ -29,7 +29,7 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
   const { CONSUMER: consumer, DEDUP_KEY } = config.settings;
   return withRuntime(config, async (runtime) => {
     const name = command.subscription ?? (await defaultDeadLetterSubscription(runtime));
-    const setup = await readableSubscription(runtime, name);
+    const setup = await readableSubscription(runtime, name, invocation.flags.force);
     // A stored letter does not say which subscriptions of its topic got it.
     const deadLetterTopic = setup?.isFiltered ? undefined : setup?.topic;
     if (setup?.isFiltered && hasDeadLetterStore(runtime))

@@ -2,10 +2,10 @@ import type { SubscriptionSetup } from './subscription.ts';
 
 export const shortNameOf = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
 
-/** Why dead letters must not be pulled from a subscription, if so. */
-export function refusalOfReading({ name, deadLetterPolicy, isPulled }: SubscriptionSetup): string | undefined {
-  if (deadLetterPolicy)
-    return `${shortNameOf(name)} has a dead-letter policy, so reading a message uses up one of its ${deadLetterPolicy.maxAttempts} delivery attempts. Its dead letters go to ${deadLetterPolicy.topic}: name a subscription of that topic`;
+/** Why dead letters must not be pulled from a subscription, if so. @param force accepts a dead-letter policy */
+export function refusalOfReading({ name, deadLetterPolicy, isPulled }: SubscriptionSetup, force = false): string | undefined {
+  if (deadLetterPolicy && !force)
+    return `${shortNameOf(name)} has a dead-letter policy, so reading a message uses up one of its ${deadLetterPolicy.maxAttempts} delivery attempts. Its dead letters go to ${deadLetterPolicy.topic}: name a subscription of that topic, or read this one with \`redrive --force\``;
   return isPulled ? undefined : `${shortNameOf(name)} pushes or exports its messages, so they cannot be pulled: name a pull subscription`;
 }
 
