@@ -3,14 +3,15 @@ import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { system, within } from '../shared/core/time.ts';
 import { readRegistry } from '../shared/services/registry.ts';
+import { configOf } from './config.ts';
 import { type DatabaseFlags, decideDatabase, type Look, type PostgresAddress } from './decide-database.ts';
-import { postgresOf } from './open.ts';
+import { isDataInFirestore, postgresOf } from './open.ts';
 import { readSettings } from './settings.ts';
 
 /**
  * Applies `decideDatabase`, inspects the database if DATABASE_URL is the only sign of Postgres, and logs the warning.
  * @returns `undefined` for Firestore
- * @throws INVALID_SETTINGS; STORE_UNAVAILABLE if that database does not respond, because a guess could act on the wrong data
+ * @throws INVALID_SETTINGS; STORE_UNAVAILABLE if that database does not respond and Firestore holds no toolkit data
  */
 export async function choosePostgres(environment: Environment, flags: DatabaseFlags | undefined, log: Log) {
   const first = decideDatabase(environment, flags);
@@ -54,6 +55,8 @@ async function lookInto(address: PostgresAddress, environment: Environment, log:
     const health = await within(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Postgres', Promise.resolve(store.inspect.health?.()));
     return health?.version === 0 ? 'no schema' : 'schema';
   } catch (error) {
+    const probe = async () => isDataInFirestore(configOf('console', environment, { relay: false }), timeoutMs);
+    if (await probe().catch(() => false)) return 'unreachable, data in Firestore';
     const fix = 'If the toolkit keeps its data in Firestore, set STORE=firestore or unset DATABASE_URL';
     throw new ToolkitError('STORE_UNAVAILABLE', `the database at DATABASE_URL cannot be reached (${textOf(error)}). ${fix}`, error);
   } finally {

@@ -10,7 +10,7 @@ export type DatabaseFlags = { readonly url?: string | undefined; readonly schema
 export type PostgresAddress = { readonly url: string; readonly schema: string };
 
 /** The result of inspecting the database at DATABASE_URL. */
-export type Look = 'schema' | 'no schema' | 'no driver';
+export type Look = 'schema' | 'no schema' | 'no driver' | 'unreachable, data in Firestore';
 
 export type DatabaseChoice =
   | { readonly database: 'firestore'; readonly warning?: string }
@@ -65,6 +65,8 @@ export function decideDatabase(environment: Environment, flags: DatabaseFlags = 
   if (bare(environment.FIRESTORE_DATABASE ?? '') !== '') return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
   const schema = givenSchema(environment, flags);
   if (!schemaName.test(schema)) return ignored('DATABASE_SCHEMA is not a valid schema name for the toolkit', 'pass --database-schema');
+  if (look === 'unreachable, data in Firestore')
+    return ignored('that database cannot be reached and Firestore holds toolkit data', 'set STORE=postgres');
   if (look === 'no driver') return ignored('the package pg is not installed', 'run `npm install pg`');
   if (look === 'no schema') return ignored(`that database has no toolkit schema ${schema}`, 'run `npx pubsub-toolkit migrate`');
   return { database: 'postgres', address: { url, schema }, isImplied: true };

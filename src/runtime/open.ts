@@ -6,6 +6,7 @@ import { system as machine, within } from '../shared/core/time.ts';
 import { closeFirestore, type FirestoreClient, loadFirestore } from '../shared/firestore/open.ts';
 import { restKeyStore } from '../shared/firestore/rest.ts';
 import { firestoreStore } from '../shared/firestore/store.ts';
+import { hasToolkitData } from '../shared/firestore/toolkit-data.ts';
 import { pubsubBroker, pubsubSettings } from '../shared/google/broker.ts';
 import { restOf } from '../shared/google/rest.ts';
 import { cloudTaskQueues } from '../shared/google/task-queues.ts';
@@ -139,6 +140,17 @@ export function openRuntime(config: Config, given: Given) {
 
 /** @throws INVALID_SETTINGS without the package `pg` */
 export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<unknown>> => postgresAt(url, { schema });
+
+/** @throws without the client package, credentials or a response */
+export async function isDataInFirestore(config: Config, timeoutMs: number): Promise<boolean> {
+  const db = (await loadFirestore(false))(databaseOf(config));
+  try {
+    return await within(machine.clock, timeoutMs, 'STORE_UNAVAILABLE', 'Firestore', hasToolkitData(db, config.settings.COLLECTION_PREFIX));
+  } finally {
+    // Not awaited, because closing waits for a read that has timed out.
+    void closeFirestore(db).catch(() => {});
+  }
+}
 
 /** A command or the console leaves no record: it may look at a developer's database without an emulator. */
 function brokerOf({ emulators, registers, projectId }: Config, { pubsub }: Given): DatabaseParts['broker'] {

@@ -124,7 +124,19 @@ describe('the choice of the database', () => {
     await expect(run(blocked, { ...env, STORE: 'postgres' })).rejects.toThrow('pubsub-toolkit migrate');
   });
 
-  test('a database that does not answer is an error without its password, and never a reason to use Firestore', async () => {
+  test('an unreachable DATABASE_URL falls back to a Firestore that holds toolkit data, unless Postgres is requested', async () => {
+    const { run, env, projectId, backlog } = project();
+    const ptk = await connect({ projectId, emulator, log: silentLog, relay: false });
+    onTestFinished(() => ptk.close());
+    await ptk.firestore.runTransaction((transaction) => ptk.publish('calls', { key: 'a', text: 'a' }, { transaction }));
+    await ptk.pubsub.createSubscription('calls', 'calls');
+    const down = { ...env, DATABASE_URL: await silentUrl() };
+    await expect(run(blocked, { ...down, STORE: 'postgres' })).rejects.toThrow('cannot be reached');
+    await expect(run(blocked, { ...down, COLLECTION_PREFIX: 'other-' })).rejects.toThrow('cannot be reached');
+    expect([(await run(['relay', '--once'], down))[0], backlog()]).toEqual([0, 1]);
+  });
+
+  test('an unreachable database is an error without its password if Firestore holds no toolkit data', async () => {
     const { run, env } = project();
     const failing = run(blocked, { ...env, DATABASE_URL: await silentUrl() });
     await expect(failing).rejects.toThrow(/^the database at DATABASE_URL cannot be reached .*set STORE=firestore/);
