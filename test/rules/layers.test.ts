@@ -30,7 +30,7 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   entry: [...library, 'type runtime', 'connect', 'console', 'emulator'],
   connect: [...library, 'runtime', 'type emulator', 'connect', 'late console'],
   emulator: ['emulator', 'type core'],
-  testing: [...library, 'connect', 'console', 'emulator', 'testing'],
+  testing: [...library, 'runtime', 'connect', 'console', 'emulator', 'testing'],
   runtime: [...library, 'runtime'],
   deployable: [...library, 'runtime', 'deployable'],
   console: [...library, 'runtime', 'console', 'emulator'],
