@@ -83,7 +83,7 @@ const calls: readonly Call[] = [
     },
     descriptions: {
       batch: 'Passes several messages to each handler call ([batches](../batches.md)).',
-      'pull.concurrency': 'The same setting as `concurrency`. Set only one of them.',
+      'pull.concurrency': 'The same setting as `concurrency`, which it overrides with a warning.',
       'rate.perSecond': 'The maximum number of handler calls that this process starts per second.',
       'fifo.startAt': "The sequence number at which the consumer starts a stream that it has not seen before, or `'firstSeen'`.",
     },
@@ -172,6 +172,6 @@ function callSection(call: Call): string {
 export const renderOptions = (): string =>
   generatedPage(
     'Options',
-    'Names that end in `Ms` are in milliseconds. An option that is `undefined` takes its default. An unknown option or invalid value throws `INVALID_SETTINGS`, or `MALFORMED_MESSAGE` for a field of a message.',
+    'Names that end in `Ms` are in milliseconds. An option that is `undefined` takes its default. An unknown option or invalid value throws `INVALID_SETTINGS`, or `MALFORMED_MESSAGE` for a field of a message. In `subscribe`, `send`, `delays`, `streams` and the third argument of `publish`, an unknown top-level name only logs one warning, unless it looks misspelled or misplaced.',
     ...calls.map(callSection),
   );

@@ -162,6 +162,12 @@ export type SubscribeOptions<Value = Parsed> = AdoptionOptions & {
    * @default `errorDetails` of `connect`
    */
   readonly errorDetails?: boolean | undefined;
+  /**
+   * Delivers messages with `ptk-deliver-at` or `ptk-delay-ms` immediately, for example to audit the delay function's input topic. Otherwise
+   * they wait for up to 10 seconds, or become dead letters.
+   * @default `false`
+   */
+  readonly deliverEarly?: boolean | undefined;
   /** Tunes deduplication: leases, key retention and timeouts. */
   readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
   /** Tunes ordered delivery, and what happens when a stream cannot continue. */

@@ -35,7 +35,7 @@ export function batchConfigOf(
     throw invalid(
       "subscribe: batch and fifo.commitEvery are both set; remove fifo.commitEvery: a stream's position is saved for each batch",
     );
-  const asked = concurrency ?? pull?.concurrency;
+  const asked = pull?.concurrency ?? concurrency;
   const limits = batchLimitsOf(batch, asked, pullOptions.concurrency);
   // A message held longer than these limits is nacked, so it would never reach the handler.
   for (const [name, heldMs] of Object.entries({ 'pull.maxExtensionMs': pull?.maxExtensionMs, 'dedup.maxRunMs': dedup?.maxRunMs }))

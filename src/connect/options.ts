@@ -3,8 +3,10 @@ import { schemaRule } from '../runtime/validation.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { typeNameOf } from '../shared/core/message-limits.ts';
 import { releaseServiceName, releaseUrl } from '../shared/core/names.ts';
+import { nearestName } from '../shared/core/nearest-name.ts';
 import { checkedOptions, checkValue, type Hints, is, type Shape, shapeOf } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
+import { type Warn, warnOnce } from '../shared/core/warn-once.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import type { Schedule } from '../shared/delay/client.ts';
 import type { DelayState } from '../shared/delay/ledger.ts';
@@ -17,6 +19,7 @@ import { batchRule } from './batch-option.ts';
 import { retryRule } from './retry-option.ts';
 
 // Validates the arguments of `connect` and of its toolkit. Each function returns a copy without `undefined` and `null`, or throws INVALID_SETTINGS.
+// Calls that take `warn` accepted extra and redundant options in 0.2.0, so they must not reject harmless ones.
 
 const hint = (names: readonly string[], text: string): Hints => Object.fromEntries(names.map((name) => [name, text]));
 
@@ -61,6 +64,7 @@ const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'cl
   concurrency: is.integer(pullOptions.concurrency.min, pullOptions.concurrency.max),
   retry: retryRule,
   errorDetails: is.boolean,
+  deliverEarly: is.boolean,
   batch: batchRule,
   dedup: is.object(shapeOf(dedupOptions)),
   fifo: is.object({
@@ -98,19 +102,25 @@ const ofMessage = hint(
 );
 
 export function checkedConnect<Transaction>(given: ConnectOptions<Transaction> | undefined, call = 'connect'): ConnectOptions<Transaction> {
-  const options = checkedOptions(call, given, connectShape, {
+  const warn: Warn = (text) => warnOnce(given?.log, text);
+  const hints = {
     ...ofSubscribe,
     ...hint(['credentials', 'keyFilename', 'apiEndpoint'], 'Create the clients with it, and pass them as pubsub and firestore'),
     ...hint(['databaseId'], 'Set FIRESTORE_DATABASE, or pass a client as firestore'),
-  });
+  };
+  const options = checkedOptions(call, given, connectShape, hints, warn, 'release.');
   const { release = {}, database, firestore, store } = options;
   if (database && (firestore || store === 'firestore'))
     throw invalid(
       `${call} has both database and ${firestore ? 'firestore' : "store: 'firestore'"}; it uses one database, so remove one of them`,
     );
   if (!database && store === 'postgres') throw invalid(`${call}: store is "postgres", which needs database: postgres(pool)`);
+  if ('service' in release && ('url' in release || 'account' in release)) {
+    const [ignored, used] = 'url' in release ? (['service', 'url'] as const) : (['account', 'service'] as const);
+    warn(`${call}: release.${ignored} has no effect with release.${used}; remove one of them`);
+    Reflect.deleteProperty(release, ignored);
+  }
   if ('url' in release !== 'account' in release) throw invalid(`${call}: release needs both url and account, or neither`);
-  if ('url' in release && 'service' in release) throw invalid(`${call}: release has both url and service; a task calls only one of them`);
   return options;
 }
 
@@ -118,9 +128,10 @@ export function checkedSubscribe(
   subscription: string,
   given: AnySubscribeOptions | undefined,
   call: 'subscribe' | 'receive' = 'subscribe',
+  warn?: Warn,
 ): AnySubscribeOptions {
   checkValue(call, 'the subscription', subscription, name);
-  const options = checkedOptions(call, given, call === 'receive' ? receiveShape : subscribeShape, {
+  const hints = {
     ...ofConnect,
     ...adoptionHints,
     flowControl: 'Use concurrency',
@@ -128,7 +139,9 @@ export function checkedSubscribe(
     ...hint(['token', 'endpoint'], 'It is an option of receive, which handles push subscriptions'),
     ...hint(['audience', 'account'], 'It belongs in the token option of receive'),
     pull: 'It is an option of subscribe; receive takes concurrency and closeTimeoutMs',
-  });
+  };
+  const options =
+    call === 'receive' ? checkedOptions(call, given, receiveShape, hints) : checkedOptions(call, given, subscribeShape, hints, warn);
   if (typeof options.token === 'object') {
     const { token } = checkedOptions(call, { token: options.token }, { token: is.object({ audience: name, account }) });
     checkValue(call, 'token.audience', token.audience, name);
@@ -139,9 +152,9 @@ export function checkedSubscribe(
   const { concurrency, pull, fifo } = options;
   const lane = is.object({ divert: is.object({ publisher: is.any, topic }) });
   if (typeof fifo?.onPoison === 'object')
-    checkedOptions(call, { fifo: { onPoison: fifo.onPoison } }, { fifo: is.object({ onPoison: lane }) });
+    checkedOptions(call, { fifo: { onPoison: fifo.onPoison } }, { fifo: is.object({ onPoison: lane }) }, {}, warn, 'fifo.onPoison.divert.');
   if (concurrency !== undefined && (pull?.concurrency ?? concurrency) !== concurrency)
-    throw invalid(`subscribe: concurrency is ${concurrency} and pull.concurrency is ${pull?.concurrency}; set only one of them`);
+    warn?.(`subscribe: pull.concurrency (${pull?.concurrency}) overrides concurrency (${concurrency}); set only one of them`);
   return options;
 }
 
@@ -173,12 +186,27 @@ export function surplusIn(call: string, given: readonly unknown[], count: number
   return `${call} has no option ${Object.keys(Object(given[index]))[0]?.slice(0, 60)} in argument ${index + 1}; it takes ${takes}`;
 }
 
-/** Wraps each call so that it rejects options after its last parameter. @param counts the number of parameters of each call */
-export function refusingSurplus<Calls extends object>(prefix: string, calls: Calls, counts: Readonly<Record<keyof Calls, number>>): Calls {
+const optionNames = [...Object.keys({ ...ofSubscribe, ...ofMessage }), 'cron', 'timeZone', 'everyMs', 'force', 'epoch', 'to'];
+const hasOption = (value: unknown): boolean =>
+  isPlain(value) && Object.keys(value).some((one) => nearestName(one, optionNames) !== undefined);
+
+/**
+ * Wraps each call so that it rejects options after its last parameter.
+ * @param counts the number of parameters of each call
+ * @param warn if given, an object without any of the toolkit's options is only a warning
+ */
+export function refusingSurplus<Calls extends object>(
+  prefix: string,
+  calls: Calls,
+  counts: Readonly<Record<keyof Calls, number>>,
+  warn?: Warn,
+): Calls {
   const refusing = Object.entries<number>(counts).map(([name, count]) => {
     const call = (...given: unknown[]) => {
       const surplus = surplusIn(`${prefix}${name}`, given, count);
-      if (surplus === undefined) return Reflect.apply(Reflect.get(calls, name) as () => unknown, calls, given);
+      const isHarmless = surplus !== undefined && warn !== undefined && !given.slice(count).some(hasOption);
+      if (isHarmless) warn(surplus);
+      if (surplus === undefined || isHarmless) return Reflect.apply(Reflect.get(calls, name) as () => unknown, calls, given);
       // `list` returns an iterable, so there is no promise to reject.
       if (name === 'list') throw invalid(surplus);
       return Promise.reject(invalid(surplus));
@@ -189,11 +217,17 @@ export function refusingSurplus<Calls extends object>(prefix: string, calls: Cal
 }
 
 /** The transaction in the third argument of `publish`. */
-export function transactionIn<Transaction>(how: { readonly transaction?: Transaction | undefined } | undefined): Transaction | undefined {
+export function transactionIn<Transaction>(
+  how: { readonly transaction?: Transaction | undefined } | undefined,
+  warn?: Warn,
+): Transaction | undefined {
   if (typeof how === 'object' && how !== null) {
     // The context of a handler with `transaction: true` has always been a valid argument.
     if ('send' in how && how.transaction) return how.transaction;
-    if (!('transaction' in how) && ['get', 'set', 'query'].some((method) => typeof Reflect.get(how, method) === 'function'))
+    if (
+      !('transaction' in how) &&
+      ['get', 'set', 'query', 'execute', '$queryRawUnsafe'].some((method) => typeof Reflect.get(how, method) === 'function')
+    )
       throw invalid('publish was given a transaction as its options; write publish(topic, message, { transaction })');
   }
   const isClientOrPromise = (value: object) => 'listCollections' in value || value instanceof Promise;
@@ -201,35 +235,43 @@ export function transactionIn<Transaction>(how: { readonly transaction?: Transac
     "the database's transaction object",
     (value) => value === false || (typeof value === 'object' && !isClientOrPromise(Object(value))),
   );
-  return checkedOptions('publish', how, { transaction }, { ...ofConnect, ...ofMessage }).transaction || undefined;
+  // Ignoring a transaction under another name would publish despite a rollback.
+  const aliases = how?.transaction ? [] : ['t', 'tx', 'trx', 'txn', 'client'];
+  const hints = { ...ofConnect, ...ofMessage, ...hint(aliases, 'Did you mean transaction?') };
+  return checkedOptions('publish', how, { transaction }, hints, warn).transaction || undefined;
 }
 
 /** The new due time in the second argument of `delays.reschedule`. An instant is validated where it is parsed. */
-export function dueTimeIn(when: unknown, nowMs: number): Date | string | number {
+export function dueTimeIn(when: unknown, nowMs: number, warn: Warn): Date | string | number {
   if (typeof when !== 'object' || when instanceof Date) return copied(when as Date | string | number);
   const shape = { delayMs: is.rule('a number of ms', Number.isFinite), deliverAt: is.any };
   const hints = { at: 'Did you mean deliverAt?', inMs: 'Did you mean delayMs?' };
-  const { delayMs, deliverAt } = checkedOptions('delays.reschedule', when as { delayMs?: number; deliverAt?: Date }, shape, hints);
-  if (delayMs !== undefined && deliverAt === undefined) return nowMs + delayMs;
-  if (delayMs === undefined && deliverAt !== undefined) return copied(deliverAt);
+  const { delayMs, deliverAt } = checkedOptions('delays.reschedule', when as { delayMs?: number; deliverAt?: Date }, shape, hints, warn);
+  if (delayMs !== undefined && deliverAt !== undefined) warn('delays.reschedule: delayMs overrides deliverAt; set only one of them');
+  if (delayMs !== undefined) return nowMs + delayMs;
+  if (deliverAt !== undefined) return copied(deliverAt);
   throw invalid('delays.reschedule needs either delayMs or deliverAt');
 }
 
 const copied = <Instant>(instant: Instant): Instant | Date => (instant instanceof Date ? new Date(instant) : instant);
 
 /** The third argument of `delays.schedule`. The calendar validates the values. */
-export function checkedRecurrence(given: object): Schedule {
+export function checkedRecurrence(given: object, warn: Warn): Schedule {
   const shape = { cron: is.any, timeZone: is.any, everyMs: is.any, at: is.any, id: is.any };
-  const when: Record<string, unknown> = checkedOptions('delays.schedule', given as Record<string, unknown>, shape, {
+  const hints = {
     ...ofMessage,
     ...hint(['tz', 'zone'], 'Did you mean timeZone?'),
     ...hint(['pattern', 'schedule', 'expression'], 'Did you mean cron?'),
     ...hint(['interval', 'intervalMs'], 'Did you mean everyMs?'),
     ...hint(['delayMs', 'deliverAt', 'inMs'], 'To send a message once, publish it with delayMs or deliverAt'),
-  });
+  };
+  const when = checkedOptions('delays.schedule', given as Record<string, unknown>, shape, hints, warn);
   if (!('cron' in when || 'everyMs' in when || 'at' in when)) throw invalid('delays.schedule needs cron or everyMs');
-  const ignored = ('cron' in when ? ['everyMs', 'at'] : ['timeZone']).find((option) => option in when);
-  if (ignored) throw invalid(`delays.schedule: ${ignored} has no effect ${'cron' in when ? 'with' : 'without'} cron`);
+  const kind = ['everyMs', 'cron'].find((option) => option in when) ?? 'at';
+  for (const ignored of (kind === 'cron' ? ['at'] : ['cron', 'timeZone']).filter((option) => option in when)) {
+    warn(`delays.schedule: ${ignored} has no effect with ${kind}; remove one of them`);
+    delete when[ignored];
+  }
   return { ...when, ...('at' in when && { at: copied(when.at) }) } as Schedule;
 }
 
@@ -255,11 +297,12 @@ export function checkedCommand<Options extends Forced>(
   command: keyof typeof streamShapes,
   names: { readonly subscription: string; readonly stream: string; readonly sequence?: number },
   options?: Options,
+  warn?: Warn,
 ): Options {
   const call = `streams.${command}`;
   checkValue(call, 'the subscription', names.subscription, name);
   checkValue(call, 'the stream', names.stream, name);
   // An out-of-range sequence number is not an error: the command returns `refused` and names the stream's next sequence number.
   if ('sequence' in names) checkValue(call, 'the sequence number', names.sequence, is.rule('a number', Number.isFinite));
-  return checkedOptions(call, options, streamShapes[command]);
+  return checkedOptions(call, options, streamShapes[command], {}, warn);
 }

@@ -15,7 +15,9 @@ import { checkHandler } from '../shared/core/guards.ts';
 import { attribute, fullTopicName, type Message } from '../shared/core/message.ts';
 import { checkValue, is } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
-import type { Delayed, Delays } from '../shared/delay/client.ts';
+import { type Warn, warnOnce } from '../shared/core/warn-once.ts';
+import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
+import { createKeyedSchedules } from '../shared/delay/keyed-schedules.ts';
 import { adoptionOf, idleInShadow } from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, Toolkit } from './api.ts';
 import { batchConfigOf } from './batch-option.ts';
@@ -54,6 +56,7 @@ export function toolkitOf<Transaction>(
   clients: Clients,
 ): { toolkit: Toolkit<Transaction>; started: Promise<void> } {
   const { projectId, hasDatabase } = runtime.config;
+  const warn: Warn = (text) => warnOnce(runtime.log, text);
 
   /** The runtime's arguments for a call of `subscribe` or `receive`. */
   const handling = (
@@ -65,7 +68,7 @@ export function toolkitOf<Transaction>(
     if (typeof given === 'function' && typeof handle !== 'function')
       throw invalid(`${call} has its arguments swapped. The handler comes before the options`);
     checkHandler(call, handle);
-    const options = checkedSubscribe(name, given, call);
+    const options = checkedSubscribe(name, given, call, warn);
     for (const [variable, option] of Object.entries(ignoredVariables(clients.environment ?? {}, options)))
       runtime.log.warn({ subscription: name, variable }, `connect ignores ${variable}; give ${call} the option ${option}`);
     for (const option of idleInShadow(options))
@@ -84,7 +87,7 @@ export function toolkitOf<Transaction>(
     'publish' | 'subscribe' | 'receive' | 'transaction' | 'tick' | 'flush' | 'settled' | 'retryNow'
   > = {
     publish: (async (topic: string, message: Outgoing | readonly Outgoing[], how?: { transaction?: Transaction }) => {
-      const transaction = transactionIn(how);
+      const transaction = transactionIn(how, warn);
       const published = await runtime.publish(topic, Array.isArray(message) ? [...message] : [message as Outgoing], transaction);
       return Array.isArray(message) ? published : published[0];
     }) as Toolkit<Transaction>['publish'],
@@ -108,16 +111,28 @@ export function toolkitOf<Transaction>(
     flush: runtime.flush,
     settled: runtime.settled,
   };
+  const { publish, subscribe, ...strictCalls } = calls;
   const toolkit: Toolkit<Transaction> = {
     projectId,
     pubsub: clients.pubsub,
     get firestore() {
       return clients.firestore();
     },
-    ...refusingSurplus('', calls, { publish: 3, subscribe: 3, receive: 3, transaction: 1, tick: 0, flush: 0, settled: 1, retryNow: 3 }),
+    ...refusingSurplus('', { publish, subscribe }, { publish: 3, subscribe: 3 }, warn),
+    ...refusingSurplus('', strictCalls, { receive: 3, transaction: 1, tick: 0, flush: 0, settled: 1, retryNow: 3 }),
     topic: topicCallOf(runtime, calls),
-    delays: refusingSurplus('delays.', withOwnCallErrors(delaysOf(runtime)), { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 }),
-    streams: refusingSurplus('streams.', streamsOf(runtime), { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 }),
+    delays: refusingSurplus(
+      'delays.',
+      withOwnCallErrors(delaysOf(runtime, warn)),
+      { cancel: 1, reschedule: 2, get: 1, list: 1, schedule: 3 },
+      warn,
+    ),
+    streams: refusingSurplus(
+      'streams.',
+      streamsOf(runtime, warn),
+      { blocked: 0, status: 2, skip: 4, resume: 3, reset: 3, replay: 4 },
+      warn,
+    ),
     deadLetters: refusingSurplus('deadLetters.', deadLetterCallsOf(runtime), { list: 1, count: 1, retry: 1, discard: 1 }),
     health: async () => runtime.health(),
     release: runtime.delays.release,
@@ -160,23 +175,21 @@ function subscriptionOf(name: string, options: AnySubscribeOptions, batch: Subsc
     },
     pull: { ...(concurrency !== undefined && { concurrency }), ...pull, ...(batch && { concurrency: batch.deliveries }) },
     batch,
+    deliverEarly: options.deliverEarly,
   };
 }
 
-function delaysOf<Transaction>({
-  config,
-  delays: parts,
-  forwarding,
-  resources,
-  system,
-  whileOpen,
-}: Runtime<Transaction>): Toolkit['delays'] {
-  const on = <T>(call: (delays: Delays) => Promise<T>): Promise<T> => whileOpen(async () => call(await parts.client()));
+function delaysOf<Transaction>(
+  { config, delays: parts, forwarding, log, resources, system, whileOpen }: Runtime<Transaction>,
+  warn: Warn,
+): Toolkit['delays'] {
+  const scheduleByKey = createKeyedSchedules(log);
+  const on = <T>(call: (delays: CheckedDelays) => Promise<T>): Promise<T> => whileOpen(async () => call(await parts.client()));
   const dated = (delayed: Delayed) => ({ ...delayed, dueAt: new Date(delayed.dueAtMs) });
   return {
     cancel: (id) => on(async (delays) => (await delays.cancel(id)).outcome),
     async reschedule(id, when) {
-      const instant = dueTimeIn(when, system.clock.nowMs());
+      const instant = dueTimeIn(when, system.clock.nowMs(), warn);
       return on(async (delays) => (await delays.reschedule(id, instant)).outcome);
     },
     get: (id) => on((delays) => delays.get(id)).then((delayed) => delayed && dated(delayed)),
@@ -193,18 +206,16 @@ function delaysOf<Transaction>({
         throw malformed('the recurrence sets the due times; remove delayMs and deliverAt from the message');
       const draft = forwarding.cleaned(copy, topic, message);
       const key = draft.key ?? draft.attributes?.[attribute.key];
-      const schedule = checkedRecurrence(when);
+      const schedule = checkedRecurrence(when, warn);
       if (id !== undefined && (schedule.id ?? id) !== id)
-        throw invalid('delays.schedule: the message and the recurrence have different ids; set only that of the message');
-      const recurrence = {
-        ...(key !== undefined && { id: defaultDelayId(topic, key) }),
-        ...schedule,
-        ...(id !== undefined && { id }),
-      };
+        warn('delays.schedule: the id of the message overrides the id of the recurrence; set only that of the message');
+      const recurrence = { ...schedule, ...(id !== undefined && { id }) };
       return on(async (delays) => {
         await parts.checkRelease();
         await resources.topic(topic);
-        return dated(await delays.schedule({ ...draft, target: fullTopicName(topic, config.projectId) }, recurrence));
+        const targeted = { ...draft, target: fullTopicName(topic, config.projectId) };
+        if (recurrence.id !== undefined || key === undefined) return dated(await delays.schedule(targeted, recurrence));
+        return dated(await scheduleByKey(delays, defaultDelayId(topic, key), targeted, recurrence));
       });
     },
   };
@@ -218,7 +229,7 @@ const withOwnCallErrors = (delays: Toolkit['delays']): Toolkit['delays'] => ({
 });
 
 /** Messages that a command unblocks run immediately if this process handles their subscription. */
-function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Transaction>): Toolkit['streams'] {
+function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Transaction>, warn: Warn): Toolkit['streams'] {
   const commandsOf = (subscription: string) => {
     const here = [...subscriptions].find(({ name }) => shortName(name) === shortName(subscription));
     const sweep = here?.sweep;
@@ -244,22 +255,22 @@ function streamsOf<Transaction>({ subscriptions, streamCommands }: Runtime<Trans
     },
     // Options are copied at the call, before the store opens.
     async skip(subscription, stream, sequence, given) {
-      const how = checkedCommand('skip', { subscription, stream, sequence }, given);
+      const how = checkedCommand('skip', { subscription, stream, sequence }, given, warn);
       return (await commandsOf(subscription)).skip(stream, sequence, how).catch((error: unknown) => {
         if (!(error instanceof NoDeadLetterTopic)) throw error;
         return { kind: 'refused', reason: `the message with sequence number ${sequence} would be lost: ${noTopic}` };
       });
     },
     async resume(subscription, stream, given) {
-      const how = checkedCommand('resume', { subscription, stream }, given);
+      const how = checkedCommand('resume', { subscription, stream }, given, warn);
       return (await commandsOf(subscription)).resume(stream, how);
     },
     async reset(subscription, stream, given) {
-      const position = checkedCommand('reset', { subscription, stream }, given);
+      const position = checkedCommand('reset', { subscription, stream }, given, warn);
       return (await commandsOf(subscription)).reset(stream, position);
     },
     async replay(subscription, stream, from, given) {
-      const how = checkedCommand('replay', { subscription, stream, sequence: from }, given);
+      const how = checkedCommand('replay', { subscription, stream, sequence: from }, given, warn);
       return (await commandsOf(subscription)).replay(stream, from, how);
     },
   };

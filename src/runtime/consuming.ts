@@ -37,6 +37,7 @@ export type SubscriptionConfig = {
   readonly pull: Partial<Options<typeof pullOptions>>;
   /** If set, the sink ends in `joinBatch`. */
   readonly batch?: BatchConfig | undefined;
+  readonly deliverEarly?: boolean | undefined;
   /** The controls whose `guard` wraps the sink's handler. */
   readonly controls?: ReturnType<typeof createControls>;
 };
@@ -97,7 +98,7 @@ export type Consuming = Awaited<ReturnType<typeof openConsuming>>;
  */
 export async function openConsuming<Transaction>(
   context: Context<Transaction>,
-  { name, consumer, batch }: SubscriptionConfig,
+  { name, consumer, batch, deliverEarly }: SubscriptionConfig,
   { sink, startBackground, write }: ConsumingParts<Transaction>,
   given: TransportRules,
 ) {
@@ -127,7 +128,7 @@ export async function openConsuming<Transaction>(
   const fifo = rules && { ...rules, wake: waits.wake, onHolds, isExpiring: (message: Message) => isExpiring(message, true) };
   const { clock } = context.system;
   const ownSink = honouringWaits((message, own) => sink(copyOf(asPublished(message)), own), retry !== undefined, context.log);
-  const dueSink = waits.inTurn(refusingEarly(clock, ownSink));
+  const dueSink = waits.inTurn(deliverEarly ? ownSink : refusingEarly(clock, ownSink));
   const around = (call: Sink) =>
     honouringWaits(keepingDetails(context, consumer, ignoringForeignCodes(call)), retry !== undefined, context.log);
   const batches = batch && createBatches(context, { consumer, batch, write, around });
@@ -138,7 +139,8 @@ export async function openConsuming<Transaction>(
   const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
   const keepsCopies = isBackedOff && context.config.deadLetters.records && !consumer.lease?.shadow;
   const retryNow = { subscription: owner.subscription, keepCopy: keepsCopies ? waits.keepCopy : undefined };
-  const layers = waitingUntilDue(clock, await openLayers(context, { ...consumer, dedup, fifo, retry, retryNow }, layersOf, onDatabase));
+  const opened = await openLayers(context, { ...consumer, dedup, fifo, retry, retryNow }, layersOf, onDatabase);
+  const layers = deliverEarly ? opened : waitingUntilDue(clock, opened);
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;

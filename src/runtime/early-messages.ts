@@ -19,7 +19,7 @@ function decideEarly(message: Message, nowMs: number, mayWaitMs: number): number
   try {
     const dueAtMs = dueOf(message)?.dueAtMs ?? nowMs;
     if (dueAtMs - nowMs <= mayWaitMs) return Math.max(dueAtMs - nowMs, 0);
-    const fix = 'publish it to the topic of the delay function, or with the option deliverAt of connect';
+    const fix = 'publish it to the topic of the delay function or with deliverAt, or subscribe with deliverEarly: true';
     return deadLetter('refused', `the message is due at ${new Date(dueAtMs).toISOString()}, but nothing delayed it: ${fix}`);
   } catch (error) {
     return verdictOfError(error);

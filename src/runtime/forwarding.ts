@@ -1,4 +1,4 @@
-import { attribute, fingerprintOf, fittingKey, hash, type Message } from '../shared/core/message.ts';
+import { attribute, fingerprintOf, fittingKey, hash, type Message, positionOf } from '../shared/core/message.ts';
 import { bytesOf } from '../shared/core/message-limits.ts';
 import { onwardAttributes } from '../shared/core/onward.ts';
 import type { Draft } from '../shared/core/publishing.ts';
@@ -25,6 +25,10 @@ const deliveredAttributes = new WeakSet<object>();
  */
 export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
   const running = new Set<Received>();
+  const receivedHere = new WeakSet<object>();
+  /** The topics to which the running handler of a message has forwarded in a transaction. */
+  const transactionTopics = new WeakMap<Received, Set<string>>();
+  const runningIn = (stream: string) => [...running].filter(({ attributes }) => attributes[attribute.stream] === stream);
   /** The topic of each subscription, by full names. */
   const topics = new Map<string, string>();
 
@@ -49,14 +53,30 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
     isHandling: (key: string, topic: string): boolean =>
       [...running].some(({ attributes, subscription = '' }) => attributes[attribute.key] === key && topics.get(subscription) === topic),
 
+    /** The stream that a message's attributes were copied from, if any, and what this connection's handlers are doing with it. */
+    originOf({ attributes }: Outgoing, topic: string, isInTransaction: boolean) {
+      const source = attributes && positionOf({ attributes }).stream;
+      if (!attributes || !source) return undefined;
+      const handled = runningIn(source);
+      if (isInTransaction)
+        for (const one of handled) transactionTopics.set(one, (transactionTopics.get(one) ?? new Set<string>()).add(topic));
+      return {
+        source,
+        isFromHandler: handled.length > 0 || receivedHere.has(attributes),
+        isCounterHeld: !isInTransaction && handled.some((one) => transactionTopics.get(one)?.has(topic)),
+      };
+    },
+
     /** Runs a handler, and remembers its message meanwhile. */
     async handling<T>(message: Received, handle: () => T): Promise<Awaited<T>> {
       running.add(message);
       deliveredAttributes.add(message.attributes);
+      receivedHere.add(message.attributes);
       try {
         return await handle();
       } finally {
         running.delete(message);
+        transactionTopics.delete(message);
       }
     },
 
@@ -77,13 +97,19 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       // A message that is delayed again continues its delay count.
       const count = when.some((one) => one !== undefined) && attributes[attribute.delayCount];
       const kept = { ...draft, attributes: { ...own, ...(count && { [attribute.delayCount]: count }) } };
-      const received = attributes[attribute.key];
+      const received = attributes[attribute.key] ?? positionKeyOf(attributes);
       if (!received || draft.key !== undefined || attribute.key in own) return kept;
       const content = fingerprintOf({ data: bytesOf(draft.data), attributes: own });
       const digest = hash(JSON.stringify([topic, own[attribute.target], stream, orderingKey, when, content]));
       return { ...kept, key: fittingKey(`${received}/${digest.slice(0, 16)}`) };
     },
   };
+}
+
+/** Identifies a stream message whose publisher set no key. */
+function positionKeyOf(attributes: Attributes): string | undefined {
+  const { stream, sequence } = positionOf({ attributes });
+  return stream && `${stream}/${attributes[attribute.epoch] ?? ''}/${sequence}`;
 }
 
 /** A message identical to one being handled may be a retry by its publisher, and must then keep its key. */

@@ -1,8 +1,10 @@
 import { malformed } from '../shared/core/errors.ts';
 import { keyOrIdOf, type Message, positionOf } from '../shared/core/message.ts';
 import { bytesOf, checkedAttributes, typeNameOf } from '../shared/core/message-limits.ts';
-import { nearestName } from '../shared/core/nearest-name.ts';
+import { nearestName, unsetNames } from '../shared/core/nearest-name.ts';
+import type { Log } from '../shared/core/ports.ts';
 import { type Draft, type Json, jsonTextOf } from '../shared/core/publishing.ts';
+import { warnOnce } from '../shared/core/warn-once.ts';
 
 /** A message to publish. Set exactly one of `json`, `text` and `data` as its body. */
 export type Outgoing = {
@@ -93,6 +95,20 @@ export function draftOf(given: Outgoing): Draft {
   };
   const body = json === undefined ? (text ?? data ?? '') : jsonTextOf(json);
   return { ...head, data: typeof body === 'string' ? body : bytesOf(body) };
+}
+
+/** Removes the application's own fields from the argument of `send`, with a warning. A probable misspelling is left for `draftOf` to reject. */
+export function withoutExtraFields(given: Outgoing, log: Log): Outgoing {
+  const bodies = ['json', 'text', 'data'];
+  const hasBody = unsetNames(given, bodies).length < bodies.length;
+  const candidates = unsetNames(given, Object.keys(knownProperties)).filter((name) => !(hasBody && bodies.includes(name)));
+  const kept = Object.entries(given).filter(([name, value]) => {
+    if (value === undefined) return false;
+    if (Object.hasOwn(knownProperties, name) || nearestName(name, candidates) !== undefined) return true;
+    warnOnce(log, `send ignores the unknown field ${JSON.stringify(name.slice(0, 40))}; remove it, or move it into json or attributes`);
+    return false;
+  });
+  return Object.fromEntries(kept);
 }
 
 function unknownProperty(name: string): string {

@@ -51,8 +51,8 @@ export function createOrderingKeys<Transaction>(context: Context<Transaction>) {
 
   return {
     /** Warns once for each topic where an ordering key cannot keep its order. */
-    check({ unnumbered: { topic, stream, message }, delay }: Prepared, isInTransaction: boolean): void {
-      if (message.orderingKey === undefined || message.orderingKey === stream) return;
+    check({ unnumbered: { topic, stream, message }, delay, isForwarded }: Prepared, isInTransaction: boolean): void {
+      if (message.orderingKey === undefined || message.orderingKey === stream || isForwarded) return;
       const which = delay ? 'delayed messages' : isInTransaction && stream !== '' && 'messages of different streams in a transaction';
       if (!which || warned.has(`${topic} ${which}`)) return;
       warned.add(`${topic} ${which}`);

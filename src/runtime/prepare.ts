@@ -1,11 +1,13 @@
 import { instantOf } from '../shared/core/due.ts';
-import { malformed } from '../shared/core/errors.ts';
-import { dataFingerprintOf, fittingKey, fullTopicName } from '../shared/core/message.ts';
+import { errorCodeOf, malformed } from '../shared/core/errors.ts';
+import { attribute, dataFingerprintOf, fittingKey, fullTopicName } from '../shared/core/message.ts';
 import { mostMessageBytes } from '../shared/core/message-limits.ts';
-import type { System } from '../shared/core/ports.ts';
+import type { Log, System } from '../shared/core/ports.ts';
+import { warnOnce } from '../shared/core/warn-once.ts';
 import type { Unnumbered } from '../shared/outbox/decide.ts';
 import { keyed, messageBytes, plain, type SequencedDraft, sequenced } from '../shared/outbox/outbox.ts';
 import type { Config } from './config.ts';
+import { decideForward } from './decide-forwarding.ts';
 import type { createForwarding } from './forwarding.ts';
 import { draftOf, type Outgoing } from './message.ts';
 
@@ -21,18 +23,56 @@ export type Prepared = {
   readonly unnumbered: Unnumbered;
   readonly delay: Delay | undefined;
   readonly mostBytes: number;
+  /** The stream was derived from forwarded attributes. */
+  readonly isForwarded?: true;
+};
+
+type Preparing = {
+  readonly config: Config;
+  readonly system: System;
+  readonly log: Log;
+  readonly forwarding: ReturnType<typeof createForwarding>;
 };
 
 /** Room for the attributes that a delayed message gets later: its sequence number, epoch, origin time and delay count. */
 const addedToDelayedBytes = 200;
 
 /** Validates and copies a message. @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent */
-export function prepared(
-  context: { readonly config: Config; readonly system: System; readonly forwarding: ReturnType<typeof createForwarding> },
-  topic: string,
-  given: Outgoing,
-  isInTransaction: boolean,
-): Prepared {
+export function prepared(context: Preparing, topic: string, given: Outgoing, isInTransaction: boolean): Prepared {
+  const one = preparedAsGiven(context, topic, given, isInTransaction);
+  return given.stream === undefined ? keepingOrder(context, one, given, isInTransaction) : one;
+}
+
+/** Moves a message that is forwarded from a stream into a derived stream, or warns that it loses its order. */
+function keepingOrder({ config, system, log, forwarding }: Preparing, one: Prepared, given: Outgoing, isInTransaction: boolean): Prepared {
+  const { topic, message } = one.unnumbered;
+  const origin = forwarding.originOf(given, topic, isInTransaction);
+  if (!origin) return one;
+  const unordered = (reason: string) => {
+    const fix = `Set the stream option to order it, or omit the ${attribute.stream} attribute if order does not matter`;
+    warnOnce(log, `a message forwarded to ${topic} loses the order of its stream, because ${reason}. ${fix}`);
+    return one;
+  };
+  const isForDelayFunction = [attribute.deliverAt, attribute.delayId, attribute.target].some((name) => name in message.attributes);
+  const decision = decideForward({
+    ...origin,
+    topic,
+    projectId: config.projectId,
+    orderingKey: message.orderingKey,
+    isDelayed: one.delay !== undefined || isForDelayFunction,
+  });
+  if ('unorderedBecause' in decision) return unordered(decision.unorderedBecause);
+  const draft = { ...one.draft, stream: decision.stream };
+  try {
+    // Never marked as compact: the key may also be used in other streams, so subscribers must deduplicate it.
+    return { ...one, draft, unnumbered: sequenced(draft, { system }), mostBytes: messageBytes, isForwarded: true };
+  } catch (error) {
+    if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
+    return unordered(`it exceeds the ${messageBytes} bytes that a stream allows`);
+  }
+}
+
+function preparedAsGiven(context: Preparing, topic: string, given: Outgoing, isInTransaction: boolean): Prepared {
   const { system } = context;
   const { projectId, numbering: mode } = context.config;
   const draft = { ...context.forwarding.cleaned(draftOf(given), topic, given), topic: fullTopicName(topic, projectId) };

@@ -1,4 +1,4 @@
-import { ToolkitError } from '../shared/core/errors.ts';
+import { errorCodeOf, ToolkitError } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { halvesOf } from '../shared/core/lists.ts';
 import { fullTopicName, keyHashOf } from '../shared/core/message.ts';
@@ -8,9 +8,10 @@ import { createBatches } from '../shared/outbox/batches.ts';
 import { createCallOrder, type Run } from '../shared/outbox/call-order.ts';
 import { createLimiter } from '../shared/outbox/limiter.ts';
 import { isHopeless } from '../shared/outbox/publishing.ts';
-import { createSequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
+import { createRuntimeSequencer, type SequencerParts } from '../shared/outbox/sequencer.ts';
 import { sharedPublisher } from '../shared/outbox/shared-publisher.ts';
 import type { Context } from './context.ts';
+import { keyedByData } from './decide-forwarding.ts';
 import type { Outgoing, Published } from './message.ts';
 import { createOrderingKeys } from './ordering-keys.ts';
 import { type Prepared, prepared, refuseSameId } from './prepare.ts';
@@ -56,7 +57,7 @@ export function createPublishing<Transaction>(
     };
     return {
       store,
-      sequencer: createSequencer({
+      sequencer: createRuntimeSequencer({
         streams: store.streams,
         leases: store.relayLeases,
         publisher: sharedPublisher(publisher, clock),
@@ -124,7 +125,14 @@ export function createPublishing<Transaction>(
     async numbered(group) {
       const { sequencer } = await outbox();
       await orderingKeys.publishEarlier(group);
-      return () => group.map(({ draft }) => sequencer.publish(draft).then(({ epoch: _, ...published }) => published));
+      const publishOne = async ({ unnumbered, isForwarded }: Prepared): Promise<Published> => {
+        const { epoch: _, ...published } = await sequencer.enqueue(unnumbered).catch((error: unknown) => {
+          if (!isForwarded || errorCodeOf(error) !== 'KEY_CONFLICT') throw error;
+          return sequencer.enqueue(keyedByData(unnumbered));
+        });
+        return { ...published, key: unnumbered.key };
+      };
+      return () => group.map(publishOne);
     },
     async later(group, calledAtMs) {
       const refusals = await refusalsOfDelayed(group);

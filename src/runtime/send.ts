@@ -3,7 +3,7 @@ import { malformed } from '../shared/core/errors.ts';
 import { attribute, fittingKey } from '../shared/core/message.ts';
 import type { Counter } from '../shared/outbox/decide.ts';
 import { type Context, releasesWithoutQueue } from './context.ts';
-import type { Outgoing } from './message.ts';
+import { type Outgoing, withoutExtraFields } from './message.ts';
 import { type Prepared, prepared } from './prepare.ts';
 import { checkTopicName, shortName } from './resources.ts';
 
@@ -34,7 +34,12 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
     if (deliverAtMs !== undefined && rest.deliverAt !== undefined) throw malformed('deliverAtMs and deliverAt are both set');
     const isNumeral = typeof delayMs === 'string' && /^\d/.test(delayMs);
     // Protection: send numbers the messages of a stream.
-    const message = { ...rest, key, deliverAt: rest.deliverAt ?? deliverAtMs, delayMs: isNumeral ? Number(delayMs) : delayMs };
+    const message = {
+      ...withoutExtraFields(rest, context.log),
+      key,
+      deliverAt: rest.deliverAt ?? deliverAtMs,
+      delayMs: isNumeral ? Number(delayMs) : delayMs,
+    };
     const one = prepared(context, topic, message, true);
     const { delay } = one;
     if (!delay || message.id !== undefined) return one;
@@ -50,7 +55,7 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
         'without queues, send publishes a delayed message at once with ptk-deliver-at, for a delay function; pass queues to connect',
       );
     }
-    const now = prepared(context, topic, { ...message, deliverAt: undefined, delayMs: undefined }, true);
+    const now = prepared(context, topic, { ...message, attributes: one.draft.attributes, deliverAt: undefined, delayMs: undefined }, true);
     const dueAt = new Date(instantOf(delay.when, context.system.clock.nowMs(), delay.name));
     return withAttributes(now, { ...now.unnumbered.message.attributes, [attribute.deliverAt]: dueAt.toISOString() });
   };

@@ -8,6 +8,7 @@ import { type Entry, keptAttributesOf, numbered, type Unnumbered } from '../shar
 import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
 import { delayedIdOf } from '../shared/outbox/store.ts';
 import type { Context } from './context.ts';
+import { keyedByData } from './decide-forwarding.ts';
 import type { Published } from './message.ts';
 import type { OrderingKeys } from './ordering-keys.ts';
 import { type Prepared, refuseSameId } from './prepare.ts';
@@ -81,6 +82,11 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
         await streams.setWithin(transaction, delayedIdOf(keptEntry), keptEntry);
       }
       const message = place ? numbered(unnumbered, place, kept?.originMs ?? found.nowMs) : unnumbered.message;
+      if (found.stored?.record.recurrence && found.stored.record.state === 'pending')
+        context.log.warn(
+          { delayId: request.id },
+          'a delayed message replaces the schedule with the same id; to keep both, give each an id',
+        );
       written.push(await later.write(transaction, found, { ...request, message }, checkOwn !== undefined));
       published.push({ ...one, dueAt: new Date(request.dueAtMs) });
     }
@@ -113,6 +119,15 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
     }
   };
 
+  /** A forwarded message may reuse a key with other data, like any message that is published without a stream. */
+  const writeForwarding: typeof write = (transaction, topic, group, sender) =>
+    write(transaction, topic, group, sender).catch(async (error: unknown) => {
+      if (errorCodeOf(error) !== 'KEY_CONFLICT' || !group.some(({ isForwarded }) => isForwarded)) throw error;
+      const rekeyed = group.map((one) => (one.isForwarded ? { ...one, unnumbered: keyedByData(one.unnumbered) } : one));
+      const published = await write(transaction, topic, rekeyed, sender);
+      return group.map(({ unnumbered: { key } }, index) => ({ ...published[index], key }));
+    });
+
   const writeSent = async (transaction: Transaction, sender: string, one: Prepared): Promise<Published> => {
     const { topic, stream, key } = one.unnumbered;
     const [published = { key }] = await write(transaction, topic, [one], sender).catch(async (error: unknown) => {
@@ -135,7 +150,7 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
     publish(transaction: Transaction, topic: string, group: readonly Prepared[] | Promise<readonly Prepared[]>): Promise<Published[]> {
       const preparing = Promise.resolve(group);
       preparing.catch(() => undefined);
-      return inTurn(transaction, async () => tracing.sending(await preparing, (traced) => write(transaction, topic, traced)));
+      return inTurn(transaction, async () => tracing.sending(await preparing, (traced) => writeForwarding(transaction, topic, traced)));
     },
     /** For a handler's `send`. */
     send(transaction: Transaction, sender: string, prepare: () => Prepared): Promise<Published> {

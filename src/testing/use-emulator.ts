@@ -61,7 +61,8 @@ export function useEmulator<T extends Time = Time, Transaction = FirestoreTransa
 ): () => EmulatorInUse<T, Transaction> {
   const connecting = checkedConnect(given as ConnectOptions | undefined, "useEmulator's connect");
   if ('emulator' in connecting) throw invalid("useEmulator's connect has no option emulator; it connects to the emulator of useEmulator");
-  checkedOptions('useEmulator', options, emulatorShape, ofConnect);
+  // `startEmulator` warns about the options that it ignores.
+  checkedOptions('useEmulator', options, emulatorShape, ofConnect, () => {});
   let running: EmulatorInUse<T, Transaction> | undefined;
   let connection: { readonly toolkit: Toolkit; readonly started: Promise<void> } | undefined;
   let database: TestDatabase | undefined;

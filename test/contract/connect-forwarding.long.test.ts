@@ -7,6 +7,9 @@ import { connections, createSubscription } from '../support/connected.ts';
 const time = manualTime(Date.UTC(2031, 0, 1));
 const { emulator, connectedAnew, backlog } = connections({ time });
 
+/** `connect-forwarded-order.test.ts` covers the attributes of the derived stream. */
+const ofPosition = /^ptk-(stream|seq|epoch|origin-time)$/;
+
 /** Publishes `incoming`, whose handler publishes the messages of `mailsOf` and fails once. Resolves to the attributes of all that it published. */
 async function forwarded(incoming: Outgoing, mailsOf: (message: Delivered) => Outgoing[]) {
   const ptk = await connectedAnew();
@@ -20,7 +23,11 @@ async function forwarded(incoming: Outgoing, mailsOf: (message: Delivered) => Ou
   await expect.poll(() => [runs, backlog('orders')]).toEqual([2, 0]);
   return emulator()
     .pubsub.messages(`projects/${ptk.projectId}/subscriptions/mails`)
-    .map(({ message }) => message.attributes);
+    .map(({ message }) =>
+      Object.fromEntries(
+        Object.entries(message.attributes).filter(([name]) => !(message.attributes['ptk-stream'] === 's@mails' && ofPosition.test(name))),
+      ),
+    );
 }
 
 describe.each([
@@ -35,7 +42,7 @@ describe.each([
     const [first, second] = mails;
     expect(first).toEqual({ tenant: 'a', 'ptk-key': expect.stringMatching(/^paid\/[\da-f]{16}$/) });
     expect(second).not.toEqual(first);
-    expect(mails).toEqual([first, second, first, second]);
+    expect(mails).toEqual('stream' in incoming ? [first, second] : [first, second, first, second]);
   });
 
   test('leave the key and the due time that the handler sets', async () => {
@@ -45,7 +52,9 @@ describe.each([
       { text: 'b', attributes: { ...attributes, ...own } },
       { text: 'c', attributes: { 'ptk-key': attributes['ptk-key'] ?? '' } },
     ]);
-    expect(mails.slice(0, 3)).toEqual([{ tenant: 'a', 'ptk-key': 'mail-1' }, { tenant: 'a', ...own }, { 'ptk-key': 'paid' }]);
+    expect(mails.slice(0, 3)).toEqual(
+      expect.arrayContaining([{ tenant: 'a', 'ptk-key': 'mail-1' }, { tenant: 'a', ...own }, { 'ptk-key': 'paid' }]),
+    );
   });
 });
 

@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { Toolkit } from '../../src/connect/api.ts';
+import type { Toolkit, TransactionHandler } from '../../src/connect/api.ts';
 import { openToolkit } from '../../src/connect/open.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
 import { useEmulator } from '../../src/testing/use-emulator.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { databaseOptions, onPostgres } from '../support/database-under-test.ts';
@@ -25,7 +26,6 @@ describe('connect refuses', () => {
     [{ redis: 'redis://:secret@cache' }, 'connect: redis is "redis://…@cache"; it must be a connected client'],
     [{ release: { url: 'shop.example', account } }, 'release.url is "shop.example"; it must be a URL'],
     [{ release: { url: 'https://shop.example' } }, 'release needs both url and account'],
-    [{ release: { url: 'https://shop.example', account, service: 'a' } }, 'release has both url and service'],
     [{ release: { url: 'https://shop.example', serviceAccount: account } }, 'connect has no option release.serviceAccount'],
   ])('%j', async (options, text) => {
     await expect(connectedAnew(options as never)).rejects.toMatchObject(refusal(text));
@@ -46,16 +46,16 @@ describe('the toolkit refuses', () => {
     ['fifo.onPoison is "dead-letter"; it must be block or deadLetter', subscribe({ fifo: { onPoison: 'dead-letter' } })],
     ['transaction is "false"; it must be true or false', subscribe({ transaction: 'false' })],
     ['subscribe was given "orders" as its options', subscribe('orders')],
-    ['set only one of them', subscribe({ concurrency: 1, pull: { concurrency: 5 } })],
     ['It belongs in the message', publish({ delayMs: 1_000 })],
     ['publish: transaction is true', publish({ transaction: true })],
     ['no option timezone', schedule({ cron: '0 8 * * *', timezone: 'Europe/Berlin' })],
     ['Did you mean timeZone?', schedule({ cron: '0 8 * * *', tz: 'Europe/Berlin' })],
-    ['everyMs has no effect with cron', schedule({ cron: '0 8 * * *', everyMs: 1_000 })],
-    ['timeZone has no effect without cron', schedule({ everyMs: 1_000, timeZone: 'UTC' })],
     ['needs cron or everyMs', schedule(undefined)],
     ['delayMs is "5000"; it must be a number of ms', reschedule({ delayMs: '5000' })],
-    ['needs either delayMs or deliverAt', reschedule({ delayMs: 1, deliverAt: new Date() })],
+    ['needs either delayMs or deliverAt', reschedule({})],
+    ['Did you mean transaction?', publish({ tx: {} })],
+    ['was given a transaction as its options', publish({ $queryRawUnsafe() {} })],
+    ['receive has no option owner', (ptk) => untyped(ptk.receive, 'billing', () => {}, { owner: 'a' })],
     [
       'the state is "waiting"',
       (ptk) =>
@@ -75,20 +75,11 @@ describe('the toolkit refuses', () => {
       (ptk) => untyped(ptk.delays.schedule, 'orders', message, { cron: '@daily' }, { timeZone: 'UTC' }),
     ],
     ['deadLetters.discard has no option consumer', (ptk) => untyped(ptk.deadLetters.discard, {}, { consumer: 'billing' })],
-    ['delays.list has no option limit', async (ptk) => untyped(ptk.delays.list, 'pending', { limit: 1 })],
     ['flush has no option timeoutMs', (ptk) => untyped(ptk.flush, { timeoutMs: 5 })],
     ['streams.blocked takes no subscription', (ptk) => untyped(ptk.streams.blocked, 'billing')],
-    [
-      'the message and the recurrence have different ids',
-      (ptk) => untyped(ptk.delays.schedule, 'orders', { ...message, id: 'a' }, { everyMs: 1e6, id: 'b' }),
-    ],
     onPostgres
       ? ['not a pool', publish({ transaction: testPool() })]
       : ['publish: transaction is an instance of Firestore', (ptk) => publish({ transaction: ptk.firestore })(ptk)],
-    [
-      'no option fifo.onPoison.divert.subscription',
-      subscribe({ fifo: { onPoison: { divert: { publisher: {}, topic: 'slow', subscription: 'a' } } } }),
-    ],
     ['the stream is undefined', (ptk) => ptk.streams.status('s', undefined as never)],
   ])('a call with the text: %s', async (text, call) => {
     await expect(call(await connectedAnew())).rejects.toMatchObject(refusal(text));
@@ -101,6 +92,70 @@ describe('the toolkit refuses', () => {
     await expect(work).rejects.toMatchObject(refusal('write publish(topic, message, { transaction })'));
     expect(waitingKeys('orders')).toEqual([]);
   });
+});
+
+test('extra and redundant options that 0.2.0 accepted keep their effect, with one warning each', async () => {
+  const warn = vi.fn();
+  const release = { service: 'tasks', account, region: 'eu' };
+  const ptk = await withQueue.connectedAnew({ log: { ...silentLog, warn }, release });
+  const subscribe = async (options: object) => (await ptk.subscribe('billing', () => {}, { topic: 'invoices', ...options })).close();
+  const schedule = (when: object) => untyped(ptk.delays.schedule, 'orders', { ...message, id: 'a' }, { everyMs: 1e9, ...when });
+  const scheduled = { id: 'a', recurrence: { everyMs: 1e9 } };
+  const calls: [string, () => unknown, object?][] = [
+    ['no option release.region', () => {}],
+    ['release.account has no effect', () => {}],
+    ['subscribe has no option topicOwner', () => subscribe({ topicOwner: 'a' })],
+    ['pull.concurrency (5) overrides', () => subscribe({ concurrency: 50, pull: { concurrency: 5 } })],
+    ['publish has no option userId', () => untyped(ptk.publish, 'orders', message, { userId: 'u' }), { key: 'k' }],
+    ['delays.schedule has no option name', () => schedule({ name: 'report' }), scheduled],
+    ['timeZone has no effect', () => schedule({ timeZone: 'UTC' }), scheduled],
+    ['cron has no effect', () => schedule({ cron: '0 8 * * *' }), scheduled],
+    ['the id of the message overrides', () => schedule({ id: 'b' }), scheduled],
+    ['delayMs overrides deliverAt', () => untyped(ptk.delays.reschedule, 'a', { delayMs: 1e9, deliverAt: 'never' })],
+    ['delays.get has no option userId', () => untyped(ptk.delays.get, 'a', { userId: 'u' }), scheduled],
+    ['streams.resume has no option reason', () => untyped(ptk.streams.resume, 'billing', 's', { reason: 'fixed' })],
+  ];
+  for (const [warning, call, result = {}] of calls) {
+    await call();
+    expect(Object(await call()), warning).toMatchObject(result);
+    expect(
+      warn.mock.calls.filter(([, text]) => text.includes(warning)),
+      warning,
+    ).toHaveLength(1);
+  }
+});
+
+test('send warns about an extra field and rejects a misspelled one', async () => {
+  const warn = vi.fn();
+  const ptk = await connectedAnew({ log: { ...silentLog, warn } });
+  const event = { topic: 'mails', json: 1, type: 'accepted', date: 'today' };
+  const [extra, misspelled] = [Promise.withResolvers(), Promise.withResolvers()];
+  const handle: TransactionHandler = async (_, { send }) => {
+    extra.resolve(await send(event).catch(String));
+    misspelled.resolve(await untyped(send, { ...event, delay: 5 }).catch(String));
+  };
+  await ptk.subscribe('orders', handle, { transaction: true });
+  await ptk.publish('orders', message);
+  expect(await extra.promise).toMatchObject({ key: 'k>0' });
+  expect(await misspelled.promise).toContain('Did you mean delayMs?');
+  expect(warn.mock.calls.filter(([, text]) => text.includes('field "type"'))).toHaveLength(1);
+});
+
+test('deliverEarly hands requests for a delay to subscribe and receive at once', async () => {
+  const ptk = await connectedAnew();
+  const { handle, got } = recorder();
+  const attributes = { 'ptk-deliver-at': '2040-01-01T00:00:00.000Z' };
+  await ptk.subscribe('audit', handle, { deliverEarly: true });
+  await ptk.publish('audit', [
+    { text: 'plain', attributes },
+    { text: 'stream', stream: 's', attributes },
+  ]);
+  await createSubscription(ptk, 'pushed');
+  const receiver = await ptk.receive('pushed', handle, { deliverEarly: true });
+  const pushed = { data: btoa('pushed'), attributes, messageId: '1', publishTime: new Date().toISOString() };
+  const body = JSON.stringify({ message: pushed, subscription: `projects/${ptk.projectId}/subscriptions/pushed` });
+  await receiver.fetch(new Request('http://localhost/', { method: 'POST', body }));
+  await expect.poll(() => got.toSorted()).toEqual(['plain', 'pushed', 'stream']);
 });
 
 test('a missing message is malformed, in a list and in a recurrence', async () => {

@@ -26,9 +26,9 @@ async function listen(ptk: Toolkit, ...topics: string[]): Promise<string[]> {
 }
 
 /** Runs a handler for one message with the key `k`. */
-async function handleOne(ptk: Toolkit, handle: TransactionHandler): Promise<void> {
+async function handleOne(ptk: Toolkit, handle: TransactionHandler, stream?: string): Promise<void> {
   await ptk.subscribe('orders', handle, { transaction: true });
-  await ptk.publish('orders', { key: 'k', text: 'order' });
+  await ptk.publish('orders', { key: 'k', text: 'order', stream });
 }
 
 async function delayed(ptk: Toolkit) {
@@ -148,9 +148,14 @@ describe('send', () => {
       // With the emulator's clients and no emulator in its environment, it has no default queue, as on Google Cloud.
       const ptk = await openToolkit({ projectId, pubsub, firestore, create: true, relay: false, log: { ...silentLog, warn } }, {});
       onTestFinished(() => ptk.close());
-      await handleOne(ptk, (_, { send }) => send({ topic: 'calls', json: {}, deliverAt: '2100-01-01T00:00:00Z' }));
-      const entries = async () => (await firestore.collection('ptk-outbox').get()).docs.map((entry) => entry.get('key'));
-      await expect.poll(entries).toEqual(['k>0']);
+      await handleOne(
+        ptk,
+        ({ attributes }, { send }) => send({ topic: 'calls', json: {}, attributes, deliverAt: '2100-01-01T00:00:00Z' }),
+        's',
+      );
+      const entries = async () =>
+        (await firestore.collection('ptk-outbox').get()).docs.map((entry) => [entry.get('key'), entry.get('stream')]);
+      await expect.poll(entries).toContainEqual(['k>0', '']);
       expect(warn.mock.calls).toContainEqual([{ consumer: 'orders' }, expect.stringContaining('pass queues to connect')]);
       await ptk.close();
     });

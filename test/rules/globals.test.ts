@@ -48,7 +48,7 @@ describe('time, chance and environment', () => {
       offences('src/shared', [
         'src/shared/core/time.ts',
         // For process.emitWarning, where a call has no log.
-        'src/shared/core/ignored-members.ts',
+        'src/shared/core/warn-once.ts',
         'src/shared/packages.ts',
         'src/shared/google/rest.ts',
         'src/shared/firestore/open.ts',

@@ -39,6 +39,9 @@ describe('docs/reference/options.md', () => {
   const sections = textOf('docs/reference/options.md').split(/^## /m);
   const sectionOf = (call: string) => sections.find((text) => text.startsWith(`${call}\n`)) ?? '';
 
+  /** An unknown name in `release` is only a warning. */
+  const throwingLog = { debug() {}, info() {}, warn: (_: object, text: string) => expect.fail(text), error() {} };
+
   /** The options that a call lists when it rejects an unknown name. The page is generated from the types, so this is an independent source. */
   function acceptedBy(validate: (options: object) => unknown, options: object): readonly string[] {
     try {
@@ -50,7 +53,7 @@ describe('docs/reference/options.md', () => {
   }
 
   test.each<[call: string, sample: string, validate: (options: object) => unknown]>([
-    ['connect', 'release.url', checkedConnect],
+    ['connect', 'release.url', (options) => checkedConnect({ log: throwingLog, ...options })],
     ['subscribe', 'fifo.onPoison', (options) => checkedSubscribe('any', options)],
     ['receive', 'token.audience', (options) => checkedSubscribe('any', options, 'receive')],
     ['publish', 'delayMs', draftOf],

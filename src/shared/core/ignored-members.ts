@@ -1,5 +1,6 @@
 import { nearestName } from './nearest-name.ts';
 import type { Log } from './ports.ts';
+import { warnOnce } from './warn-once.ts';
 
 // The low-level API accepts unknown members for compatibility, so it warns in cases that `connect` rejects.
 
@@ -85,10 +86,6 @@ const sharedParts = new Set<string>([
   ...['store', 'deadLetters', 'targets', 'calendar', 'lateness', 'release', 'onPublished', 'queueOf'],
 ]);
 
-/** Bounded, because the names in a draft may come from data. */
-const mostWarnings = 100;
-const warnedByLog = new WeakMap<object, Set<string>>();
-
 /**
  * Warns once about each ignored member and suggests the closest known name.
  * @param log defaults to the `log` member, or to a Node process warning
@@ -98,16 +95,9 @@ export function warnOfIgnored(taker: Taker, given: unknown, log: Pick<Log, 'warn
   const isFactory = taker !== 'a draft' && taker !== 'a schedule';
   for (const name of Object.keys(Object(given))) {
     if (known.includes(name) || (isFactory && sharedParts.has(name)) || Reflect.get(Object(given), name) === undefined) continue;
-    const output = typeof log?.warn === 'function' ? log : nodeWarnings;
-    const warned = warnedByLog.get(output) ?? new Set();
-    warnedByLog.set(output, warned);
-    if (warned.has(`${taker} ${name}`) || warned.size >= mostWarnings) continue;
-    warned.add(`${taker} ${name}`);
-    output.warn({}, `${taker} has no ${JSON.stringify(name.slice(0, 60))}, so it is ignored. ${adviceOn(name, given, known)}`);
+    warnOnce(log, `${taker} has no ${JSON.stringify(name.slice(0, 60))}, so it is ignored. ${adviceOn(name, given, known)}`);
   }
 }
-
-const nodeWarnings: Pick<Log, 'warn'> = { warn: (_, text) => process.emitWarning(text, { code: 'PTK_IGNORED_OPTION' }) };
 
 function adviceOn(name: string, given: unknown, known: readonly string[]): string {
   const nearest = nearestName(name, known);

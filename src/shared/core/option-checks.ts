@@ -1,7 +1,8 @@
 import { invalid } from './errors.ts';
 import { nameOf } from './guards.ts';
-import { nearestName } from './nearest-name.ts';
+import { nearestName, unsetNames } from './nearest-name.ts';
 import type { OptionTable } from './options.ts';
+import type { Warn } from './warn-once.ts';
 
 /** What one option may be. `must` completes "it must be …". */
 export type Rule = { readonly must: string; readonly accepts: (value: unknown) => boolean; readonly shape?: Shape };
@@ -43,6 +44,8 @@ export const shapeOf = (table: OptionTable): Shape =>
 
 /**
  * Validates the options of a public call.
+ * @param warn if given, an unknown name is only a warning, unless it looks misspelled or misplaced
+ * @param lenientPath where `warn` applies, such as `release.`; by default at the top level
  * @returns a copy without the options that are `undefined` or `null`: both mean the default
  * @throws INVALID_SETTINGS for an unknown name, with the nearest known name or the place where it belongs; for a wrong value, with its limits
  * @example
@@ -53,14 +56,18 @@ export function checkedOptions<Given extends object>(
   given: Given | null | undefined,
   shape: Shape,
   hints: Hints = {},
+  warn?: Warn,
+  lenientPath = '',
 ): Given {
   const copy = (options: object, rules: Shape, path: string): object => {
-    const unknown = Object.keys(options).find((name) => !Object.hasOwn(rules, name));
-    if (unknown !== undefined) {
-      const known = Object.keys(rules).join(', ');
-      throw invalid(
-        `${call} has no option ${path}${unknown.slice(0, 60)}; there are ${known}${adviceOn(path, unknown, rules, shape, hints)}`,
-      );
+    for (const unknown of Object.keys(options).filter((name) => !Object.hasOwn(rules, name))) {
+      const isLenient = warn !== undefined && path === lenientPath;
+      if (isLenient && Reflect.get(options, unknown) === undefined) continue;
+      const known = Object.keys(rules);
+      const advice = adviceOn(path, unknown, isLenient ? unsetNames(options, known) : known, shape, hints);
+      const text = `${call} has no option ${path}${unknown.slice(0, 60)}; there are ${known.join(', ')}`;
+      if (!isLenient || advice !== '') throw invalid(`${text}${advice}`);
+      warn(`${text}. It is ignored; remove it`);
     }
     const entries = Object.entries(rules).flatMap(([name, rule]) => {
       const value: unknown = Reflect.get(options, name);
@@ -97,12 +104,12 @@ function shown(value: unknown): string {
   return className && className !== 'Object' ? `an instance of ${className}` : 'an object';
 }
 
-function adviceOn(path: string, name: string, here: Shape, root: Shape, hints: Hints): string {
+function adviceOn(path: string, name: string, candidates: readonly string[], root: Shape, hints: Hints): string {
   if (path !== '' && Object.hasOwn(hints, path + name)) return `. ${hints[path + name]}`;
   const places = placesOf(name, root);
   if (places.length > 0) return `. It belongs at ${places.join(' or ')}`;
   if (Object.hasOwn(hints, name)) return `. ${hints[name]}`;
-  const nearest = nearestName(name, Object.keys(here));
+  const nearest = nearestName(name, candidates);
   return nearest === undefined ? '' : `. Did you mean ${nearest}?`;
 }
 

@@ -230,10 +230,15 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
   };
 }
 
+/** The normalized recurrence of a schedule, or `undefined` for a single due time. */
+export function recurrenceOf(schedule: Schedule): Recurrence | undefined {
+  if ('everyMs' in schedule) return { everyMs: schedule.everyMs };
+  return 'cron' in schedule ? { cron: standardCron(schedule.cron), timeZone: schedule.timeZone ?? 'UTC' } : undefined;
+}
+
 function timesOf(schedule: Schedule, nowMs: number, calendar: Calendar): Pick<DelayRequest, 'dueAtMs' | 'beginsAtMs' | 'recurrence'> {
-  if (!('everyMs' in schedule) && !('cron' in schedule)) return { dueAtMs: instantOf(schedule, nowMs), recurrence: null };
-  const recurrence: Recurrence =
-    'everyMs' in schedule ? { everyMs: schedule.everyMs } : { cron: standardCron(schedule.cron), timeZone: schedule.timeZone ?? 'UTC' };
+  const recurrence = recurrenceOf(schedule);
+  if (!recurrence) return { dueAtMs: instantOf(schedule as When, nowMs), recurrence: null };
   const first = calendar.next(recurrence, nowMs, nowMs);
   if (first === undefined) throw malformed(`the recurrence ${JSON.stringify(recurrence)} has no future occurrence`);
   const beginsAtMs = 'everyMs' in schedule && schedule.at !== undefined ? instantOf({ at: schedule.at }, nowMs) : undefined;

@@ -96,7 +96,7 @@ export function decideSchedule(current: Stored<DelayRecord> | undefined, wanted:
     : { kind: 'write', record: replaced(record, wanted) };
 }
 
-const timesOf = (recurrence: Recurrence): string =>
+export const timesOf = (recurrence: Recurrence): string =>
   'everyMs' in recurrence ? String(recurrence.everyMs) : `${recurrence.cron} in ${recurrence.timeZone}`;
 
 /**

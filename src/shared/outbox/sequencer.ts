@@ -84,6 +84,14 @@ const streamsAtOnce = 100;
  * const { sequence } = await sequencer.publish({ stream: 'account-7', topic: 'bookings', key: 'booking-17', json: { amount: 5 } });
  */
 export function createSequencer<Transaction = unknown>(parts: SequencerParts<Transaction>): Sequencer<Transaction> {
+  const { enqueue: _, ...sequencer } = createRuntimeSequencer(parts);
+  return sequencer;
+}
+
+/** A sequencer whose `enqueue` publishes a message that is already validated. Not exported from the package. */
+export function createRuntimeSequencer<Transaction>(
+  parts: SequencerParts<Transaction>,
+): Sequencer<Transaction> & { enqueue(unnumbered: Unnumbered): Promise<Sequenced> } {
   checkParts('createSequencer', parts, { streams: 'streams', publisher: 'publisher', system: 'system', log: 'log' });
   const { publisher, system, log, topicOrder = 'numbers' } = parts;
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
@@ -207,19 +215,21 @@ export function createSequencer<Transaction = unknown>(parts: SequencerParts<Tra
     while ((await relay(stream))?.isLeft);
   };
 
+  const enqueue = async (unnumbered: Unnumbered): Promise<Sequenced> => {
+    if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'the sequencer is closed; nothing was numbered');
+    const { stream } = unnumbered;
+    const queue = queues.get(stream) ?? { waiting: [], groups: [], isNumbering: false };
+    queues.set(stream, queue);
+    const waiting = { ...Promise.withResolvers<Sequenced>(), unnumbered };
+    queue.waiting.push(waiting);
+    carrier?.wake(stream);
+    if (!queue.isNumbering) void watched(numberWaiting(stream, queue));
+    return waiting.promise;
+  };
+
   return {
-    async publish(draft) {
-      if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'the sequencer is closed; nothing was numbered');
-      const unnumbered = sequenced(draft, parts);
-      const { stream } = unnumbered;
-      const queue = queues.get(stream) ?? { waiting: [], groups: [], isNumbering: false };
-      queues.set(stream, queue);
-      const waiting = { ...Promise.withResolvers<Sequenced>(), unnumbered };
-      queue.waiting.push(waiting);
-      carrier?.wake(stream);
-      if (!queue.isNumbering) void watched(numberWaiting(stream, queue));
-      return waiting.promise;
-    },
+    enqueue,
+    publish: async (draft) => enqueue(sequenced(draft, parts)),
     async publishWithin(transaction, given) {
       if (isDirect) throw new ToolkitError('INVALID_SETTINGS', 'publishWithin needs mode "outbox": the relay publishes entries');
       const group = listed<WithBody<SequencedDraft>>(given).map((draft) => sequenced(keyed(draft), parts));

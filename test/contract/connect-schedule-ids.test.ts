@@ -1,0 +1,56 @@
+import { expect, test, vi } from 'vitest';
+import type { Toolkit } from '../../src/connect/api.ts';
+import { manualTime } from '../../src/emulator/core/time.ts';
+import { silentLog } from '../../src/testing/doubles.ts';
+import { collected } from '../support/collected.ts';
+import { connections } from '../support/connected.ts';
+
+const { connectedAnew, connected } = connections({ time: manualTime(Date.UTC(2031, 0, 1)) });
+const message = { key: 'digest', text: 'a' };
+const at = (ptk: Toolkit, hour: number) => ptk.delays.schedule('mails', message, { cron: `0 ${hour} * * *` });
+const pending = (ptk: Toolkit) => collected(ptk.delays.list());
+const hoursOf = async (ptk: Toolkit) => (await pending(ptk)).map(({ dueAt }) => dueAt.getUTCHours());
+
+test('schedules with one key keep their ids when a restart declares them in another order', async () => {
+  const ptk = await connectedAnew();
+  const ids = (await Promise.all([8, 12, 17].map((hour) => at(ptk, hour)))).map(({ id }) => id);
+  expect(ids[0]).toBe('mails/digest');
+  const restarted = await connected();
+  for (const hour of [17, 8, 12, 8]) await at(restarted, hour);
+  expect((await pending(ptk)).map(({ id }) => id)).toEqual(ids);
+});
+
+test('workers that interleave their calls in different orders store each schedule once', async () => {
+  const [one, other] = [await connectedAnew(), await connected()];
+  for (const [ptk, hour] of [
+    [one, 8],
+    [other, 17],
+    [one, 17],
+    [one, 12],
+    [other, 8],
+    [other, 12],
+  ] as const)
+    await at(ptk, hour);
+  expect(await hoursOf(one)).toEqual([8, 12, 17]);
+});
+
+test('a new deployment replaces a single schedule with a warning, and cancelling frees the default id', async () => {
+  await at(await connectedAnew(), 8);
+  const warn = vi.fn();
+  const ptk = await connected({ log: { ...silentLog, warn } });
+  await at(ptk, 9);
+  expect(await hoursOf(ptk)).toEqual([9]);
+  expect(warn).toHaveBeenCalledWith({ delayId: 'mails/digest' }, expect.stringContaining('give each an id'));
+  await ptk.delays.cancel('mails/digest');
+  expect(await at(ptk, 10)).toMatchObject({ id: 'mails/digest' });
+});
+
+test('a schedule keeps a delayed message with its key, and a delayed message that replaces a schedule warns', async () => {
+  const warn = vi.fn();
+  const ptk = await connectedAnew({ log: { ...silentLog, warn } });
+  await ptk.publish('mails', { ...message, delayMs: 3_600_000 });
+  const { id } = await at(ptk, 8);
+  expect(await hoursOf(ptk)).toEqual([1, 8]);
+  await ptk.publish('mails', { ...message, id, delayMs: 3_600_000 });
+  expect(warn).toHaveBeenCalledWith({ delayId: id }, expect.stringContaining('replaces the schedule'));
+});
