@@ -1,0 +1,4 @@
+import { allCells } from './cells.ts';
+import { testTable } from './table.ts';
+
+testTable(allCells.filter(({ store }) => store === 'firestore'));

@@ -1,0 +1,159 @@
+import { expect, onTestFinished } from 'vitest';
+import type {
+  BatchOptions,
+  BatchTransactionContext,
+  Delivered,
+  Outgoing,
+  Subscribed,
+  SubscribeOptions,
+  Verdict,
+} from '../../../src/entry/index.ts';
+import { newKeyPrefix } from '../../support/unique-names.ts';
+import type { Cell } from './cells.ts';
+import { startLoadBalancer } from './load-balancer.ts';
+import type { Project } from './project.ts';
+import { deadLetterTopic } from './stores.ts';
+
+/** The context of any kind of handler. `transaction` and `send` exist only in a transaction. */
+type AnyContext = BatchTransactionContext<unknown> & { readonly idempotencyKey?: string };
+
+/** One call of the handler. Without `batch`, it has one message. */
+export type Call = {
+  readonly names: readonly string[];
+  readonly messages: readonly Delivered[];
+  readonly idempotencyKeys: readonly string[];
+  readonly context: AnyContext;
+  readonly atMs: number;
+};
+export type Handle = (call: Call) => unknown;
+
+/** The name is also the default key. Messages of one `group` share a stream or an ordering key, if the cell has them. */
+type Draft = { readonly name: string; readonly group?: string; readonly key?: string; readonly text?: string; readonly delayMs?: number };
+type Options = SubscribeOptions & { readonly batch?: BatchOptions; readonly closeTimeoutMs?: number };
+type DeadLetter = { readonly name: string; readonly reason: unknown; readonly attempts?: unknown; readonly error?: unknown };
+
+export type Consumer = Awaited<ReturnType<typeof createConsumer>>;
+
+const nameOf = ({ attributes }: Pick<Delivered, 'attributes'>): string => String(attributes.name);
+
+/**
+ * A new topic and subscription, with one interface for all cells.
+ *
+ * Handling a message has an effect. In a transaction, that is a write made before the row's handler runs, so it must be rolled back after a
+ * failure. Otherwise, it is recorded when the row's handler succeeds.
+ */
+export async function createConsumer(project: Project, cell: Cell) {
+  const { ptk, store, emulator } = project;
+  const subscription = `${newKeyPrefix()}orders`;
+  const balancer = cell.transport === 'push' ? await startLoadBalancer() : undefined;
+  const [topic] = await ptk.pubsub.createTopic(subscription);
+  await topic.createSubscription(subscription, {
+    enableMessageOrdering: cell.order === 'orderingKey',
+    ackDeadlineSeconds: 600,
+    retryPolicy: { minimumBackoff: { seconds: 10 }, maximumBackoff: { seconds: 10 } },
+    ...(balancer && { pushConfig: { pushEndpoint: balancer.url } }),
+  });
+
+  const calls: Call[] = [];
+  const succeeded: string[] = [];
+  const groups = new Map<string, string>();
+  let serial = 0;
+
+  const streamOf = (group: string) => `${subscription}-${group}`;
+
+  function outgoing(draft: string | Draft): Outgoing {
+    const { name, group = 'main', ...fields } = typeof draft === 'string' ? { name: draft } : draft;
+    groups.set(name, group);
+    const order = { plain: {}, stream: { stream: streamOf(group) }, orderingKey: { orderingKey: group } }[cell.order];
+    return { key: name, attributes: { name }, text: JSON.stringify(name), ...order, ...fields };
+  }
+
+  const recording = (handle: Handle) => async (input: Delivered | Delivered[], context: AnyContext) => {
+    const messages = [input].flat();
+    const names = messages.map(nameOf);
+    const idempotencyKeys = messages.map((message) => context.idempotencyKey ?? context.idempotencyKeyOf(message));
+    const call = { names, messages, idempotencyKeys, context, atMs: emulator.time.nowMs() };
+    calls.push(call);
+    if (cell.transaction) for (const name of names) await store.write(ptk, context.transaction, subscription, { serial: ++serial, name });
+    const result = await handle(call);
+    const verdicts: (Verdict | undefined)[] = Array.isArray(result) ? result : names.map(() => result);
+    succeeded.push(...names.filter((_, index) => (verdicts[index]?.kind ?? 'ack') === 'ack'));
+    return result;
+  };
+
+  async function start(handle: Handle, { closeTimeoutMs = 30_000, ...given }: Options, worker: Project['ptk']): Promise<Subscribed> {
+    // The overloads of `subscribe` and `receive` need to know the mode at compile time.
+    const handler = recording(handle) as () => unknown;
+    const options = { transaction: cell.transaction, ...(cell.batch && { batch: { size: 3, waitMs: 10 } }), ...given } as SubscribeOptions;
+    if (!balancer) return worker.subscribe(subscription, handler, { ...options, pull: { closeTimeoutMs } });
+    const receiver = await worker.receive(subscription, handler, { ...options, closeTimeoutMs, endpoint: balancer.url, token: 'platform' });
+    balancer.receivers.add(receiver);
+    return { ...receiver, close: () => receiver.close().then(() => void balancer.receivers.delete(receiver)) };
+  }
+
+  async function deadLetters(): Promise<DeadLetter[]> {
+    if (cell.store === 'redis')
+      return project
+        .backlog(deadLetterTopic)
+        .filter(({ attributes }) => attributes['ptk-dead-source']?.endsWith(`/${subscription}`))
+        .map((message) => ({ name: nameOf(message), reason: message.attributes['ptk-dead-reason'] }));
+    const found: DeadLetter[] = [];
+    for await (const letter of ptk.deadLetters.list({ consumer: subscription })) found.push({ ...letter, name: nameOf(letter.message) });
+    return found;
+  }
+
+  /** Keeps only the order that the cell promises. */
+  const comparable = (names: readonly string[]) =>
+    cell.order === 'plain' ? names.toSorted() : Object.groupBy(names, (name) => groups.get(name) ?? 'main');
+
+  /** The calls that had only this message. A batch that fails is split, and only such a call counts as an attempt. */
+  const runsOf = (name: string) => calls.filter(({ names }) => names.length === 1 && names[0] === name);
+
+  return {
+    cell,
+    ptk,
+    /** Also the name of the topic. */
+    subscription,
+    /** The stream of the messages that have no `group`. */
+    stream: streamOf('main'),
+    calls,
+    runsOf,
+    attemptsOf: (name: string) => runsOf(name).map(({ context }) => context.attempt),
+    deadLetters,
+    publish: (...drafts: (string | Draft)[]) => ptk.publish(subscription, drafts.map(outgoing)),
+
+    /** Subscribes or receives until the test ends. */
+    async start(handle: Handle = () => {}, options: Options = {}, worker = ptk): Promise<Subscribed> {
+      const subscribed = await start(handle, options, worker);
+      onTestFinished(() => subscribed.close());
+      return subscribed;
+    },
+
+    /** A new connection, which stands for another process. */
+    async newWorker() {
+      const worker = await project.newConnection();
+      onTestFinished(() => worker.close());
+      return worker;
+    },
+
+    /** A pull consumer of another topic. */
+    downstream: () => createConsumer(project, { ...cell, transport: 'pull', transaction: false, batch: false }),
+
+    /** Finishes the work that is due, and then moves the clock. */
+    async advance(ms: number): Promise<void> {
+      await ptk.settled();
+      await emulator.time.advance(ms);
+    },
+
+    /** Finishes the work that is due, and then checks the effects, their order, the dead letters' reasons, and that every message is acked. */
+    async expectResult(effects: readonly string[], dead: Readonly<Record<string, string>> = {}): Promise<void> {
+      await ptk.settled();
+      const actual = cell.transaction ? (await store.committed(ptk, subscription)).map(({ name }) => name) : succeeded;
+      expect({
+        effects: comparable(actual),
+        dead: (await deadLetters()).map(({ name, reason }) => [name, reason]).sort(),
+        unacked: project.backlog(subscription).map(nameOf),
+      }).toEqual({ effects: comparable(effects), dead: Object.entries(dead).sort(), unacked: [] });
+    },
+  };
+}

@@ -1,0 +1,29 @@
+import { afterAll, beforeAll, describe, onTestFailed, test } from 'vitest';
+import { stretchSystemTimeouts } from '../../support/patient-system.ts';
+import { type Cell, titleOf } from './cells.ts';
+import { createConsumer } from './consumer.ts';
+import { openProject, type Project } from './project.ts';
+import { type Row, rowsOf } from './rows.ts';
+
+/** Store timeouts follow the real clock. They are all longer than this, and must not expire on a busy machine. */
+const shortestTimeoutMs = 6_000;
+
+/** Defines a test for each row in each of the cells. Select some with `-t`, for example `-t 'postgres push .* duplicate'`. */
+export function testTable(cells: readonly Cell[], isSelected: (row: Row) => boolean = () => true): void {
+  for (const cell of cells)
+    describe(titleOf(cell), () => {
+      let project: Project;
+      beforeAll(async () => {
+        project = await openProject(cell);
+      });
+      afterAll(() => project.close());
+
+      for (const { title, run } of rowsOf(cell).filter(isSelected))
+        test(title, async () => {
+          stretchSystemTimeouts(shortestTimeoutMs);
+          project.logLines.length = 0;
+          onTestFailed(() => console.log(project.logLines.join('\n')));
+          await run(await createConsumer(project, cell));
+        });
+    });
+}
