@@ -156,7 +156,7 @@ describe('problems', () => {
       options: { maxAttempts: 3 },
     });
     await deliver(...keys, 's7-4', 's7-4');
-    const failure = { name: 'TypeError', code: '', place: expect.stringContaining('console-lists.long.test.ts:') };
+    const failure = { name: 'TypeError', code: '', place: expect.stringContaining('console-lists.nightly.test.ts:') };
     const diagnosis = { cause: 'attempts-exhausted', sequence: 4, attempts: 3, sinceMs: time.nowMs(), failure };
     const groups = [{ problems: [{ consumer: 'billing', stream: 's7', key: 's7-4', diagnosis }], isMore: false }];
     expect(await read(readProblems)).toMatchObject({ groups, notChecked: [] });

@@ -71,7 +71,7 @@ describe('why a stream stands still', () => {
         sequence: 1,
         attempts: 1,
         sinceMs: time.nowMs(),
-        failure: { name: 'TypeError', code: '', place: expect.stringMatching(/^contract\/console-stream\.long\.test\.ts:\d+$/) },
+        failure: { name: 'TypeError', code: '', place: expect.stringMatching(/^contract\/console-stream\.nightly\.test\.ts:\d+$/) },
       },
     });
     await commands('billing').resume('s');

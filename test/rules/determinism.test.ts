@@ -11,35 +11,37 @@ const ownProcess = 'a program with a process of its own, whose clients read proc
 /** Files that may break a rule, each with its reason. */
 const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
   sleeps: {
-    'test/emulator/manual-time.test.ts': 'it stalls its process on purpose, to stand in for a busy machine',
+    'test/emulator/manual-time.long.test.ts': 'it stalls its process on purpose, to stand in for a busy machine',
     'test/serverless/run.ts': 'it stands in for Cloud Scheduler',
     'test/support/freezing-host/instance.ts': 'the idle time and the grace time are those of the platform that it stands in for',
   },
   'sleeps by the machine’s clock': {
-    'test/contract/inbox-copies.test.ts': 'its clock passes the product’s timeouts on, and replaces the pauses',
+    'test/contract/inbox-copies.long.test.ts': 'its clock passes the product’s timeouts on, and replaces the pauses',
     'test/contract/pull-close.test.ts': 'its clock shortens the product’s own back-off',
     'test/crash/dedup/clock.ts': 'it runs the product’s own back-off, whose length decides nothing',
     'test/support/careless-sink.ts': 'an error thrown in a timer is the subject',
   },
   'asserts on speed': {
-    'test/emulator/firestore-transactions.long.test.ts':
+    'test/emulator/firestore-transactions.nightly.test.ts':
       'only `npm run conformance` asserts it, and expects Google’s emulator to be slower',
   },
   'changes the environment of its process': {
     'test/contract/connect-later.long.test.ts': 'reading the variables is the subject',
     'test/crash/delay/stage.ts': ownProcess,
     'test/crash/emulator-process.ts': ownProcess,
-    'test/e2e/console-http-access.long.test.ts': 'google-auth-library reads its variables from process.env alone',
-    'test/e2e/examples.long.test.ts': 'the examples make their clients from the environment, as users do',
-    'test/emulator/pubsub-wiring.long.test.ts': 'how the client reads the variables is the subject',
+    'test/e2e/console-http-access.nightly.test.ts': 'google-auth-library reads its variables from process.env alone',
+    'test/e2e/examples.nightly.test.ts': 'the examples make their clients from the environment, as users do',
+    'test/emulator/pubsub-wiring.nightly.test.ts': 'how the client reads the variables is the subject',
     'test/package/programs/once.cjs': ownProcess,
     'test/package/programs/once.mjs': ownProcess,
     'test/soak/main.ts': ownProcess,
     'test/support/own-environment.ts': 'it restores the environment after each file',
     'test/terraform/main.ts': ownProcess,
-    'test/unit/delay/calendar.test.ts': 'Node reads the time zone from process.env alone',
+    'test/unit/delay/calendar.long.test.ts': 'Node reads the time zone from process.env alone',
   },
-  'counts the backlog of a whole emulator': { 'test/emulator/callers.test.ts': 'it checks that refused requests changed nothing at all' },
+  'counts the backlog of a whole emulator': {
+    'test/emulator/callers.long.test.ts': 'it checks that refused requests changed nothing at all',
+  },
 };
 
 const realSystem = "import { pause, system } from '../core/time.ts';";

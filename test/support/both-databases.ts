@@ -7,8 +7,8 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/contract/console-size.nightly.test.ts': 'It counts billed reads; console-size.long.test.ts has the plans of Postgres',
   'test/e2e/console-size.nightly.test.ts': "It counts billed reads, in the emulator's own console",
   'test/terraform/roles.nightly.test.ts': 'It is about the roles that Terraform grants on Firestore',
-  'test/contract/compact.test.ts': 'Postgres has no compact streams',
-  'test/contract/connect-redrive.test.ts': 'Postgres has no compact streams',
+  'test/contract/compact.long.test.ts': 'Postgres has no compact streams',
+  'test/contract/connect-redrive-compact.long.test.ts': 'Postgres has no compact streams',
 };
 
 /** Whether a test file runs a second time, with Postgres as its database. */
@@ -17,12 +17,12 @@ export const runsOnPostgres = (path: string): boolean => !(path in firestoreOnly
 /** A file named `postgres-*` is about Postgres alone, so it runs only there. */
 export const runsOnFirestore = (path: string): boolean => !(path.includes('/postgres-') && runsOnPostgres(path));
 
-/** Tests of the console, of commands, and of the parts of `connect` that depend little on the database. */
+/** Tests of the console, of commands, and of the parts of `connect` whose store calls the store contracts also cover. */
 const nightlyOnPostgres = [
   /^test\/(e2e|emulator)\//,
   /^test\/contract\/(console-[a-z-]+|overview|registry)\./,
-  /^test\/contract\/connect-(adoption|controls|flush|forwarding|joining|logs|many-publishes|missing|options|parts)\./,
-  /^test\/contract\/connect-(processes|publish-order|pull|release|schema|settled|setup|tracing|types)\./,
+  /^test\/contract\/connect-(adoption|controls|flush|forwarding|joining|later|logs|many-publishes|missing|options|parts)\./,
+  /^test\/contract\/connect-(processes|publish-order|pull|receive-later|release|retry-now|schema|settled|setup|tracing|types)\./,
 ];
 
 /** The tier of a file's run on Postgres. The second run of a file is never quick. */
