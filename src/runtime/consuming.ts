@@ -110,7 +110,7 @@ export async function openConsuming<Transaction>(
   if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
   if (known) checkFits(context, name, known.facts, dedup);
-  const isExpiring = expiryOf(known?.facts, context.system.clock);
+  const { isExpiring, mayExpire, forgetRetention } = expiryOf(known?.facts, context.system.clock, given.isPushed);
   const rules = await streamRulesOf(context, name, known, consumer, given.isPushed);
   const owner = { consumer: consumer.name, subscription: shortName(name) };
   const retry = consumer.retry ?? given.defaultPolicy;
@@ -119,6 +119,8 @@ export async function openConsuming<Transaction>(
     isOrdered: given.isOrdered,
     unlessPaused: controls.unlessPaused,
     isExpiring,
+    mayExpire,
+    isPushed: given.isPushed ?? false,
     isTransactional: consumer.mode === 'inbox',
     hasAttemptLimit: consumer.retry !== undefined,
     dedup,
@@ -157,6 +159,7 @@ export async function openConsuming<Transaction>(
     /** Takes the deliveries of the transport. */
     deliver: markingLastDeliveries(context, consumer, known, keeping(guardingRetention(isExpiring, waits.storing(layers)))),
     sweep: layers.sweep,
+    forgetRetention,
     deadLetters,
     waits,
     batches,

@@ -83,6 +83,7 @@ export async function receive<Transaction>(
   const take = (pushed: Message): Promise<HttpAnswer> =>
     places.inRequest(async ({ inPlace, signal }) => {
       context.registration.touch();
+      if (pushed.subscription !== '' && shortName(pushed.subscription) !== shortName(name)) current.forgetRetention();
       // Parked messages and dead letters belong to the name that `receive` was given, whatever Eventarc calls its subscription.
       const message = { ...pushed, subscription: ownName };
       let result = notNow;

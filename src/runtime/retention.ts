@@ -1,25 +1,41 @@
 import { deadLetter, type VerdictHandler } from '../shared/core/delivery.ts';
 import { attribute, type Message } from '../shared/core/message.ts';
 import type { Clock } from '../shared/core/ports.ts';
-import { isNearExpiry, type Retention } from '../shared/dead-letters/decide.ts';
+import { isNearExpiry, likelyRetention, type Retention, shortestRetention } from '../shared/dead-letters/decide.ts';
 import type { SubscriptionFacts } from '../shared/transports/subscription.ts';
 
 export type IsExpiring = (message: Message, hasFailed: boolean) => boolean;
 
-/** Pub/Sub's default retention and its longest back-off, for a subscription that this account may not read. */
-const assumed: Retention = { retentionMs: 604_800_000, minBackOffMs: 0, maxBackOffMs: 600_000 };
+export type Expiry = {
+  /** Whether a nacked message must become a dead letter, because its subscription is about to delete it. */
+  readonly isExpiring: IsExpiring;
+  /** Whether a failed message must be stored, because the retention is unknown and may end before the next delivery. */
+  mayExpire(message: Message): boolean;
+  /** Call this if messages come from another subscription than the one that was looked up. */
+  forgetRetention(): void;
+};
 
-/** Reports whether the subscription may delete a nacked message before it is delivered again. */
-export function expiryOf(facts: SubscriptionFacts | undefined, clock: Pick<Clock, 'nowMs'>): IsExpiring {
+/** @param facts `undefined` if the subscription is not found under its name, or may not be read */
+export function expiryOf(facts: SubscriptionFacts | undefined, clock: Pick<Clock, 'nowMs'>, isPushed = false): Expiry {
   const { minimumSeconds = 0, maximumSeconds = 0 } = facts?.retryPolicy ?? {};
-  const retention = facts
-    ? {
-        retentionMs: Math.max(facts.retentionSeconds, facts.topicRetentionSeconds ?? 0) * 1_000,
-        minBackOffMs: minimumSeconds * 1_000,
-        maxBackOffMs: maximumSeconds * 1_000,
-      }
-    : assumed;
-  return ({ publishTimeMs }, hasFailed) => publishTimeMs !== undefined && isNearExpiry(retention, clock.nowMs() - publishTimeMs, hasFailed);
+  let known: Retention | undefined = facts && {
+    retentionMs: Math.max(facts.retentionSeconds, facts.topicRetentionSeconds ?? 0) * 1_000,
+    minBackOffMs: minimumSeconds * 1_000,
+    maxBackOffMs: maximumSeconds * 1_000,
+  };
+  return {
+    isExpiring({ publishTimeMs }, hasFailed) {
+      if (publishTimeMs === undefined) return false;
+      const ageMs = clock.nowMs() - publishTimeMs;
+      return isNearExpiry(known ?? likelyRetention(ageMs, isPushed), ageMs, hasFailed);
+    },
+    // Deliveries are counted only under a dead-letter policy, which a stored message would escape.
+    mayExpire: ({ publishTimeMs, deliveryAttempt }) =>
+      !known && !deliveryAttempt && publishTimeMs !== undefined && isNearExpiry(shortestRetention, clock.nowMs() - publishTimeMs, true),
+    forgetRetention() {
+      known = undefined;
+    },
+  };
 }
 
 /** Makes a nacked message a dead letter before its subscription deletes it. */

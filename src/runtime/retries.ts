@@ -4,7 +4,7 @@ import { lazy } from '../shared/core/lazy.ts';
 import { attribute, type Message, traceIdOf } from '../shared/core/message.ts';
 import { type Options, readOptions, storeTimeout } from '../shared/core/options.ts';
 import type { SweepPlaces } from '../shared/core/ports.ts';
-import { defaultBackOff, type RetryPolicy } from '../shared/core/retry-policy.ts';
+import { defaultBackOff, isFailure, type RetryPolicy } from '../shared/core/retry-policy.ts';
 import { timed } from '../shared/core/time.ts';
 import type { Wait } from '../shared/core/wait.ts';
 import type { RetryOwner } from '../shared/dead-letters/store.ts';
@@ -18,10 +18,10 @@ import type { Alarm, SchedulerParts } from '../shared/retries/scheduler.ts';
 import type { Sink } from './consumer.ts';
 import type { Context } from './context.ts';
 import type { KnownSubscription } from './resources.ts';
-import type { IsExpiring } from './retention.ts';
+import type { Expiry } from './retention.ts';
 import { retriesAtOnce } from './subscription-streams.ts';
 
-export type RetryRules = {
+export type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly owner: RetryOwner;
   /** The subscription delivers the messages of an ordering key in order, and the transport hands them over one at a time. */
   readonly isOrdered: () => boolean;
@@ -31,7 +31,7 @@ export type RetryRules = {
   readonly hasAttemptLimit: boolean;
   /** A consumer with transactions has a database, even if other consumers of its program use only Redis. */
   readonly isTransactional: boolean;
-  readonly isExpiring: IsExpiring;
+  readonly isPushed: boolean;
   /** The subscription's own options; others come from the environment or are defaults. */
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
@@ -79,7 +79,7 @@ export async function waitPartsOf<Transaction>(
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
 export function createRetries<Transaction>(
   context: Context<Transaction>,
-  { owner, isOrdered, unlessPaused, hasAttemptLimit, isTransactional, isExpiring, dedup }: RetryRules,
+  { owner, isOrdered, unlessPaused, hasAttemptLimit, isTransactional, isPushed, isExpiring, mayExpire, dedup }: RetryRules,
 ) {
   const { config, system, log, meter, storeSetup } = context;
   /** Messages that go through the layers only to find out whether they are duplicates. */
@@ -136,6 +136,15 @@ export function createRetries<Transaction>(
     return ack('scheduled');
   };
 
+  /** Stores a failed message that Pub/Sub might delete instead of redelivering it. */
+  const keepIfMayExpire = async (message: Message, verdict: Verdict, place: QueuePlace | undefined, hasQueue: boolean) => {
+    if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message))) return verdict;
+    // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the message in order.
+    const isNacked = isPushed || isInStream(message) || (hasQueue && !place);
+    const acked = await store(message, verdict, isNacked ? undefined : place);
+    return isNacked ? verdict : acked;
+  };
+
   const placeOf = async (message: Message): Promise<QueuePlace | undefined> => {
     const queue = queueOf(owner, message.orderingKey);
     const parts = await open();
@@ -160,7 +169,8 @@ export function createRetries<Transaction>(
           // Protection: no delivery overtakes a stored message of its ordering key.
           if (place?.last) queued.add(message);
           const verdict = await layers(message, given);
-          if (verdict.kind !== 'nack' || !(waitOf(verdict) || place?.last)) return verdict;
+          if (verdict.kind !== 'nack') return verdict;
+          if (!waitOf(verdict) && !place?.last) return await keepIfMayExpire(message, verdict, place, hasQueue);
           if (hasQueue && !place) return await warnOfNoDatabase().then(() => verdict);
           const limited = unlessExpired(verdict, message);
           return limited === verdict ? await store(message, verdict, place) : limited;

@@ -143,6 +143,17 @@ export const storedDetail = (detail = ''): string => String(detail).slice(0, 1_0
 /** How long a subscription keeps a message, and the limits of its back-off. */
 export type Retention = { readonly retentionMs: number; readonly minBackOffMs: number; readonly maxBackOffMs: number };
 
+/** The shortest retention and the longest back-off that Pub/Sub allows. */
+export const shortestRetention: Retention = { retentionMs: 600_000, minBackOffMs: 0, maxBackOffMs: 600_000 };
+
+const dayMs = 86_400_000;
+
+/** Limits the retries if the retention is unknown. Eventarc keeps a message for a day and Pub/Sub for seven; an older message rules out the first. */
+export const likelyRetention = (ageMs: number, isPushed: boolean): Retention => ({
+  ...shortestRetention,
+  retentionMs: isPushed && ageMs <= dayMs ? dayMs : 7 * dayMs,
+});
+
 /** Covers a late redelivery, and clocks that differ. */
 const slackShare = 1 / 100;
 /** Also covers a consumer that is down for a while: one day of the default seven. */

@@ -1,0 +1,49 @@
+import { describe, expect, test } from 'vitest';
+import { manualTime } from '../../src/entry/emulator.ts';
+import { connections, createSubscription } from '../support/connected.ts';
+import { envelope } from '../support/pushes.ts';
+
+const { connectedAnew, emulator } = connections({ time: manualTime() });
+const minuteMs = 60_000;
+
+/** Delivers one failing message of this age from Eventarc's subscription, and never again. */
+async function failOnce(ageMs: number, { hasNamesake = false, attributes = {} } = {}) {
+  const ptk = await connectedAnew({ cpu: 'requests' });
+  if (hasNamesake) await createSubscription(ptk, 'shipping');
+  let runs = 0;
+  const ship = () => {
+    if (++runs === 1) throw new Error('the carrier is down');
+  };
+  const receiver = await ptk.receive('shipping', ship, { token: 'platform' });
+  const publishTime = new Date(emulator().time.nowMs() - ageMs).toISOString();
+  const data = { ...envelope('order', attributes, { publishTime }), subscription: 'projects/p/subscriptions/eventarc-sub-1' };
+  const isAcked = await receiver.event({ type: 'google.cloud.pubsub.topic.v1.messagePublished', data }).then(
+    () => true,
+    () => false,
+  );
+  await emulator().time.advance(20 * minuteMs);
+  await ptk.tick();
+  return { isAcked, runs, deadLetters: await ptk.deadLetters.count() };
+}
+
+describe('a failing message of a subscription whose retention is unknown', () => {
+  test('is left to Pub/Sub while no subscription could delete it', async () => {
+    expect(await failOnce(0)).toEqual({ isAcked: false, runs: 1, deadLetters: 0 });
+  });
+
+  test.each([
+    ['without a stream', {}],
+    ['in a stream', { attributes: { 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': '1' } }],
+    ['if another subscription has the name of the receiver', { hasNamesake: true }],
+  ])('is handled later even if Pub/Sub deletes it after ten minutes: %s', async (_, setup) => {
+    expect(await failOnce(8 * minuteMs, setup)).toEqual({ isAcked: false, runs: 2, deadLetters: 0 });
+  });
+
+  test('becomes a dead letter before the 24 hours of Eventarc end', async () => {
+    expect(await failOnce(23 * 60 * minuteMs)).toEqual({ isAcked: true, runs: 1, deadLetters: 1 });
+  });
+
+  test('is retried if its age shows that the retention is longer', async () => {
+    expect(await failOnce(48 * 60 * minuteMs)).toEqual({ isAcked: false, runs: 2, deadLetters: 0 });
+  });
+});
