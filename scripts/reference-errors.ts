@@ -11,7 +11,8 @@ const remedies: Readonly<Record<ErrorCode, string>> = {
   LEDGER_MISSING: 'Find out what deleted the entry. Publish the message again if it is still needed.',
   PAYLOAD_MISSING: 'Check that the publisher and the release service use the same database, and publish the message again.',
   REFUSED: "Fix the cause that the error names, such as a violation of the topic's schema, and retry.",
-  STORE_UNAVAILABLE: 'Retry. If it persists, check connectivity, permissions and indexes with `pubsub-toolkit doctor`.',
+  STORE_UNAVAILABLE:
+    "Retry, unless `error.committed` is `'unknown'`: then check first whether the transaction's writes exist. If it persists, check connectivity, permissions and indexes with `pubsub-toolkit doctor`.",
   RECORD_UNREADABLE: 'Upgrade this process if a newer version wrote the record. Otherwise check what else writes to the store.',
   IN_PROGRESS: 'Retry after `error.retryAfterMs`.',
   LEASE_LOST: 'The work may have run twice. Look for a paused process or a blocked event loop, or increase `leaseMs`.',

@@ -232,7 +232,7 @@ export type TransactionHandler<Transaction = FirestoreTransaction, Value = Parse
   message: Delivered<Value>,
   context: Omit<InboxContext<Transaction>, 'send'> &
     HandlerContext & {
-      /** Publishes in this transaction. The key is derived from the incoming message's key and the call's index, so it is stable across retries. */
+      /** Publishes in this transaction. The default key is derived from the incoming message's key and the call's index, so it is stable across retries. */
       send(message: SentMessage): Promise<Published>;
     },
 ) => unknown;

@@ -77,7 +77,7 @@ export function toolkitOf<Transaction>(
     const guarded = controls.guard((input: Message | Message[], context) => handle(input as never, context as never));
     const batch = batchConfigOf(options, guarded, (run) => runtime.tracing.processingBatch(name, run));
     const typed = validating(options.schema, batch ? joinBatch : guarded);
-    const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => typed(message, context));
+    const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => typed(message, context), context.idempotencyKey);
     const { token, endpoint } = options;
     return [{ ...subscriptionOf(name, options, batch), controls, token, endpoint }, batch ? sink : runtime.tracing.processing(name, sink)];
   };

@@ -3,7 +3,16 @@ import type { Context, LayerParts, Verdict, VerdictHandler } from '../shared/cor
 import { ack, deadLetter, nack, neverThrowing, telemetry, verdictOf } from '../shared/core/delivery.ts';
 import { errorCodeOf, malformed, ToolkitError } from '../shared/core/errors.ts';
 import { checkParts } from '../shared/core/guards.ts';
-import { attribute, callUserFunction, dedupKeyOf, instantMsOf, isTombstone, type KeyOf, type Message } from '../shared/core/message.ts';
+import {
+  attribute,
+  callUserFunction,
+  dedupKeyOf,
+  instantMsOf,
+  isTombstone,
+  type KeyOf,
+  type Message,
+  senderOf,
+} from '../shared/core/message.ts';
 import { keyOnward } from '../shared/core/onward.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import type { Clock, Version } from '../shared/core/ports.ts';
@@ -11,9 +20,15 @@ import { type Formatted, isReadable } from '../shared/core/records.ts';
 import { jittered, pause, timed, within } from '../shared/core/time.ts';
 import { versionedOptions } from '../shared/dedup/options.ts';
 import { consumerScope } from '../shared/dedup/run.ts';
+import { keyUnderSender } from '../shared/dedup/senders.ts';
 
 /** An event that a document has seen: a digest of its key, and when it was first published. */
-type ProcessedEvent = { readonly hash: string; readonly atMs: number };
+type ProcessedEvent = {
+  readonly hash: string;
+  readonly atMs: number;
+  /** The consumer that derived the event's key with `send`. */
+  readonly sender?: string;
+};
 
 /** The events that were applied to a document, stored in its `processedEvents` field (**wire**). */
 export type ProcessedEvents = {
@@ -94,7 +109,8 @@ export function createVersioned<D extends object>(parts: VersionedParts<D>): (ap
     const orderMs = callUserFunction('orderOf', orderOf, message) ?? 0;
     const happenedMs = Number.isFinite(orderMs) && orderMs > 0 ? orderMs : undefined;
     const atMs = happenedMs && Math.max(happenedMs, acceptedMs(message, context) ?? 0);
-    const decision = decideEvent(processedEvents, { hash: eventHash(`${scope} ${key}`), atMs }, { maxEvents });
+    const [hash, sender] = [eventHash(`${scope} ${key}`), senderOf(message, key)];
+    const decision = decideEvent(processedEvents, { hash, atMs, sender }, { maxEvents });
     if (decision.kind === 'duplicate') {
       count('ptk.dedup.duplicates');
       return ack('duplicate');
@@ -103,7 +119,9 @@ export function createVersioned<D extends object>(parts: VersionedParts<D>): (ap
       const until = `of the events up to ${isoOf(decision.watermarkMs)} the document no longer knows which were applied`;
       return deadLetter('tooOld', `published at ${isoOf(atMs)}; ${until}`, key);
     }
-    const made = await apply(message, loaded && (data as unknown as D), { ...context, idempotencyKey: key });
+    const isKeyTaken = sender !== undefined && processedEvents.events.some((event) => event.hash === hash);
+    const idempotencyKey = isKeyTaken ? keyUnderSender(sender, key) : key;
+    const made = await apply(message, loaded && (data as unknown as D), { ...context, idempotencyKey });
     if (typeof made !== 'object' || made === null) throw new Error('apply returned neither data nor a verdict');
     if (verdictOf(made) === made) return made as Verdict;
     const next: Marked<D> = { ...(made as D), processedEvents: decision.next };
@@ -171,10 +189,10 @@ export const eventHash = (key: string): string => digest('sha256', key, 'base64u
  */
 export function decideEvent(
   { events, watermarkMs }: ProcessedEvents,
-  { hash, atMs }: { readonly hash: string; readonly atMs: number | undefined },
+  { hash, atMs, sender }: { readonly hash: string; readonly atMs: number | undefined; readonly sender?: string | undefined },
   { maxEvents }: { readonly maxEvents: number },
 ): EventDecision {
-  if (events.some((event) => event.hash === hash)) return { kind: 'duplicate' };
+  if (events.some((event) => event.hash === hash && (!sender || !event.sender || event.sender === sender))) return { kind: 'duplicate' };
   if (atMs !== undefined && atMs <= watermarkMs) return { kind: 'tooOld', watermarkMs };
   const latestMs = events.reduce((latest, event) => Math.max(latest, event.atMs), watermarkMs);
   const drops = Math.max(events.length + 1 - maxEvents, 0);
@@ -182,7 +200,7 @@ export function decideEvent(
   return {
     kind: 'run',
     next: {
-      events: [...events.filter((event) => !dropped.has(event)), { hash, atMs: atMs ?? latestMs }],
+      events: [...events.filter((event) => !dropped.has(event)), { hash, atMs: atMs ?? latestMs, ...(sender && { sender }) }],
       watermarkMs: [...dropped].reduce((watermark, event) => Math.max(watermark, event.atMs), watermarkMs),
     },
   };

@@ -12,7 +12,6 @@ import { invalid } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
 import { replayed, resultOf } from '../shared/core/result.ts';
-import { sentKeyOf } from '../shared/dedup/inbox.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import type { BatchLayers, ConsumerConfig, Sink } from './consumer.ts';
 import type { Context } from './context.ts';
@@ -38,7 +37,7 @@ export type BatchTransactionContext<Transaction> = BatchContext & {
   /** The batch's transaction, which the toolkit commits. On Firestore, do all reads before any write. */
   readonly transaction: Transaction;
   /**
-   * Publishes a message in this transaction. Its key is derived from the source's key and the number of earlier `send` calls for that source, so it is
+   * Publishes a message in this transaction. Its default key is derived from the source's key and the number of earlier `send` calls for that source, so it is
    * the same on every attempt and in every batch.
    * @param source the message in this batch that caused the new message
    */
@@ -123,7 +122,7 @@ function createCall<Transaction>(
     const send = (draft: SentMessage, source: Message) => {
       const sentBefore = counts.get(source) ?? 0;
       counts.set(source, sentBefore + 1);
-      const prepare = () => sentMessage(draft, sentKeyOf(keyOf(source, sendUsage), sentBefore), consumer.name);
+      const prepare = () => sentMessage(draft, consumer.name, { message: source, idempotencyKey: keyOf(source, sendUsage), sentBefore });
       const result = SendResult.of(write(transaction, consumer.name, prepare));
       sends.push(result);
       return result;

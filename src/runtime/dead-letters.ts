@@ -1,4 +1,5 @@
 import { logDeadLetter } from '../shared/core/dead-letter-log.ts';
+import { withKey } from '../shared/core/delivery.ts';
 import { isPermissionDenied } from '../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
@@ -12,6 +13,7 @@ import type { DeadLetterParts, LetterStoreParts } from '../shared/dead-letters/p
 import { dedupIdOf, recordDeadLetter } from '../shared/dead-letters/record.ts';
 import type { DedupRecord } from '../shared/dedup/decide.ts';
 import { markingGivenUp } from '../shared/dedup/given-up.ts';
+import { readKeyOf } from '../shared/dedup/senders.ts';
 import { timedPayloads } from '../shared/delay/payloads.ts';
 import { cursorKeyOf } from '../shared/fifo/cursor.ts';
 import { grpcCode } from '../shared/google/grpc.ts';
@@ -110,6 +112,7 @@ export function markingRecords(
   route: DeadLetters,
 ): DeadLetters {
   const { config, system, log } = context;
+  const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
   // Records that cannot be opened must not hold up a dead letter.
   const store: RecordStore<DedupRecord> = {
     get: async (id) => (await context.recordsOf(isTransactional)).get(id),
@@ -117,12 +120,15 @@ export function markingRecords(
   };
   const roundOf = async (stream: string) => (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
   return {
-    async publish(message, verdict) {
+    async publish(message, given) {
+      const named = given.key ?? keyOrIdOf(message);
+      const key = await readKeyOf({ store, system, storeTimeoutMs }, consumer, message, named).catch(() => named);
+      const verdict = key === named ? given : withKey(given, key);
       const stream = validSequenceRefOf(message)?.stream;
       if (isTransactional && !hasEnded && stream !== undefined) return route.publish(message, verdict);
       const idOf = async () => {
         const round = stream === undefined || !(config.hasDatabase || isTransactional) ? 0 : await roundOf(stream);
-        return dedupIdOf({ consumer, key: verdict.key ?? keyOrIdOf(message), round });
+        return dedupIdOf({ consumer, key, round });
       };
       return markingGivenUp({ store, system, log }, idOf, () => route.publish(message, verdict));
     },

@@ -3,6 +3,7 @@ import { bytesOf } from '../shared/core/message-limits.ts';
 import { onwardAttributes } from '../shared/core/onward.ts';
 import type { Draft } from '../shared/core/publishing.ts';
 import { isTraceAttribute } from '../shared/core/trace-context.ts';
+import { keyUnderSender } from '../shared/dedup/senders.ts';
 import type { Outgoing } from './message.ts';
 
 type Attributes = Message['attributes'];
@@ -24,6 +25,8 @@ const deliveredAttributes = new WeakSet<object>();
  * @param withoutReceivedTrace removes the trace context that a handler passes on
  */
 export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
+  /** The keys of received messages whose `ptk-key` belongs to another sender. */
+  const keysUnderSender = new WeakMap<Attributes, string>();
   const running = new Set<Received>();
   const receivedHere = new WeakSet<object>();
   /** The topics to which the running handler of a message has forwarded in a transaction. */
@@ -68,8 +71,10 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
     },
 
     /** Runs a handler, and remembers its message meanwhile. */
-    async handling<T>(message: Received, handle: () => T): Promise<Awaited<T>> {
+    async handling<T>(message: Received, handle: () => T, idempotencyKey?: string): Promise<Awaited<T>> {
       running.add(message);
+      const { [attribute.sender]: sender, [attribute.key]: key = '' } = message.attributes;
+      if (sender && idempotencyKey === keyUnderSender(sender, key)) keysUnderSender.set(message.attributes, idempotencyKey);
       deliveredAttributes.add(message.attributes);
       receivedHere.add(message.attributes);
       try {
@@ -97,7 +102,7 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       // A message that is delayed again continues its delay count.
       const count = when.some((one) => one !== undefined) && attributes[attribute.delayCount];
       const kept = { ...draft, attributes: { ...own, ...(count && { [attribute.delayCount]: count }) } };
-      const received = attributes[attribute.key] ?? positionKeyOf(attributes);
+      const received = keysUnderSender.get(source) ?? attributes[attribute.key] ?? positionKeyOf(attributes);
       if (!received || draft.key !== undefined || attribute.key in own) return kept;
       const content = fingerprintOf({ data: bytesOf(draft.data), attributes: own });
       const digest = hash(JSON.stringify([topic, own[attribute.target], stream, orderingKey, when, content]));

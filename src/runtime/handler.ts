@@ -1,7 +1,7 @@
 import { verdictOf } from '../shared/core/delivery.ts';
 import { asHandlerFailure, errorCodeOf, ToolkitError, withDetails } from '../shared/core/errors.ts';
 import { readOptions } from '../shared/core/options.ts';
-import { type InboxContext, sentKeyOf } from '../shared/dedup/inbox.ts';
+import type { InboxContext } from '../shared/dedup/inbox.ts';
 import { notingOpenRuns } from '../shared/dedup/open-runs.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import type { ConsumerConfig, Sink } from './consumer.ts';
@@ -24,8 +24,8 @@ export function createHandlers<Transaction>(context: Context<Transaction>, write
       const { transaction, idempotencyKey = '' } = given as InboxContext<Transaction>;
       const sends: SendResult[] = [];
       const send = (draft: SentMessage) => {
-        const key = sentKeyOf(idempotencyKey, sends.length);
-        const result = SendResult.of(write(transaction, consumer, () => sentMessage(draft, key, consumer)));
+        const source = { message, idempotencyKey, sentBefore: sends.length };
+        const result = SendResult.of(write(transaction, consumer, () => sentMessage(draft, consumer, source)));
         sends.push(result);
         return result;
       };

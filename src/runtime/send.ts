@@ -1,18 +1,22 @@
 import { instantOf } from '../shared/core/due.ts';
 import { malformed } from '../shared/core/errors.ts';
-import { attribute, fittingKey } from '../shared/core/message.ts';
-import type { Counter } from '../shared/outbox/decide.ts';
+import { attribute, fittingKey, type Message } from '../shared/core/message.ts';
+import { senderNameOf, sentKeyOf } from '../shared/dedup/senders.ts';
+import { type Counter, withSender } from '../shared/outbox/decide.ts';
 import { type Context, releasesWithoutQueue } from './context.ts';
 import { type Outgoing, withoutExtraFields } from './message.ts';
 import { type Prepared, prepared } from './prepare.ts';
 import { checkTopicName, shortName } from './resources.ts';
 
-/** The argument of a handler's `send`: a message as for `publish`, with a `topic` and without a `key`. */
-export type SentMessage = Omit<Outgoing, 'key'> & {
+/** The argument of a handler's `send`: a message as for `publish`, with a `topic`. Without a `key`, one is derived from the incoming key. */
+export type SentMessage = Outgoing & {
   readonly topic: string;
   /** @deprecated Use `deliverAt`. */
   readonly deliverAtMs?: number | undefined;
 };
+
+/** The message that a handler is answering, and how many messages it has sent for it before. */
+export type SendSource = { readonly message: Message; readonly idempotencyKey: string; readonly sentBefore: number };
 
 /** @returns a function that validates and copies a handler's message, as `prepared` does for `publish`. It also accepts the drafts of the low-level inbox. */
 export function createSentMessages(context: Pick<Context, 'config' | 'system' | 'log' | 'forwarding' | 'ticks'>) {
@@ -22,15 +26,11 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
     warned.add(text);
   };
 
-  return (given: SentMessage, key: string, consumer: string): Prepared => {
+  const prepare = (given: SentMessage, derivedKey: string, consumer: string): Prepared => {
     if (typeof given !== 'object' || given === null) throw malformed('send takes one object: the message with its topic');
     const { topic, deliverAtMs, delayMs, ...rest } = given;
     checkTopicName(topic);
-    if (Reflect.get(rest, 'key') !== undefined)
-      warnOnce(
-        consumer,
-        'send ignores key, and derives one from the incoming message; to choose the key, use publish with the transaction',
-      );
+    const key = rest.key === undefined ? derivedKey : rest.key;
     if (deliverAtMs !== undefined && rest.deliverAt !== undefined) throw malformed('deliverAtMs and deliverAt are both set');
     const isNumeral = typeof delayMs === 'string' && /^\d/.test(delayMs);
     // Protection: send numbers the messages of a stream.
@@ -49,7 +49,7 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
     if (!isForFunction) {
       // Two consumers of one message derive the same key. Under one id, the message of the second would replace that of the first.
       if (context.config.delays.queues.length > 0 || releasesWithoutQueue(context))
-        return { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } };
+        return rest.key === undefined ? { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } } : one;
       warnOnce(
         consumer,
         'without queues, send publishes a delayed message at once with ptk-deliver-at, for a delay function; pass queues to connect',
@@ -59,18 +59,17 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
     const dueAt = new Date(instantOf(delay.when, context.system.clock.nowMs(), delay.name));
     return withAttributes(now, { ...now.unnumbered.message.attributes, [attribute.deliverAt]: dueAt.toISOString() });
   };
+
+  return (given: SentMessage, consumer: string, { message, idempotencyKey, sentBefore }: SendSource): Prepared => {
+    const one = prepare(given, sentKeyOf(idempotencyKey, sentBefore), consumer);
+    return given.key === undefined ? { ...one, unnumbered: withSender(one.unnumbered, senderNameOf(consumer, message)) } : one;
+  };
 }
 
 const withAttributes = ({ unnumbered, ...one }: Prepared, attributes: Readonly<Record<string, string>>): Prepared => ({
   ...one,
   unnumbered: { ...unnumbered, message: { ...unnumbered.message, attributes } },
 });
-
-/** The message under a key that only this consumer derives. */
-export function keyedBy(consumer: string, { unnumbered, ...one }: Prepared): Prepared {
-  const key = fittingKey(`${consumer}/${unnumbered.key}`);
-  return withAttributes({ ...one, unnumbered: { ...unnumbered, key } }, { ...unnumbered.message.attributes, [attribute.key]: key });
-}
 
 /**
  * Adapts a sent message to a stream that has rejected it, if possible. Handlers may rely on two things that `publish` does not offer: a stream that

@@ -4,7 +4,7 @@ import type { SequenceRef } from '../shared/core/message.ts';
 import { keptSequenceOf } from '../shared/delay/decide.ts';
 import type { DelaysWithin, LookedUp, WrittenEntry } from '../shared/delay/transactional.ts';
 import { callsIn } from '../shared/outbox/calls.ts';
-import { type Entry, keptAttributesOf, numbered, type Unnumbered } from '../shared/outbox/decide.ts';
+import { type Entry, keptAttributesOf, keyedBy, numbered, type Unnumbered } from '../shared/outbox/decide.ts';
 import { collectedIdOf, collectedIn } from '../shared/outbox/outbox.ts';
 import { delayedIdOf } from '../shared/outbox/store.ts';
 import type { Context } from './context.ts';
@@ -13,7 +13,7 @@ import type { Published } from './message.ts';
 import type { OrderingKeys } from './ordering-keys.ts';
 import { type Prepared, refuseSameId } from './prepare.ts';
 import type { SchemaCheck } from './schemas.ts';
-import { fittedTo, keyedBy } from './send.ts';
+import { fittedTo } from './send.ts';
 
 /** Sees the ledger entries that a transaction is about to replace, and may reject by throwing. */
 type CheckEntries = (entries: readonly LookedUp[]) => void;
@@ -69,7 +69,8 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
     context.ownWrites.found(transaction, collection.foundPending());
     const published: Published[] = [];
     const written: WrittenEntry[] = [];
-    for (const { unnumbered, found, request, kept } of planned) {
+    for (const { unnumbered: given, found, request, kept } of planned) {
+      const unnumbered = collection.stored(given);
       const entry = unnumbered.stream === '' ? undefined : entries.get(collectedIdOf(unnumbered));
       const place = kept ? { epoch: kept.epoch, seq: kept.sequence } : entry;
       const one = { key: unnumbered.key, ...(place && { sequence: place.seq }) };
@@ -130,9 +131,11 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
 
   const writeSent = async (transaction: Transaction, sender: string, one: Prepared): Promise<Published> => {
     const { topic, stream, key } = one.unnumbered;
-    const [published = { key }] = await write(transaction, topic, [one], sender).catch(async (error: unknown) => {
-      // Another consumer of the same message has derived the same key for this stream.
-      if (errorCodeOf(error) === 'KEY_CONFLICT') return write(transaction, topic, [keyedBy(sender, one)], sender);
+    const writeOne = one.unnumbered.sender === undefined ? writeForwarding : write;
+    const [published = { key }] = await writeOne(transaction, topic, [one], sender).catch(async (error: unknown) => {
+      // After a replay, the handler may derive the same key for other data.
+      if (errorCodeOf(error) === 'KEY_CONFLICT' && one.unnumbered.sender !== undefined)
+        return write(transaction, topic, [{ ...one, unnumbered: keyedBy(sender, one.unnumbered) }], sender);
       if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
       const { state } = await (await context.store()).streams.lookWithin(transaction, stream, []);
       const fitted = 'counter' in state && fittedTo(state.counter, one);

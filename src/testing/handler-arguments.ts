@@ -4,7 +4,7 @@ import type { SentMessage } from '../runtime/send.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { attribute, type Message } from '../shared/core/message.ts';
 import { type Json, jsonTextOf } from '../shared/core/publishing.ts';
-import { sentKeyOf } from '../shared/dedup/inbox.ts';
+import { sentKeyOf } from '../shared/dedup/senders.ts';
 
 type MessageFields<Value> = Partial<Omit<Message, 'data'>> & {
   readonly data?: string | Uint8Array;
@@ -70,7 +70,7 @@ export function testContext<Transaction = never>(
   const sent: SentMessage[] = [];
   const send = async (message: SentMessage) => {
     const index = sent.push(message) - 1;
-    return { key: Reflect.get(message, 'key') ?? sentKeyOf(idempotencyKey, index) };
+    return { key: message.key ?? sentKeyOf(idempotencyKey, index) };
   };
   return {
     signal: new AbortController().signal,

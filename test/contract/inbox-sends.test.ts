@@ -50,7 +50,7 @@ describe.concurrent('what an inbox handler sends', () => {
     expect(await deliver(handle)).toEqual(ack('processed'));
     expect(await deliver(handle)).toEqual(ack('duplicate'));
     expect([await relay()(), await relay()()]).toMatchObject([{ published: 1 }, { published: 0 }]);
-    expect(sent()).toEqual([['t', 'receipt', { 'ptk-key': 'k>0', colour: 'red' }]]);
+    expect(sent()).toEqual([['t', 'receipt', { 'ptk-sender': 'c@test', 'ptk-key': 'k>0', colour: 'red' }]]);
   });
 
   test('has keys by its place among what is sent, and may come after the handler’s writes', async () => {
@@ -68,9 +68,9 @@ describe.concurrent('what an inbox handler sends', () => {
         .map(([topic, , attributes]) => [topic, attributes])
         .sort(),
     ).toEqual([
-      ['t', { 'ptk-key': 'k>0' }],
-      ['t', { 'ptk-key': 'k>2' }],
-      ['u', { 'ptk-key': 'k>1' }],
+      ['t', { 'ptk-sender': 'c@test', 'ptk-key': 'k>0' }],
+      ['t', { 'ptk-sender': 'c@test', 'ptk-key': 'k>2' }],
+      ['u', { 'ptk-sender': 'c@test', 'ptk-key': 'k>1' }],
     ]);
   });
 
@@ -138,7 +138,7 @@ describe.concurrent('what an inbox handler sends', () => {
       ),
     ).toEqual(ack('processed'));
     await relay()();
-    expect(sent()).toEqual([['t', 'x', { 'ptk-key': expect.stringMatching(/^sha256:[\da-f]{64}$/) }]]);
+    expect(sent()).toEqual([['t', 'x', { 'ptk-sender': 'c@test', 'ptk-key': expect.stringMatching(/^sha256:[\da-f]{64}$/) }]]);
   });
 
   test('needs an outbox, which is told', async () => {
@@ -149,4 +149,18 @@ describe.concurrent('what an inbox handler sends', () => {
     expect(await deliver(handle)).toEqual(nack('failed'));
     expect(warnings).toEqual([expect.stringContaining('needs an inbox with an outbox')]);
   });
+});
+
+test('an inbox handler may choose the key of what it sends', async () => {
+  const { inbox, relay, sent } = setUp();
+  await deliver(inbox((_, { send }) => send(out('receipt', { key: 'chosen' }))));
+  await relay()();
+  expect(sent()).toEqual([['t', 'receipt', { 'ptk-key': 'chosen' }]]);
+});
+
+test('two inboxes that send the same data to one stream get a key each', async () => {
+  const { inbox, relay, sent } = setUp();
+  for (const consumer of ['billing', 'stock']) await deliver(inbox((_, { send }) => send(out('same', { stream: 's' })), { consumer }));
+  await relay()();
+  expect(sent().map(([, , attributes]) => attributes)).toMatchObject([{ 'ptk-key': 'k>0' }, { 'ptk-key': 'stock/k>0' }]);
 });

@@ -153,6 +153,9 @@ export function createBatchDedupFifo(
       collector,
       collecting(collector, steps, (message) => seats.get(message)),
     );
-    return fifoWith(fifoParts)((layer) => createLineRun(layer, collector.size, (group) => commit(layer, once, group)), once);
+    return fifoWith(fifoParts)((layer) => createLineRun(layer, collector.size, (group) => commit(layer, once, group)), once, {
+      rules: dedupParts,
+      store: dedupParts.store,
+    });
   };
 }

@@ -15,11 +15,11 @@ import { isTombstone, type Message } from '../core/message.ts';
 import { readOptions } from '../core/options.ts';
 import { type Result, replayed, resultOf } from '../core/result.ts';
 import { jittered, pause } from '../core/time.ts';
-import { claimedBy, createJoining } from '../dedup/dedup.ts';
-import { contentionPauseMs, contentionTries, createInbox, type InboxContext } from '../dedup/inbox.ts';
+import { claimedBy, createJoining, validWorkOf } from '../dedup/dedup.ts';
+import { contentionPauseMs, contentionTries, createInbox, type InboxContext, senderKeysOf } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
 import type { Delivery } from '../dedup/outcomes.ts';
-import { createClaims } from '../dedup/run.ts';
+import { createClaims, type KeyedWork } from '../dedup/run.ts';
 import { type FifoHandler, fifoWith } from '../fifo/fifo.ts';
 import { createInboxCommits, type InboxFifoParts } from '../fifo/inbox-fifo.ts';
 import type { FifoLayer } from '../fifo/options.ts';
@@ -52,18 +52,17 @@ export function createBatchInboxFifo<Transaction>(
   const claimOf = createClaims(parts, options);
   const inbox = createInbox({ ...parts, store: parts.inbox, options: parts.dedup ?? {} });
   const commitWith = createInboxCommits(parts);
-  const deliveryOf = (message: Message, context: Context): Delivery => ({
+  const senders = senderKeysOf(parts, parts.inbox, parts.dedup);
+  const deliveryOf = async (message: Message, context: Context, work: KeyedWork): Promise<Delivery> => ({
     message,
     context,
-    ...claimOf(claimedBy(message, parts), context.round),
+    ...claimOf(await senders.resolve(message, work), context.round),
   });
 
-  const keyedDeliveryOf = (message: Message, context: Context): Delivery | undefined => {
-    try {
-      return deliveryOf(message, context);
-    } catch {
-      return undefined;
-    }
+  /** `undefined` if the message has no key, or the store could not resolve it. */
+  const keyedDeliveryOf = async (message: Message, context: Context): Promise<Delivery | undefined> => {
+    const work = validWorkOf(message, parts);
+    return work && deliveryOf(message, context, work).catch(() => undefined);
   };
 
   /** @returns the entry's verdict, and a variant for the steps that rethrows the handler's error */
@@ -136,10 +135,9 @@ export function createBatchInboxFifo<Transaction>(
     });
     const alone = async (handle: Single<Transaction>) => (await progress.commitOne(commitWith(layer, handle))) ?? nack('inProgress');
 
-    const run = async (item: Item, context: Context, onEntered: () => void): Promise<Verdict> => {
+    const run = async (item: Item, delivery: Delivery | undefined, onEntered: () => void): Promise<Verdict> => {
       const route = { line, item, alone, isAlone: group.size === 1 };
       if (line.isStopped) return nack('inProgress');
-      const delivery = isPlaceholder(group, item) ? undefined : keyedDeliveryOf(item.message, context);
       if (delivery) return deliver(steps, delivery, route, onEntered);
       // It is not for the handler. The transaction of a single message passes a placeholder, and reports a missing key.
       const { verdict } = enter(route, undefined, givenBack);
@@ -149,7 +147,8 @@ export function createBatchInboxFifo<Transaction>(
     const start = (item: Item, earlier: Promise<unknown>) => {
       const entered = Promise.withResolvers<void>();
       const context = group.begin(item);
-      verdicts.push(earlier.then(() => run(item, context, entered.resolve)).finally(entered.resolve));
+      const delivery = isPlaceholder(group, item) ? undefined : keyedDeliveryOf(item.message, context);
+      verdicts.push(earlier.then(async () => run(item, await delivery, entered.resolve)).finally(entered.resolve));
       first.resolve();
       return entered.promise;
     };
@@ -172,8 +171,11 @@ export function createBatchInboxFifo<Transaction>(
     const outcomeParts = { consumer, telemetry: telemetry(parts), maxResultBytes };
     const once = parts.shadow ? deliverOne : createJoining(outcomeParts, system, maxRunMs, deliverOne);
     const withoutStream: VerdictHandler = neverThrowing(log, async (message, context) =>
-      isTombstone(message) ? ack('tombstone') : once(deliveryOf(message, context)),
+      isTombstone(message) ? ack('tombstone') : once(await deliveryOf(message, context, claimedBy(message, parts))),
     );
-    return fifoWith(parts)((layer) => createLineRun(layer, collector.size, (group) => commit(layer, steps, group)), withoutStream);
+    return fifoWith(parts)((layer) => createLineRun(layer, collector.size, (group) => commit(layer, steps, group)), withoutStream, {
+      rules: parts,
+      store: parts.inbox,
+    });
   };
 }

@@ -111,6 +111,9 @@ export const deadLetter = (reason: DeadLetterReason, detail: string, key?: strin
 export const failedDeadLetter = (reason: DeadLetterReason, detail: string, failure: Failure | undefined): DeadLetter =>
   branded({ kind: 'deadLetter', reason, detail }, failure) as DeadLetter;
 
+/** The dead letter with the dedup key of its message. */
+export const withKey = (verdict: DeadLetter, key: string): DeadLetter => branded({ ...verdict, key }, failureBehind(verdict)) as DeadLetter;
+
 /** Converts a handler's return value to a verdict. Any value other than a verdict means that the message was processed. */
 export function verdictOf(returned: unknown): Verdict {
   return typeof returned === 'object' && returned !== null && brand in returned ? (returned as unknown as Verdict) : ack('processed');

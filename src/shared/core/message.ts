@@ -29,6 +29,7 @@ export type OutgoingMessage = {
 /** Names of the attributes that the toolkit gives to messages (**wire**). */
 export const attribute = {
   key: 'ptk-key',
+  sender: 'ptk-sender',
   stream: 'ptk-stream',
   sequence: 'ptk-seq',
   epoch: 'ptk-epoch',
@@ -73,6 +74,15 @@ export function dedupKeyOf(message: Message, keyOf?: KeyOf): string {
   // A source is a URI reference and so holds no space: the pair cannot be mistaken for another one.
   if (source !== undefined && id !== undefined) return checkedKey(`${source} ${id}`, 'ce-source with ce-id');
   return `${message.subscription}/${checkedKey(message.messageId, 'messageId')}`;
+}
+
+/** A key that `send` derived: `KEY>0`, or its digest if it was too long. */
+const derivedKey = />\d+$|^sha256:/;
+
+/** The consumer that derived this key for the message; `undefined` if a publisher or a key rule chose the key. */
+export function senderOf({ attributes }: Pick<Message, 'attributes'>, key: string): string | undefined {
+  const sender = attributes[attribute.sender];
+  return sender && attributes[attribute.key] === key && derivedKey.test(key) ? sender : undefined;
 }
 
 /** The dedup key, or the message id if the key is invalid. */

@@ -3,7 +3,7 @@ import type { Meter, RecordStore, Revised, Stored, System, Version } from './por
 import { jittered, pause, within } from './time.ts';
 
 export type StoreParts<R extends Revised> = { readonly store: RecordStore<R>; readonly system: System; readonly storeTimeoutMs: number };
-type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & { readonly store: Pick<RecordStore<R>, 'get'> };
+export type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & { readonly store: Pick<RecordStore<R>, 'get'> };
 /** `sentAtMs`: monotonic, before the first try was sent. */
 export type Settled<R> = { readonly sentAtMs: number } & (
   | { readonly kind: 'applied'; readonly version: Version }

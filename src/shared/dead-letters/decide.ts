@@ -12,7 +12,8 @@ type Current = Stored<DeadLetterRecord>;
 /** The same for every copy of a message that one consumer receives on one subscription (**wire**). */
 export function deadLetterIdOf({ consumer, subscription }: RetryOwner, message: Message): string {
   const place = [attribute.stream, attribute.epoch, attribute.sequence, attribute.target].map((name) => message.attributes[name] ?? '');
-  return hash(JSON.stringify([consumer, subscription, keyOrIdOf(message), fingerprintOf(message), ...place])).slice(0, 32);
+  const sender = message.attributes[attribute.sender] ?? [];
+  return hash(JSON.stringify([consumer, subscription, keyOrIdOf(message), fingerprintOf(message), ...place].concat(sender))).slice(0, 32);
 }
 
 export const isDeadLetterId = (id: string): boolean => /^[\da-f]{32}$/.test(id);

@@ -1,7 +1,7 @@
 import type { Failure } from '../core/errors.ts';
 import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
-import { firstRev } from '../core/records.ts';
+import { firstRev, refuseUnreadable } from '../core/records.ts';
 import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
 
 /** The dedup record of one message for one consumer (**wire**). Timestamps end in `Ms` here and are stored in the store's native form. */
@@ -207,6 +207,21 @@ export function decideAttempt(current: Stored<DedupRecord> | undefined, claim: C
   const change = why ? Number(claim.maxAttempts === 0 && !isCounted) : attempt === 1 ? 1 : ended;
   const state = attempt === 1 ? 'running' : 'failed';
   return { kind: 'count', write: { ...decision.write, state, attempts: Math.max(attempts + change, 0), ...why } };
+}
+
+/**
+ * The write that makes a sender the owner of a derived key, or that renews the owner's record (protocol 1.10). That record must outlive the dedup
+ * records of all senders, or a duplicate could get another key.
+ * @throws RECORD_UNREADABLE
+ */
+export function decideSender(current: Stored<DedupRecord> | undefined, claim: Claim): DedupRecord | undefined {
+  const marginMs = Math.ceil(claim.ttlMs / 8);
+  const ttlMs = claim.ttlMs + 2 * marginMs;
+  if (!current) return { ...running(claim, undefined, 1), state: 'done', ttlMs };
+  const { record, writtenAtMs, nowMs } = current;
+  refuseUnreadable(record, 'the owner of a derived key');
+  const lastsLongEnough = writtenAtMs + record.ttlMs >= nowMs + claim.ttlMs + marginMs;
+  return lastsLongEnough ? undefined : { ...record, rev: record.rev + 1, runId: claim.runId, ttlMs };
 }
 
 /** What carries over from an expired record: the revision, and the markers that must be cleared. */

@@ -13,6 +13,7 @@ import {
   hash,
   isTombstone,
   originIdOf,
+  senderOf,
   sequenceRefOf,
   traceIdOf,
 } from '../core/message.ts';
@@ -27,6 +28,7 @@ import { duplicateOf, isSameNumber, keptResult, numberPassedOn, type OutcomePart
 import { type RunEnd, retryingAfter } from './retrying.ts';
 import type { Effects, HeldKey, KeyedWork, RetryFacts, RunOutcome, StandIn, WorkEnd } from './run.ts';
 import { createClaims, createRunner } from './run.ts';
+import { createSenderKeys } from './senders.ts';
 
 /** The rules that identify a message and its duplicates. */
 export type KeyRules = {
@@ -80,8 +82,14 @@ export type StreamTurn = {
 /** How a fifo layer calls dedup so that its cursor can replace the dedup record. No user code may run between the two: it could fail after dedup. */
 export type StreamDedup = { readonly consumer: string; inTurn(turn: StreamTurn): VerdictHandler };
 
+/** What a fifo layer needs to tell a duplicate from a conflict. */
+export type DedupView = {
+  readonly rules: KeyRules & { readonly consumer: string };
+  readonly store?: Pick<RecordStore<DedupRecord>, 'get'>;
+};
+
 /** Lets `createFifo` recognise a handler of `createDedup` where users write `fifo(dedup(handle))`. The runtime uses `createDedupFifo` instead. */
-export const streamDedups = new WeakMap<Handler, StreamDedup>();
+export const streamDedups = new WeakMap<Handler, DedupView & { readonly inStream: StreamDedup | undefined }>();
 
 /** Whether the message comes directly from a publisher that assigns each key only one sequence number. */
 export const isNumberedOnce = ({ attributes }: Message, key: string): boolean =>
@@ -103,7 +111,7 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
   const layerOf = createDedupLayer(parts);
   return (handle) => {
     const { handler, inStream } = layerOf(handle);
-    if (inStream) streamDedups.set(handler, inStream);
+    streamDedups.set(handler, { rules: parts, store: parts.store, inStream });
     return handler;
   };
 }
@@ -120,6 +128,8 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
   const store = meteredStore(parts.store, parts.meter, system);
   // Shadow mode stops no messages, so `reconcile` is not called either.
   const claimOf = createClaims({ ...parts, ...(shadow && { effects: 'internal' }) }, options);
+
+  const senders = createSenderKeys({ store, system, storeTimeoutMs }, claimOf);
 
   /** These need a record of a run that died, or of its result. */
   const needsRecords = shadow || replay !== undefined || parts.effects === 'external' || options.maxAttempts > 0;
@@ -159,8 +169,9 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
     /** Throwing counts as a failed attempt; returning a nack does not. */
     const handled = async (delivery: Begun, held?: HeldKey, effectKey = delivery.claim.key): Promise<WorkEnd<Verdict>> => {
       const { message, context, claim } = delivery;
-      // The stream's lease may have expired while the key was being claimed. With `standIn`, no claim was sent.
-      if (isCountedOutside(context) && !delivery.standIn && hasLostLease(context.signal))
+      // The stream's lease may have expired while the key was being claimed. With `standIn`, only a sender is recorded.
+      const hasCalledStore = !delivery.standIn || attribute.sender in message.attributes;
+      if (isCountedOutside(context) && hasCalledStore && hasLostLease(context.signal))
         return { value: nack('inProgress'), state: 'released', result: null };
       const signal = () => (held ? anySignal(context.signal, held.signal()) : context.signal);
       const attempt = attemptOf(context, held?.record().attempts ?? 1);
@@ -190,15 +201,20 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
     };
     const runUnderKey = createRunner({ ...parts, store, telemetry: watched, storeTimeoutMs, maxRunMs }, handledOnce);
 
+    /** @throws the store's error, unless the options let the handler run anyway */
+    const runWithoutStore = async (delivery: Begun, error: unknown): Promise<Verdict> => {
+      if (!shadow && (parts.onOutage !== 'open' || errorCodeOf(error) !== 'STORE_UNAVAILABLE')) throw error;
+      count('ptk.dedup.unguarded', { reason: 'outage' });
+      log.warn({ ...about(delivery), reason: textOf(error) }, 'run without dedup');
+      return (await handledOnce(delivery)).value;
+    };
+
     const deliver = async (delivery: Begun): Promise<Verdict> => {
       let outcome: RunOutcome<Verdict>;
       try {
         outcome = await runUnderKey(delivery);
       } catch (error) {
-        if (!shadow && (parts.onOutage !== 'open' || errorCodeOf(error) !== 'STORE_UNAVAILABLE')) throw error;
-        count('ptk.dedup.unguarded', { reason: 'outage' });
-        log.warn({ ...about(delivery), reason: textOf(error) }, 'run without dedup');
-        return (await handledOnce(delivery)).value;
+        return runWithoutStore(delivery, error);
       }
       if (outcome.kind === 'ended' && outcome.ended.value.kind === 'ack') return outcome.ended.value;
       if (!shadow || outcome.kind === 'waiting') return verdictOfOutcome(outcomeParts, outcome, delivery);
@@ -213,14 +229,22 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
     const judge = (message: Message, context: Context, turn?: StreamTurn) => {
       if (isTombstone(message)) return Promise.resolve(ack('tombstone'));
       if (turn && turn.busyMs > 0) return Promise.resolve(nack('inProgress', turn.busyMs));
-      let delivery: Begun;
+      let work: KeyedWork;
       try {
-        const { documentId, keyHash, claim } = claimOf(claimedBy(message, parts), context.round);
-        delivery = { documentId, keyHash, claim: limitedBy(parts.retry, claim, context), message, context, handling: undefined };
+        work = claimedBy(message, parts);
       } catch (error) {
         return deliverWithoutKey(handle, message, context, error);
       }
-      return shadow ? deliver(delivery) : deliverOrJoin(turn ? withTurn(delivery, turn) : delivery);
+      const deliveryOf = (keyed: KeyedWork): Begun => {
+        const { documentId, keyHash, claim } = claimOf(keyed, context.round);
+        return { documentId, keyHash, claim: limitedBy(parts.retry, claim, context), message, context, handling: undefined };
+      };
+      const begin = (keyed: KeyedWork) => {
+        const delivery = deliveryOf(keyed);
+        return shadow ? deliver(delivery) : deliverOrJoin(turn ? withTurn(delivery, turn) : delivery);
+      };
+      if (senderOf(message, work.key) === undefined) return begin(work);
+      return senders.resolve(message, work).then(begin, (error: unknown) => runWithoutStore(deliveryOf(work), error));
     };
     const judged = neverThrowing(log, judge);
     const inTurn = (turn: StreamTurn) => neverThrowing(log, (message, context) => judge(message, context, turn));
@@ -269,6 +293,15 @@ export function claimedBy(message: Message, { keyOf, fingerprintOf: own, formerF
     messageId: message.messageId,
     originId: originIdOf(message),
   };
+}
+
+/** `claimedBy`; `undefined` for a tombstone, and for a message that the rules reject, which is reported when it has its turn. */
+export function validWorkOf(message: Message, rules: KeyRules): KeyedWork | undefined {
+  try {
+    return isTombstone(message) ? undefined : claimedBy(message, rules);
+  } catch {
+    return undefined;
+  }
 }
 
 const ofFirstVersion = (message: Message): readonly string[] => [fingerprintOf(message)];

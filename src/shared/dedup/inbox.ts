@@ -1,10 +1,10 @@
 import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
 import { ack, nack, neverThrowing, telemetry, verdictOf, verdictOfError, waitOf } from '../core/delivery.ts';
-import { errorCodeOf, failOwnCall, failOwnWrite, failureOf, isHandlerFailure, keptFailureOf, ToolkitError } from '../core/errors.ts';
+import { errorCodeOf, failureOf, isHandlerFailure, keptFailureOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
-import { checkedKey, isTombstone, traceIdOf } from '../core/message.ts';
+import { isTombstone, senderOf, traceIdOf } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
-import type { Stored } from '../core/ports.ts';
+import type { RecordStore, Stored } from '../core/ports.ts';
 import type { WithBody } from '../core/publishing.ts';
 import { patientGet, writtenLater } from '../core/records.ts';
 import { decideRetry, type RetryPolicy } from '../core/retry-policy.ts';
@@ -25,7 +25,9 @@ import {
 import { attemptOf, claimedBy, createJoining, type KeyRules, limitedBy, nextAttemptOf } from './dedup.ts';
 import { dedupOptions } from './options.ts';
 import { type Delivery, keptResult, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
-import { createClaims, type RetryFacts, unreadableRecord } from './run.ts';
+import { createClaims, type KeyedWork, type RetryFacts, unreadableRecord } from './run.ts';
+import { createSenderKeys, type SenderKeys } from './senders.ts';
+import { sendingOf } from './sending.ts';
 import { decideInShadow, isCaught, reportShadowed, type Shadowed } from './shadow-inbox.ts';
 
 type Work<Transaction> = (marker: Stored<DedupRecord> | undefined, transaction: Transaction) => Promise<DedupRecord | undefined>;
@@ -47,6 +49,8 @@ export interface InboxStore<Transaction> {
    */
   transact(key: string, work: Work<Transaction>, keepMs: number, isOwn?: boolean): Promise<Transacted>;
   get(key: string): Promise<Stored<DedupRecord> | undefined>;
+  /** Writes a record conditionally, as a record store does. Without it, such a write takes a transaction. */
+  readonly put?: RecordStore<DedupRecord>['put'];
   /** Whether other handlers are using the store's connections. A transaction that waits for its turn then does not time out. */
   isBusy?(): boolean;
 }
@@ -70,11 +74,11 @@ export type InboxContext<Transaction> = Context & {
   /** The open transaction, which the toolkit commits. On Firestore, do all reads before the first write. */
   readonly transaction: Transaction;
   /**
-   * Publishes a message if and only if this transaction commits. Its key is derived from the incoming key and the number of earlier `send`
-   * calls, so every attempt produces the same keys.
+   * Publishes a message if and only if this transaction commits. Its default key is derived from the incoming key and the number of earlier
+   * `send` calls, so every attempt produces the same keys.
    * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE; INVALID_SETTINGS if the inbox has no outbox
    */
-  send(draft: WithBody<Omit<OutboxDraft, 'key'>>): Promise<Sent>;
+  send(draft: WithBody<OutboxDraft>): Promise<Sent>;
 };
 
 export const contentionTries = 8;
@@ -98,6 +102,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
   const watched = telemetry(parts);
   const outcomeParts: OutcomeParts = { consumer, telemetry: watched, maxResultBytes, replay };
   const claimOf = createClaims(parts, options);
+  const senders = senderKeysOf(parts, store, parts.options);
 
   const transact = (key: string, work: Work<Transaction>, keepMs: number, isOwn: boolean): Promise<Transacted> =>
     timedTransaction(
@@ -172,7 +177,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
         return undefined;
       }
       const idempotencyKey = shadowed?.idempotencyKey ?? effectKeyOf(decision.write);
-      const { send, write } = sendingOf(parts, transaction, idempotencyKey);
+      const { send, write } = sendingOf(parts, transaction, message, idempotencyKey);
       begun.attempt = attemptOf(context, shadowed ? 1 : inboxAttemptOf(marker, claim));
       begun.hasRun = true;
       const returned = await handle(message, {
@@ -244,35 +249,31 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
     const joining = parts.shadow ? alone : createJoining(outcomeParts, system, maxRunMs, alone);
     return neverThrowing(log, (message, context) => {
       if (isTombstone(message)) return Promise.resolve(ack('tombstone'));
-      const claimed = claimOf(claimedBy(message, parts), context.round);
-      return joining({ message, context, ...claimed, claim: limitedBy(parts.retry, claimed.claim, context) });
+      const begin = (keyed: KeyedWork) => {
+        const claimed = claimOf(keyed, context.round);
+        return joining({ message, context, ...claimed, claim: limitedBy(parts.retry, claimed.claim, context) });
+      };
+      const work = claimedBy(message, parts);
+      return senderOf(message, work.key) === undefined ? begin(work) : senders.resolve(message, work).then(begin);
     });
   };
 }
 
-/** The key of a handler's message, by the number of messages that the run has sent before it. */
-export const sentKeyOf = (idempotencyKey: string, sentBefore: number): string =>
-  checkedKey(`${idempotencyKey}>${sentBefore}`, 'the key of a sent message');
-
-type Sending = {
-  send(draft: WithBody<Omit<OutboxDraft, 'key'>>): Promise<Sent>;
-  /** Call this after the handler returns. Nothing is written earlier. */
-  write(): Promise<void>;
-};
-
-/** Collects the messages that a handler sends in its transaction, with keys derived from the incoming key (protocol 0.13, I4). */
-export function sendingOf<Transaction>(
-  { outbox, consumer }: { readonly outbox?: Outbox<Transaction>; readonly consumer: string },
-  transaction: Transaction,
-  key: string,
-): Sending {
-  const outgoing = outbox?.within(transaction, consumer);
-  let sent = 0;
-  return {
-    async send(draft) {
-      if (!outgoing) throw new ToolkitError('INVALID_SETTINGS', 'a handler that sends needs an inbox with an outbox');
-      return outgoing.send({ ...draft, key: sentKeyOf(key, sent++) }).catch(failOwnCall);
+/** Finds the keys of sent messages in an inbox. */
+export function senderKeysOf<Transaction>(
+  parts: LayerParts,
+  inbox: InboxStore<Transaction>,
+  given: InboxParts<Transaction>['options'],
+): SenderKeys {
+  const options = readOptions(dedupOptions, given);
+  const store: RecordStore<DedupRecord> = {
+    get: (key) => inbox.get(key),
+    async put(key, record, expected, keepMs) {
+      if (inbox.put) return inbox.put(key, record, expected, keepMs);
+      await inbox.transact(key, async (marker) => ((marker?.version ?? 'absent') === expected ? record : undefined), record.ttlMs, true);
+      // A transaction reports no version. The caller recognises its own write in the stored record.
+      return { conflict: await inbox.get(key) };
     },
-    write: async () => outgoing?.write().catch(failOwnWrite),
   };
+  return createSenderKeys({ store, system: parts.system, storeTimeoutMs: options.storeTimeoutMs }, createClaims(parts, options));
 }

@@ -1,7 +1,7 @@
 import { ack, deadLetter, neverThrowing, type Verdict, type VerdictHandler } from '../core/delivery.ts';
 import { malformed, ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
-import { attribute, dedupKeyOf, fullTopicName, type Message, type OutgoingMessage, sequenceRefOf } from '../core/message.ts';
+import { attribute, dedupKeyOf, fullTopicName, type Message, type OutgoingMessage, senderOf, sequenceRefOf } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
 import { forwarded } from '../core/onward.ts';
 import { readOptions } from '../core/options.ts';
@@ -96,8 +96,9 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     }
     const { dueAtMs, scheduledForMs } = plan;
     const source = message.subscription;
-    // One message may go to several targets.
-    const instruction = target === parts.finalTopic ? plan.instruction : `${plan.instruction} to ${target}`;
+    // One message may go to several targets, and several senders may derive one key.
+    const sender = senderOf(message, key);
+    const instruction = `${plan.instruction}${target === parts.finalTopic ? '' : ` to ${target}`}${sender ? ` from ${sender}` : ''}`;
     const identity = { source, key, instruction, delayCount, hop: 1 };
     const id = delayId ?? (ledgerAll ? taskId(identity) : undefined);
     if (entryParts && id !== undefined) {

@@ -24,6 +24,8 @@ export type Recent = {
   readonly seq: number;
   readonly key: string;
   readonly originMs: number;
+  /** A prefix of the message's fingerprint. */
+  readonly content?: string;
   /** The publish time of the copy that was delivered. Set only if the message may have been numbered before the subscription existed. */
   readonly publishedMs?: number;
 };

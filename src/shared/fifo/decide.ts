@@ -1,6 +1,8 @@
 import { attribute, keyHashOf, type Message, type SequenceRef } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { restOfWait } from '../core/wait.ts';
+import { anyContent, type Content, type DedupRecord, isReplaced, isSameContent } from '../dedup/decide.ts';
+import { isSameNumber } from '../dedup/outcomes.ts';
 import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, isDiverted, type Recent, tried, withoutWait } from './cursor.ts';
 import type { Place } from './store.ts';
 
@@ -224,6 +226,33 @@ export function decideNewEpoch(
 /** Whether a waiting sequence number was assigned to two messages. A tombstone does not count as a second message. */
 export const isReused = (waiting: Arrival, { key, isTombstone }: Arrival): boolean =>
   !isTombstone && waiting.key !== '' && key !== '' && waiting.key !== key;
+
+/** The part of a fingerprint that a cursor keeps (**wire**). */
+export const shortFingerprintOf = (fingerprint: string): string => fingerprint.slice(0, 12);
+
+/** Compares a message behind the cursor with the message that the cursor remembers for its sequence number. */
+export function compareWithRecent(
+  { epoch, recent }: Cursor,
+  place: Pick<Place, 'epoch' | 'seq'>,
+  content: Content,
+): 'same' | 'different' | 'unknown' {
+  if (content.fingerprint === anyContent) return 'same';
+  const known = place.epoch === epoch ? recent.find(({ seq }) => seq === place.seq)?.content : undefined;
+  if (known === undefined) return 'unknown';
+  const isKnown = (fingerprint: string) => fingerprint.startsWith(known);
+  return isKnown(content.fingerprint) || isKnown(anyContent) || content.formerFingerprints?.().some(isKnown) ? 'same' : 'different';
+}
+
+/** Whether a message behind the cursor reuses its sequence number and key for other data. A message that an operator has accepted does not. */
+export function isConflictBehind(
+  byCursor: 'different' | 'unknown',
+  record: DedupRecord | undefined,
+  message: Content & Partial<Pick<DedupRecord, 'seqRef'>>,
+): boolean {
+  if (!record) return byCursor === 'different';
+  if (isSameContent(record, message) || isReplaced(record, message)) return false;
+  return byCursor === 'different' || isSameNumber(record.seqRef, message.seqRef ?? null);
+}
 
 /** The retry delay for a nacked early message. It grows with the distance from the head, up to one second. */
 export const earlyRetryMs = (delta: number): number => Math.min(100 * (delta - 1), 1_000);

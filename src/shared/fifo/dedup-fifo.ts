@@ -12,6 +12,6 @@ export function createDedupFifo(fifoParts: FifoParts, dedupParts: DedupParts): (
   const dedup = createDedupLayer(dedupParts);
   return (handle) => {
     const { handler, inStream } = dedup(handle);
-    return withRun((layer) => createRun(layer, handler, inStream), handler);
+    return withRun((layer) => createRun(layer, handler, inStream), handler, { rules: dedupParts, store: dedupParts.store });
   };
 }

@@ -1,4 +1,4 @@
-import type { Context, Handler, Verdict, VerdictHandler } from '../core/delivery.ts';
+import type { Context, DeadLetter, Handler, Verdict, VerdictHandler } from '../core/delivery.ts';
 import { ack, deadLetter, nack, neverThrowing, telemetry, verdictOf, waiting } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
@@ -7,9 +7,10 @@ import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
 import { waitFor as waitOfMs } from '../core/wait.ts';
-import { streamDedups } from '../dedup/dedup.ts';
+import { type DedupView, streamDedups } from '../dedup/dedup.ts';
+import { conflictWithParked, conflictWithPassed } from './conflicts.ts';
 import { cursorKeyOf } from './cursor.ts';
-import { arrivalOf, earlyRetryMs, heldMs, isReused, isShortBackOff } from './decide.ts';
+import { earlyRetryMs, heldMs, isShortBackOff } from './decide.ts';
 import { type FifoLayer, type FifoParts, fifoOptions } from './options.ts';
 import { createPassOver } from './pass-over.ts';
 import { createRun, type Run } from './run.ts';
@@ -42,7 +43,8 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
   const withRun = fifoWith(parts);
   return (handle) => {
     checkHandler('fifo', handle);
-    return withRun((layer) => createRun(layer, handle, streamDedups.get(handle)), handle);
+    const dedup = streamDedups.get(handle);
+    return withRun((layer) => createRun(layer, handle, dedup?.inStream), handle, dedup);
   };
 }
 
@@ -51,9 +53,9 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
  * its turn does not come, the message is parked and acked (`parkOrTake`). Otherwise it runs the stream while the next message is available,
  * and is settled when no work is left (`drain`).
  *
- * @returns a function that takes the runner for a leased stream and the handler for messages without a stream
+ * @returns a function that takes the runner for a leased stream, the handler for messages without a stream, and the rules of the dedup layer
  */
-export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, alone: Handler) => FifoHandler {
+export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, alone: Handler, dedup?: DedupView) => FifoHandler {
   const { consumer, system, log, receives, early = 'park', startAt = 1, onPoison = 'block' } = parts;
   const options = readOptions(fifoOptions, parts.options);
   const { holdMs, holdMessages, sweepAfterMs } = options;
@@ -62,9 +64,20 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
   parts.onHolds?.(deliveries.endHolds);
   const watched = telemetry(parts);
   const store = timed(parts.store, clock, options.storeTimeoutMs);
-  const base: FifoLayer = { ...parts, ...options, store, clock, telemetry: watched, deliveries, early, startAt, onPoison };
-  const layer: FifoLayer = { ...base, passOver: receives && createPassOver(base, receives) };
-  const take = createTakeTurn(layer);
+  const base: FifoLayer = {
+    ...parts,
+    ...options,
+    store,
+    clock,
+    telemetry: watched,
+    deliveries,
+    early,
+    startAt,
+    onPoison,
+    dedup: { rules: { consumer } },
+  };
+  const shared: FifoLayer = { ...base, passOver: receives && createPassOver(base, receives) };
+  const take = createTakeTurn(shared);
   // Validate the consumer name now instead of on the first message.
   cursorKeyOf(consumer, 'any');
 
@@ -116,13 +129,18 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
    *
    * @param delta how far ahead the sequence number was at the first read
    */
-  const parkOrTake = async (delivery: LocalDelivery, reason: ParkReason, delta: number): Promise<TurnTaken | 'parked' | 'passed'> => {
+  const parkOrTake = async (
+    layer: FifoLayer,
+    delivery: LocalDelivery,
+    reason: ParkReason,
+    delta: number,
+  ): Promise<TurnTaken | DeadLetter | 'parked' | 'passed'> => {
     const { place, message } = delivery;
     deliveries.parks(place);
     // Protection: an early message is acked only after it is stored.
     const there = await store.park(parkedFor(place, message, reason, clock.nowMs(), sweepAfterMs));
-    if (there && isReused(arrivalOf(there, place), arrivalOf(message, place)))
-      return { kind: 'lost', reason: 'sequenceReused', detail: `another message waits under number ${place.seq}` };
+    const conflict = there && conflictWithParked(layer, there, delivery);
+    if (conflict) return conflict;
     const head = { ...place, seq: place.seq - delta + 1 };
     const { cursor, parked } = await store.look(cursorKeyOf(consumer, place.stream), head);
     const taken = await take(place, message, place.seq, { cursor, isParked: true });
@@ -141,27 +159,28 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
    * would leave a gap in its stream.
    * @returns whether it is parked
    */
-  const parkExpiring = async ({ place, message }: LocalDelivery): Promise<boolean> => {
+  const parkExpiring = async (layer: FifoLayer, { place, message }: LocalDelivery): Promise<boolean> => {
     deliveries.parks(place);
     try {
       const there = await store.park(parkedFor(place, message, 'busy', clock.nowMs(), sweepAfterMs));
-      return !there || !isReused(arrivalOf(there, place), arrivalOf(message, place));
+      return !there || !conflictWithParked(layer, there, { place, message });
     } catch (error) {
       if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
       return false;
     }
   };
 
-  return (runOf, alone) => {
+  return (runOf, alone, dedup = shared.dedup) => {
+    const layer: FifoLayer = { ...shared, dedup };
     const drain = createDrain(layer, take, runOf(layer));
 
     const inTurn = async (delivery: LocalDelivery): Promise<Verdict> => {
-      let taken: TurnTaken | 'answered' | 'parked' | 'passed' = await takeTurnHere(delivery);
+      let taken: TurnTaken | DeadLetter | 'answered' | 'parked' | 'passed' = await takeTurnHere(delivery);
       const wait = taken !== 'answered' && taken.kind === 'waiting' && waitOfMs(taken.retryAfterMs);
       const reason = taken !== 'answered' && reasonToPark(taken, delivery.message);
       if (reason && early === 'park') {
         try {
-          taken = await parkOrTake(delivery, reason, typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1);
+          taken = await parkOrTake(layer, delivery, reason, typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1);
         } catch (error) {
           if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
           watched.count('ptk.fifo.not_parked');
@@ -183,7 +202,10 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
           return await delivery.answer;
         case 'old':
         case 'lost':
-          delivery.verdict = taken.kind === 'old' ? ack('old') : deadLetter(taken.reason, taken.detail);
+        case 'deadLetter':
+          if (taken.kind === 'old')
+            delivery.verdict = (await conflictWithPassed(layer, taken.cursor, delivery.place, delivery.message)) ?? ack('old');
+          else delivery.verdict = taken.kind === 'lost' ? deadLetter(taken.reason, taken.detail) : taken;
           // A process may have parked a duplicate and then crashed. If this cleanup fails, the sweep removes the duplicate.
           if (taken.kind === 'old') await clearPassed(layer, delivery.place).catch(() => {});
           void drain(delivery);
@@ -210,7 +232,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
       try {
         const verdict = await inTurn(delivery);
         const mayBeDeleted = verdict.kind === 'nack' && early === 'park' && parts.isExpiring?.(message);
-        return mayBeDeleted && (await parkExpiring(delivery)) ? ack('parked') : verdict;
+        return mayBeDeleted && (await parkExpiring(layer, delivery)) ? ack('parked') : verdict;
       } finally {
         delivery.leave();
       }

@@ -1,17 +1,18 @@
-import { type Handler, telemetry, type Verdict, verdictOf, verdictOfError } from '../core/delivery.ts';
+import { type Handler, neverThrowing, telemetry, type Verdict, type VerdictHandler, verdictOf, verdictOfError } from '../core/delivery.ts';
 import { errorCodeOf, keptFailureOf, ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import type { LeaseLock } from '../core/lease.ts';
-import { dedupKeyOf, hash, type Message } from '../core/message.ts';
+import { attribute, dedupKeyOf, hash, type Message } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import { isWrite, settledGet } from '../core/records.ts';
 import { jittered, pause } from '../core/time.ts';
 import { type Attempt, decideAttempt, effectKeyOf } from '../dedup/decide.ts';
-import { claimedBy, isNumberedOnce, type KeyRules, nextAttemptOf } from '../dedup/dedup.ts';
-import { contentionPauseMs, contentionTries, createInbox, type InboxContext, type InboxStore, sendingOf } from '../dedup/inbox.ts';
+import { claimedBy, isNumberedOnce, type KeyRules, nextAttemptOf, validWorkOf } from '../dedup/dedup.ts';
+import { contentionPauseMs, contentionTries, createInbox, type InboxContext, type InboxStore, senderKeysOf } from '../dedup/inbox.ts';
 import { dedupOptions } from '../dedup/options.ts';
 import { type OutcomeParts, verdictOfOutcome } from '../dedup/outcomes.ts';
 import { consumerScope, createClaims, type RetryFacts, recordIdOf, type StandIn, unreadableRecord } from '../dedup/run.ts';
+import { sendingOf } from '../dedup/sending.ts';
 import { decideInShadow, reportShadowed } from '../dedup/shadow-inbox.ts';
 import type { Outbox } from '../outbox/outbox.ts';
 import { type Cursor, cursorKeyOf } from './cursor.ts';
@@ -56,7 +57,19 @@ export function createInboxFifo<Transaction>(
   const commitWith = createInboxCommits(parts);
   const withRun = fifoWith(parts);
   const alone = createInbox({ ...parts, store: parts.inbox, options: parts.dedup ?? {} });
-  return (handle) => withRun((layer) => createRunBy(layer, commitWith(layer, handle)), alone(handle));
+  const senders = senderKeysOf(parts, parts.inbox, parts.dedup);
+  return (handle) => {
+    const fifo = withRun((layer) => createRunBy(layer, commitWith(layer, handle)), alone(handle), { rules: parts, store: parts.inbox });
+    // The owner of a derived key must be stored even if the stream's transaction rolls back.
+    const deliverSent = neverThrowing(parts.log, async (message, context) => {
+      const work = validWorkOf(message, parts);
+      if (work) await senders.resolve(message, work);
+      return fifo(message, context);
+    });
+    const isSent = ({ attributes }: Message) => attribute.sender in attributes && attribute.stream in attributes;
+    const deliver: VerdictHandler = (message, context) => (isSent(message) ? deliverSent : fifo)(message, context);
+    return Object.assign(deliver, { sweep: fifo.sweep });
+  };
 }
 
 /** @returns a function that creates the group commit for a handler */
@@ -67,6 +80,7 @@ export function createInboxCommits<Transaction>(
   const { maxResultBytes, ...options } = readOptions(dedupOptions, parts.dedup);
   // The cursor counts attempts, so the dedup record does not.
   const claimOf = createClaims(parts, { ...options, maxAttempts: 0 });
+  const senders = senderKeysOf(parts, parts.inbox, parts.dedup);
   const outcomeParts: OutcomeParts = { consumer, telemetry: telemetry(parts), maxResultBytes };
 
   /** Empty for a message without a key: that error is reported when the message has its turn. */
@@ -82,10 +96,13 @@ export function createInboxCommits<Transaction>(
     (layer: FifoLayer): Once<Transaction> =>
     (handle, following, standIn) =>
     async (inStep, message, context) => {
-      const { documentId, keyHash, claim } = claimOf(claimedBy(message, parts), context.round);
+      const work = claimedBy(message, parts);
+      let { documentId, keyHash, claim } = claimOf(work, context.round);
       let hasRun = false;
       let hasMarker = false;
       const run = inStep(async (step, keep) => {
+        if (attribute.sender in message.attributes)
+          ({ documentId, keyHash, claim } = claimOf(await senders.resolveIn(step, message, work), context.round));
         const marker = await step.marker(documentId, () => following().flatMap((one) => recordIdsOf(one, context.round)));
         const decision = decideInShadow(marker, claim, parts.shadow);
         if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
@@ -93,7 +110,7 @@ export function createInboxCommits<Transaction>(
         if (decision.kind === 'committed') throw new Error(`this run wrote the dedup record ${documentId}, but the cursor has not moved`);
         if (decision.kind !== 'run') return verdictOfOutcome(outcomeParts, decision, { documentId, keyHash, claim, message, context });
         const idempotencyKey = decision.shadowed?.idempotencyKey ?? effectKeyOf(decision.write);
-        const { send, write } = sendingOf({ consumer, ...(outbox && { outbox }) }, step.transaction, idempotencyKey);
+        const { send, write } = sendingOf({ consumer, ...(outbox && { outbox }) }, step.transaction, message, idempotencyKey);
         hasRun = true;
         hasMarker = marker !== undefined;
         const verdict = verdictOf(await handle(message, { ...context, idempotencyKey, transaction: step.transaction, send }));

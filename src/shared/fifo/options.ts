@@ -4,6 +4,7 @@ import { type Options, type OptionTable, storeTimeout } from '../core/options.ts
 import type { Clock, DeadLetters, Publisher, Stored } from '../core/ports.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
 import type { Wait } from '../core/wait.ts';
+import type { DedupView } from '../dedup/dedup.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
@@ -174,6 +175,7 @@ export type FifoLayer = Options<typeof fifoOptions> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;
+    readonly dedup: DedupView;
     readonly deliveries: LocalDeliveries;
     readonly passOver?: PassOver | undefined;
   };

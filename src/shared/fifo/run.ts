@@ -4,9 +4,10 @@ import { errorCodeOf, failureOf, ToolkitError, textOf } from '../core/errors.ts'
 import type { Lease } from '../core/lease.ts';
 import { attribute, type Message, traceIdOf } from '../core/message.ts';
 import { writtenLater } from '../core/records.ts';
-import type { StreamDedup, StreamTurn } from '../dedup/dedup.ts';
+import { type StreamDedup, type StreamTurn, validWorkOf } from '../dedup/dedup.ts';
+import { withoutConflicts } from './conflicts.ts';
 import { type Cursor, failed, keptFor, moved, released } from './cursor.ts';
-import { arrivalOf, isRedrivenForOther, isUsedUp, recentOf } from './decide.ts';
+import { arrivalOf, isRedrivenForOther, isUsedUp, recentOf, shortFingerprintOf } from './decide.ts';
 import { createFailures, type HeadState, type Passes, type Stops } from './failures.ts';
 import type { FifoLayer } from './options.ts';
 import { type Parked, type Place, parkedFor } from './store.ts';
@@ -120,15 +121,17 @@ export async function performGroup(
 }
 
 /** Plans a group's commit: the new cursor, the messages to unpark and the message to park. */
-export async function planCommit({ clock, sweepAfterMs, deliveries, passOver }: FifoLayer, group: Group, { passed, stops }: Performed) {
+export async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Performed) {
+  const { clock, sweepAfterMs, deliveries, passOver } = layer;
   const next = await group.item(passed.length);
   const guard = next?.delivery ?? passed.findLast(({ item }) => item.delivery)?.item.delivery ?? group.guard;
   const isHeld = !stops && next !== undefined;
   const last = passed.at(-1);
   const existedMs = passOver?.joinsUntilMs();
-  const recent = passed.flatMap(
-    ({ item: { message, place } }) => recentOf(arrivalOf(message, place), message.publishTimeMs, existedMs) ?? [],
-  );
+  const recent = passed.flatMap(({ item: { message, place, work } }) => {
+    const done = recentOf(arrivalOf(message, place), message.publishTimeMs, existedMs);
+    return done ? { ...done, ...(work && { content: shortFingerprintOf(work.fingerprint) }) } : [];
+  });
   const alone = last && group.isUnrecorded() && { unrecorded: last.item.place.seq };
   const change = (held: Cursor): Cursor => {
     const behind = last ? { ...moved(held, last.item.place.seq, recent), ...alone, blocked: last.blocked } : held;
@@ -139,8 +142,9 @@ export async function planCommit({ clock, sweepAfterMs, deliveries, passOver }: 
   const park =
     stops?.parks && next ? parkedFor(next.place, next.message, stops.wait ? 'busy' : 'blocked', clock.nowMs(), sweepAfterMs) : undefined;
   const end: GroupEnd = { passed, stops, guard, isHeld };
-  // The store deletes parked messages of any format, since checking would cost a read each. The sweep removes copies unknown to this run.
-  const unpark = passed.flatMap(({ item }) => (item.mayBeParked || deliveries.mayHaveParked(item.place) ? [item.place] : []));
+  // The sweep removes parked copies that are unknown to this run.
+  const parked = passed.flatMap(({ item }) => (item.mayBeParked || deliveries.mayHaveParked(item.place) ? [item] : []));
+  const unpark = parked.length > 0 ? await withoutConflicts(layer, parked) : [];
   return { end, change, unpark, park };
 }
 
@@ -225,13 +229,14 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
     let begun = 0;
     const following = createFollowing(layer, turn.isParked);
     const mayBeParked = turn.isParked || turn.place.seq <= turn.touched;
+    const identified = (one: Item): Item => ({ ...one, work: validWorkOf(one.message, layer.dedup.rules) });
     /** The available, unfinished messages, starting at the head. */
-    let items: Item[] = [{ ...turn, mayBeParked, delivery: first.place.seq === turn.place.seq ? first : undefined }];
+    let items: Item[] = [identified({ ...turn, mayBeParked, delivery: first.place.seq === turn.place.seq ? first : undefined })];
     const after = ({ place }: Item): Place => ({ ...place, seq: place.seq + 1 });
     const item = async (index: number): Promise<Item | undefined> => {
       const last = items.at(-1);
       const next = last && items.length === index ? await following.next(after(last), guard) : undefined;
-      if (next) items.push(next);
+      if (next) items.push(identified(next));
       return items[index];
     };
     const begin = (one: Item): Context => {

@@ -4,6 +4,7 @@ import type { SweepPlaces } from '../core/ports.ts';
 import { type Formatted, refuseUnreadable } from '../core/records.ts';
 import { atOnce, requestRunMs } from '../core/time.ts';
 import { waitFor } from '../core/wait.ts';
+import { conflictWithPassed } from './conflicts.ts';
 import { cursorKeyOf } from './cursor.ts';
 import { arrivalOf, decideSequence, restOfWaitMs } from './decide.ts';
 import { createCloseGap, missingMs, tellIfStuck } from './gaps.ts';
@@ -167,13 +168,16 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
  * any time, so only the version that was read together with the cursor is removed.
  * @returns whether there was such a message
  */
-export async function clearPassed({ consumer, store, deadLetters, startAt }: FifoLayer, place: Place): Promise<boolean> {
+export async function clearPassed(layer: FifoLayer, place: Place): Promise<boolean> {
+  const { consumer, store, deadLetters, startAt } = layer;
   const { cursor, parked, parkedVersion } = await store.look(cursorKeyOf(consumer, place.stream), place);
   if (!parked) return false;
   const decision = decideSequence(cursor, arrivalOf(parked, place), { runId: '', leaseMs: 0, by: 0 }, startAt);
   if (decision.kind !== 'old' && decision.kind !== 'lost') return false;
   // Protection: a parked message that a reset passes becomes a dead letter.
   if (decision.kind === 'lost') await deadLetters.publish(parked, { ...decision, kind: 'deadLetter' });
+  const conflict = decision.kind === 'old' && (await conflictWithPassed(layer, cursor?.record, place, parked));
+  if (conflict) await deadLetters.publish(parked, conflict);
   await store.unpark(place, parkedVersion);
   return true;
 }

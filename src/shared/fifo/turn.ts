@@ -17,7 +17,8 @@ import type { Guard } from './waiting.ts';
 /** The leased stream, or the reason why the message cannot run now. */
 export type TurnTaken =
   | { readonly kind: 'turn'; readonly turn: Turn }
-  | Exclude<FifoDecision, { kind: 'process' | 'unstarted' | 'early' }>
+  | Exclude<FifoDecision, { kind: 'process' | 'unstarted' | 'early' | 'old' }>
+  | { readonly kind: 'old'; readonly cursor: Cursor | undefined }
   /** `hasPassed`: earlier sequence numbers were just skipped. `isUndecided`: the next one may be skipped later. */
   | { readonly kind: 'early'; readonly delta: number; readonly hasPassed?: boolean; readonly isUndecided?: boolean };
 
@@ -119,7 +120,8 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
         case 'old':
         case 'lost': {
           const retryAfterMs = by === place.seq ? guardedMs(current, place) : 0;
-          return retryAfterMs > 0 ? { kind: 'own', retryAfterMs } : decision;
+          if (retryAfterMs > 0) return { kind: 'own', retryAfterMs };
+          return decision.kind === 'old' ? { kind: 'old', cursor: current?.record } : decision;
         }
         default:
           return decision;

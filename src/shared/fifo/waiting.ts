@@ -4,6 +4,7 @@ import type { Message } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Clock, Log, Stored } from '../core/ports.ts';
 import { requestRunMs } from '../core/time.ts';
+import type { KeyedWork } from '../dedup/run.ts';
 import type { Cursor } from './cursor.ts';
 import { isNextAtRest } from './decide.ts';
 import type { FifoStore, Place } from './store.ts';
@@ -29,6 +30,8 @@ export type Item = {
   readonly delivery: Guard | undefined;
   /** Whether the message or a duplicate may be parked. This avoids needless deletes, which Firestore bills even for missing documents. */
   readonly mayBeParked: boolean;
+  /** Computed before the handler runs, which may change its message. */
+  readonly work?: KeyedWork | undefined;
 };
 
 /** A delivery of a numbered message, from its arrival until it has its verdict. */

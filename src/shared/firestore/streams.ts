@@ -28,7 +28,7 @@ const duePage = 100;
 /** A smaller clock difference has no effect on a relay. */
 const clockErrorMs = 1_000;
 /** The fields to read from a pending entry. Fields that the query implies are omitted, because each field has a cost. */
-const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody', 'fingerprint', 'nextAttemptAt', 'attempts'];
+const pendingFields = ['v', 'epoch', 'seq', 'key', 'topic', 'message', 'keepBody', 'fingerprint', 'sender', 'nextAttemptAt', 'attempts'];
 
 const historyFields = ['v', 'state', 'stream', 'epoch', 'seq', 'key', 'topic', 'messageId', 'dueAt', 'attributes', 'message.attributes'];
 

@@ -23,10 +23,11 @@ const rollback = (why: string) => new Error(`rolled back: ${why}`);
  * const inbox = createInbox({ store: firestoreInbox(db, system.clock, 'ptk-dedup'), consumer: 'billing', system, log });
  */
 export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, collection: string): InboxStore<Transaction> {
-  const { get } = firestoreRecordStore<DedupRecord>(db, clock, collection);
+  const { get, put } = firestoreRecordStore<DedupRecord>(db, clock, collection);
   const nothing = rollback('nothing to commit');
   return {
     get,
+    put,
     async transact(key, work, keepMs) {
       const ref = db.collection(collection).doc(key);
       let isHandling = false;

@@ -1,4 +1,4 @@
-import type { DeadLetter } from '../core/delivery.ts';
+import { type DeadLetter, withKey } from '../core/delivery.ts';
 import { errorCodeOf, malformed } from '../core/errors.ts';
 import { checkedKey, dataFingerprintOf, dedupKeyOf, fingerprintOf, type KeyOf, type Message } from '../core/message.ts';
 import type { DeadLetters } from '../core/ports.ts';
@@ -79,9 +79,7 @@ export function keyingDeadLetters<Route extends DeadLetters>(route: Route, keyOf
   const storedKeyOf = (message: Message) => attempted(() => dedupKeyOf(message, keyOf));
   const keyed = (message: Message, verdict: DeadLetter): DeadLetter => {
     const value = verdict.key ?? storedKeyOf(message);
-    // A spread would drop the failure, which the verdict carries in a property that is not enumerable.
-    const properties = { ...Object.getOwnPropertyDescriptors(verdict), key: { value, enumerable: true } };
-    return value === undefined ? verdict : (Object.defineProperties({}, properties) as DeadLetter);
+    return value === undefined ? verdict : withKey(verdict, value);
   };
   return { ...route, storedKeyOf, publish: (message: Message, verdict: DeadLetter) => route.publish(message, keyed(message, verdict)) };
 }

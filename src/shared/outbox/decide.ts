@@ -1,5 +1,5 @@
 import { ToolkitError } from '../core/errors.ts';
-import { attribute, hash, type OutgoingMessage } from '../core/message.ts';
+import { attribute, fittingKey, hash, type OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Revised, Stored, Version } from '../core/ports.ts';
 import { refuseUnreadable, unreadable } from '../core/records.ts';
@@ -46,6 +46,8 @@ export type Entry = {
   readonly keepBody?: boolean;
   /** Digest of the message's data, which outlives the body. May be absent without a stream, and where 0.2.0 or earlier wrote the entry last. */
   readonly fingerprint?: string;
+  /** The consumer that derived the key. Another sender's message with that key is a different message, whatever its data. */
+  readonly sender?: string;
   readonly nextAttemptAtMs: number;
   readonly attempts: number;
   readonly messageId: string | null;
@@ -64,7 +66,7 @@ export const keptAttributesOf = ({ message, attributes }: Pick<Entry, 'message' 
   message?.attributes ? Object.fromEntries(Object.entries(message.attributes).filter(([name]) => isKeptAttribute(name))) : attributes;
 
 /** A message that is to be numbered. */
-export type Unnumbered = Pick<Entry, 'stream' | 'key' | 'topic' | 'keepBody' | 'dueAtMs' | 'fingerprint'> & {
+export type Unnumbered = Pick<Entry, 'stream' | 'key' | 'topic' | 'keepBody' | 'dueAtMs' | 'fingerprint' | 'sender'> & {
   readonly message: OutgoingMessage;
   /** The sequence number only orders the entry and is not published, so the stream may span several topics. */
   readonly plain?: boolean;
@@ -304,6 +306,29 @@ export function refusalOf(entry: Entry | undefined): ToolkitError | undefined {
     'REFUSED',
     `topic ${topic} permanently rejected sequence number ${seq} of stream ${stream}; fix the message and use a new key`,
   );
+}
+
+/** Whether a derived key already belongs to another message in its stream. Earlier versions stored no sender, so the data counts too. */
+export const isDerivedKeyTaken = (first: Pick<Entry, 'sender' | 'fingerprint'> | undefined, message: Unnumbered): boolean =>
+  message.sender !== undefined &&
+  (first?.sender === undefined ? keyConflictOf(first, message) !== undefined : first.sender !== message.sender);
+
+const withAttribute = (message: OutgoingMessage, name: string, value: string): OutgoingMessage => ({
+  ...message,
+  attributes: { ...message.attributes, [name]: value },
+});
+
+/** Names the consumer that derived the message's key. */
+export const withSender = (unnumbered: Unnumbered, sender: string): Unnumbered => ({
+  ...unnumbered,
+  sender,
+  message: withAttribute(unnumbered.message, attribute.sender, sender),
+});
+
+/** The message under a key that only this consumer derives. */
+export function keyedBy(consumer: string, unnumbered: Unnumbered): Unnumbered {
+  const key = fittingKey(`${consumer}/${unnumbered.key}`);
+  return { ...unnumbered, key, message: withAttribute(unnumbered.message, attribute.key, key) };
 }
 
 /** The error for a message whose key already belongs to other data in its stream. An entry without a fingerprint matches any data. */

@@ -10,13 +10,16 @@ import { callsIn } from './calls.ts';
 import {
   type CounterState,
   type Entry,
+  isDerivedKeyTaken,
   keptAttributesOf,
   keyConflictOf,
+  keyedBy,
   planNumbers,
   refusalOf,
   streamConflict,
   type Unnumbered,
   unorderedEntry,
+  withSender,
 } from './decide.ts';
 import { entryIdOf, orderedIdOf, type StreamStore, unorderedIdOf } from './store.ts';
 
@@ -33,6 +36,9 @@ export type OutboxParts<Transaction> = {
 
 /** The result of an inbox handler's `send`, with the generated key. */
 export type Sent = { readonly key: string };
+
+/** The property by which an inbox names the sender of a draft whose key it has derived. */
+export const derivedBy = Symbol('sender');
 
 /** A message's id in the map that `write` returns. A delayed message gets a new sequence number each time its key is used. */
 export const collectedIdOf = (message: Pick<Unnumbered, 'stream' | 'key' | 'dueAtMs'>): string =>
@@ -84,9 +90,10 @@ export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outb
       const collection = collectedIn(transaction, parts, sender);
       return {
         async send(draft) {
-          const unnumbered = plain(draft, parts);
+          const name: string | undefined = Reflect.get(draft, derivedBy);
+          const unnumbered = name === undefined ? plain(draft, parts) : withSender(plain(draft, parts), name);
           await calls().run(() => collection.add([unnumbered]));
-          return { key: unnumbered.key };
+          return { key: collection.stored(unnumbered).key };
         },
         async write() {
           await calls().finish();
@@ -201,8 +208,9 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
   const uncounted = new Map<string, Entry>();
   const looks: Promise<void>[] = [];
   const found: Entry[] = [];
+  const rekeyed = new Map<Unnumbered, Unnumbered>();
 
-  const look = async (stream: string, group: readonly Unnumbered[]) => {
+  const look = async (stream: string, group: readonly Unnumbered[]): Promise<void> => {
     const known = group.filter(({ dueAtMs }) => dueAtMs === undefined);
     const writesBefore = writes.get(stream) ?? 0;
     const { state, entries: stored } = await streams.lookWithin(transaction, stream, known);
@@ -211,12 +219,23 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
     for (const unnumbered of group) {
       const entry = stored[known.indexOf(unnumbered)];
       const first = entry ?? (unnumbered.dueAtMs === undefined ? collected.fresh.get(collectedIdOf(unnumbered)) : undefined);
+      if (isDerivedKeyTaken(first, unnumbered)) {
+        const own = keyedBy(sender, unnumbered);
+        rekeyed.set(unnumbered, own);
+        await look(stream, [own]);
+        continue;
+      }
       const refusal = refusalOf(entry) ?? keyConflictOf(first, unnumbered);
       if (refusal) throw refusal;
       if (entry?.state === 'pending') found.push(entry);
       if (entry) entries.set(collectedIdOf(unnumbered), entry);
       else collected.fresh.set(collectedIdOf(unnumbered), unnumbered);
     }
+  };
+
+  const stored = (given: Unnumbered): Unnumbered => {
+    const own = rekeyed.get(given);
+    return own ? stored(own) : given;
   };
 
   const append = async (stream: string, { state, writesBefore, fresh }: Collected) => {
@@ -236,6 +255,9 @@ export function collectedIn<Transaction>(transaction: Transaction, { streams, sy
       looks.push(...looking);
       await Promise.all(looking);
     },
+
+    /** A message as `add` has stored it: under another key if its derived key belongs to another sender in its stream. */
+    stored,
 
     /** The entries that existed already, and are not published yet. */
     foundPending: (): readonly Entry[] => found,

@@ -54,8 +54,10 @@ export const postgresTransaction =
 /** The inbox: a dedup record and the user's rows in one transaction. */
 export function postgresInbox<Client extends Queryable>(server: Server<Client>, tables: Tables): InboxStore<Client> {
   const { dedup } = tables;
+  const { get, put } = postgresRecordStore(server, dedup);
   return {
-    get: postgresRecordStore(server, dedup).get,
+    get,
+    put,
     isBusy: () => server.driver.isBusy?.() ?? false,
     async transact(key, work, keepMs, isOwn) {
       const once = async ({ run, withLoan }: Attempt<Client>) => {

@@ -217,3 +217,14 @@ describe('how often a message passed', () => {
     );
   });
 });
+
+test('two senders of one derived key each get their message delayed', async () => {
+  const { topics, task, delay, release } = setUpDelay({});
+  for (const sender of ['billing', 'stock'])
+    await delay(
+      testMessage({ messageId: sender, attributes: { 'ptk-key': 'k>0', 'ptk-sender': sender, 'ptk-delay-ms': '60000' } }),
+      context,
+    );
+  while (task(0)) await release(task(0));
+  expect(topics.map(([, { attributes }]) => attributes['ptk-sender'])).toEqual(['billing', 'stock']);
+});

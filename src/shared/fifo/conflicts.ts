@@ -1,0 +1,78 @@
+import { type DeadLetter, deadLetter } from '../core/delivery.ts';
+import { hash, type Message } from '../core/message.ts';
+import { refuseUnreadable, settledGet } from '../core/records.ts';
+import { isSameContent } from '../dedup/decide.ts';
+import { validWorkOf } from '../dedup/dedup.ts';
+import type { Evidence } from '../dedup/outcomes.ts';
+import { consumerScope, type KeyedWork, recordIdOf } from '../dedup/run.ts';
+import { readKeyOf } from '../dedup/senders.ts';
+import { type Cursor, cursorOf } from './cursor.ts';
+import { arrivalOf, compareWithRecent, isConflictBehind, isReused } from './decide.ts';
+import type { FifoLayer } from './options.ts';
+import type { Place } from './store.ts';
+import type { Item } from './waiting.ts';
+
+// A publisher whose database was restored assigns sequence numbers again, possibly with the same keys. Such a message must not pass as a duplicate.
+
+type First = { readonly fingerprint: string; readonly firstSeenAtMs: number | undefined };
+
+function conflict({ dedup, clock }: FifoLayer, { key, fingerprint }: KeyedWork, first: First, round = 0): DeadLetter {
+  const evidence: Evidence = {
+    consumer: dedup.rules.consumer,
+    keyHash: hash(key),
+    fingerprint,
+    stored: first.fingerprint,
+    firstSeenAt: new Date(first.firstSeenAtMs ?? clock.nowMs()).toISOString(),
+    round: round || undefined,
+  };
+  return deadLetter('conflict', JSON.stringify(evidence), key) as DeadLetter;
+}
+
+/**
+ * The dead letter for a message behind the cursor that differs from the message which had its sequence number. The dedup record is read only if the
+ * cursor cannot confirm a duplicate.
+ * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
+ */
+export async function conflictWithPassed(
+  layer: FifoLayer,
+  stored: Cursor | undefined,
+  place: Place,
+  message: Message,
+): Promise<DeadLetter | undefined> {
+  const { rules, store } = layer.dedup;
+  const work = validWorkOf(message, rules);
+  if (!stored || !work) return undefined;
+  const cursor = cursorOf(stored, 'of the stream');
+  const byCursor = compareWithRecent(cursor, place, work);
+  if (byCursor === 'same') return undefined;
+  const records = store && { ...layer, store };
+  const key = records ? await readKeyOf(records, rules.consumer, message, work.key) : work.key;
+  const record = records && (await settledGet(records, recordIdOf(consumerScope(rules.consumer), hash(key), cursor.round)))?.record;
+  if (record) refuseUnreadable(record, 'the dedup record');
+  if (!isConflictBehind(byCursor, record, work)) return undefined;
+  if (record) return conflict(layer, { ...work, key }, record, cursor.round);
+  return deadLetter('conflict', `sequence number ${place.seq} was handled with other data`, key) as DeadLetter;
+}
+
+/** The dead letter for a message whose sequence number belongs to a different parked message. */
+export function conflictWithParked(
+  layer: FifoLayer,
+  parked: Message,
+  { place, message, work: known }: Pick<Item, 'place' | 'message' | 'work'>,
+): DeadLetter | undefined {
+  if (isReused(arrivalOf(parked, place), arrivalOf(message, place)))
+    return deadLetter('sequenceReused', `another message waits under number ${place.seq}`) as DeadLetter;
+  const [first, work] = [validWorkOf(parked, layer.dedup.rules), known ?? validWorkOf(message, layer.dedup.rules)];
+  if (!first || !work || isSameContent(first, work)) return undefined;
+  return conflict(layer, work, { ...first, firstSeenAtMs: parked.publishTimeMs });
+}
+
+/** The positions whose parked message a commit may delete. A parked message that differs from the delivered one is left for the sweep to report. */
+export async function withoutConflicts(layer: FifoLayer, items: readonly Item[]): Promise<Place[]> {
+  const mayDelete = async (item: Item): Promise<boolean> => {
+    const [parked] = item.delivery ? await layer.store.ahead(item.place, 1) : [];
+    return !parked || !conflictWithParked(layer, parked, item);
+  };
+  const allowed = await Promise.all(items.map((item) => mayDelete(item).catch(() => false)));
+  return items.flatMap(({ place }, index) => (allowed[index] ? [place] : []));
+}
