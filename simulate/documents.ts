@@ -59,6 +59,8 @@ export type Documents = {
   /** All of the writes, or an error and none. */
   commit(writes: readonly Write[]): Instant[];
   readonly now: () => Instant;
+  /** An id for `doc()` without an argument, unique across all clients. */
+  newId(): string;
   /** Calls the listener after each commit that writes to a collection. */
   onCommit(collection: string, listener: () => void): () => void;
   /** Collections with the documents in them. */
@@ -94,7 +96,9 @@ export function createDocuments(nowMs: () => number): Documents {
     return at;
   };
 
+  let ids = 0;
   return {
+    newId: () => `auto-${++ids}`,
     collections,
     now,
     get,
@@ -347,7 +351,7 @@ export function documentsClient(documents: Documents, { call, pause, here }: Con
     collection = (path: string) => ({
       ...query({ collection: path, conditions: [], orders: [] }),
       path,
-      doc: (id: string) => documentRef(path, id),
+      doc: (id = documents.newId()) => documentRef(path, id),
     });
     doc = (path: string) => documentRef(path.slice(0, path.lastIndexOf('/')), path.slice(path.lastIndexOf('/') + 1));
     getAll = (...given: (Ref | { readonly fieldMask: readonly string[] })[]) => {

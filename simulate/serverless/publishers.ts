@@ -46,7 +46,7 @@ async function takeOrder(world: World, { machine, toolkit }: Program, item: Item
     transaction.set(order, {});
     return true;
   };
-  const unlessCommitted = (error: unknown) => (Object(error).committed ? false : Promise.reject(error));
+  const unlessCommitted = (error: unknown) => (Object(error).committed === true ? false : Promise.reject(error));
   const hasWritten = await (way === 'transaction'
     ? toolkit.transaction(work).catch(unlessCommitted)
     : toolkit.firestore.runTransaction(work));
