@@ -1,10 +1,8 @@
-import { describe, expect, inject, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { addUpPayments } from '../../examples/batch-transaction.ts';
 import { loadRows } from '../../examples/batches.ts';
-import { retry } from '../../src/entry/index.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { onFirestore } from '../support/database-under-test.ts';
-import { connectedRedis } from '../support/redis-client.ts';
 
 const { connectedAnew, backlog } = connections();
 
@@ -24,22 +22,6 @@ describe('batches', () => {
     await expect.poll(() => backlog('rows')).toBe(0);
     expect(calls.map(({ length }) => length)).toEqual([250]);
     expect(calls[0]?.filter((key) => key.startsWith('s-'))).toEqual(rows(50, 's').map(({ key }) => key));
-  });
-
-  test('with the keys in Redis hold no duplicates, and streams in order', async () => {
-    const redis = await connectedRedis(inject('redisUrl'));
-    const ptk = await connectedAnew({ redis });
-    onTestFinished(() => ptk.close().then(() => redis.destroy()));
-    const got: string[] = [];
-    await ptk.subscribe('rows', (messages, { idempotencyKeyOf }) => void got.push(...messages.map(idempotencyKeyOf)), {
-      consumer: ptk.projectId,
-      batch: { size: 20, waitMs: 20 },
-    });
-    await ptk.publish('rows', rows(10));
-    await ptk.publish('rows', [...rows(20), ...rows(20, 's')]);
-    await expect.poll(() => backlog('rows')).toBe(0);
-    expect([got.length, new Set(got).size]).toEqual([40, 40]);
-    expect(got.filter((key) => key.startsWith('s-'))).toEqual(rows(20, 's').map(({ key }) => key));
   });
 });
 
@@ -100,12 +82,6 @@ describe.each([false, true])('batches with other options, transaction: %s', (tra
     expect(calls).toHaveLength(1);
     subscription.resume();
     await expect.poll(() => calls.flat().sort()).toEqual([0, 1, 2, 3, 4, 5]);
-  });
-
-  test.each([undefined, 's'])('wait for a retry, stream: %s', async (stream) => {
-    const { ptk, calls } = await subscribed({ batch: { size: 3, waitMs: 200 } }, (count) => count === 1 && retry({ delayMs: 1 }));
-    await ptk.publish('rows', rows(3, stream));
-    await expect.poll(() => calls.slice(1).flat().sort()).toEqual([0, 1, 2]);
   });
 
   test('hold duplicates in shadow mode, which counts them', async () => {

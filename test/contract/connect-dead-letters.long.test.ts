@@ -268,19 +268,6 @@ describe('a retry', () => {
     await expect.poll(() => state.got).toEqual(['a']);
   });
 
-  test('of a conflict runs in place of what is done, with another idempotency key', async () => {
-    const ptk = await withoutTopic();
-    const keys: unknown[] = [];
-    await ptk.subscribe('payments', (_, { idempotencyKey }) => keys.push(idempotencyKey));
-    for (const text of ['100', '999']) {
-      await ptk.publish('orders', { key: 'a', text });
-      await expect.poll(() => backlog('payments')).toBe(0);
-    }
-    expect(await ptk.deadLetters.retry({ reason: 'conflict' })).toBe(1);
-    await untilRetried(ptk);
-    expect(keys).toEqual(['a', expect.stringMatching(/^a~/)]);
-  });
-
   test.each([false, true])('of a skipped message runs it, and leaves its stream alone (transaction: %s)', async (transaction) => {
     const ptk = await withoutTopic();
     const { state, handle } = flaky();

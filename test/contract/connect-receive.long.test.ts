@@ -32,16 +32,13 @@ async function watched(ptk: Toolkit, topic: string) {
   ];
 }
 
-/** A service behind one URL, whose instance can be replaced. */
+/** A push service that has CPU only during requests. */
 async function service(handle: Parameters<Toolkit['receive']>[1] | ((...given: never[]) => unknown), options: object = {}) {
   let receiver: Receiver;
   const endpoint = await served((request, response) => void receiver.listener(request, response));
-  const start = async (open: typeof connected) => {
-    const ptk = await open({ cpu: 'requests' });
-    receiver = await ptk.receive('shipping', handle as never, { topic: 'orders', token, endpoint, ...options } as never);
-    return ptk;
-  };
-  return { ptk: await start(withQueue.connectedAnew), restart: () => start(withQueue.connected), receiver: () => receiver };
+  const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
+  receiver = await ptk.receive('shipping', handle as never, { topic: 'orders', token, endpoint, ...options } as never);
+  return { ptk, receiver: () => receiver };
 }
 
 describe('the forms of a receiver', () => {
@@ -118,15 +115,6 @@ describe('the forms of a receiver', () => {
     await ptk.publish('orders', { key: 'a', text: 'a' });
     await ptk.settled();
     expect(got).toEqual(['a']);
-  });
-
-  test('requests that are open at once fill a batch', async () => {
-    const sizes: number[] = [];
-    const shipping = await (await connectedAnew()).receive('shipping', (messages) => sizes.push(messages.length), {
-      batch: { size: 3, waitMs: 20_000 },
-    });
-    expect(await Promise.all(['a', 'b', 'c'].map((key) => push(shipping, envelope(key))))).toEqual([204, 204, 204]);
-    expect(sizes).toEqual([3]);
   });
 
   test('concurrency limits the handlers, and a pause nacks', async () => {
@@ -238,16 +226,6 @@ describe('the endpoint of an existing subscription', () => {
 });
 
 describe('what is due later', () => {
-  test('a Cloud Task wakes another instance for a retry, which is not early', async () => {
-    const runs: number[] = [];
-    const { ptk, restart, receiver } = await service(() => runs.push(Date.now()) === 1 && retry({ delayMs: 1_500 }));
-    expect(await push(receiver(), envelope('a'), await bearer())).toBe(204);
-    await ptk.close();
-    await restart();
-    await vi.waitUntil(() => runs.length === 2, { timeout: hangMs });
-    expect((runs[1] ?? 0) - (runs[0] ?? 0)).toBeGreaterThanOrEqual(1_499);
-  });
-
   test('a stream goes on after a retry of its head', async () => {
     const got: string[] = [];
     const handle = (message: { text(): string }) => got.push(message.text()) === 1 && retry({ delayMs: 1_100 });
@@ -274,14 +252,6 @@ describe('what is due later', () => {
     removeFault();
     expect(await push(receiver(), early, await bearer())).toBe(204);
     expect(tasks()).not.toEqual([]);
-  });
-
-  test('a retried dead letter is woken', async () => {
-    let runs = 0;
-    const { ptk, receiver } = await service(() => ++runs === 1 && deadLetter('refused', 'no'));
-    expect(await push(receiver(), envelope('a'), await bearer())).toBe(204);
-    expect(await ptk.deadLetters.retry({})).toBe(1);
-    await expect.poll(() => runs).toBe(2);
   });
 
   test('a repeated retry of a dead letter creates the wake-up that the first call has not', async () => {

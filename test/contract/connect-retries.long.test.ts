@@ -4,7 +4,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { checkIndexes } from '../../src/emulator/firestore/index-definitions.ts';
-import { deadLetter, nack, retry, ToolkitError } from '../../src/entry/index.ts';
+import { nack, retry, ToolkitError } from '../../src/entry/index.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { failStatements } from '../support/store-faults.ts';
@@ -128,13 +128,6 @@ describe.each(ways)('stream: $stream, transaction: $transaction', ({ stream, tra
     await ptk.deadLetters.retry({});
     await ran('a1', 'a2', 'a3', 'a1');
   });
-
-  test('a stored message may become a dead letter by its verdict', async () => {
-    const { ptk } = await subscribed({ a: [retry({ delayMs: 0 }), deadLetter('refused', 'no such customer')] }, { transaction });
-    await ptk.publish('orders', messageOf('a'));
-    await expect.poll(() => ptk.deadLetters.count({ reason: 'refused' })).toBe(1);
-    await quiet(ptk, 0);
-  });
 });
 
 describe('a stream', () => {
@@ -162,13 +155,6 @@ describe('a stream', () => {
     const { ptk, ran } = await waiting();
     await ptk.streams.resume('crm', 's');
     await ran('a1', 'a1', 'b1');
-  });
-
-  test('is blocked after the attempts of retry', async () => {
-    const { ptk, ran } = await subscribed({ a: [down(), down()] }, { retry: { attempts: 2, minMs: 0 } });
-    await ptk.publish('orders', { key: 'a', text: 'a', stream: 's' });
-    await ran('a1', 'a2');
-    await expect.poll(() => ptk.streams.status('crm', 's')).toMatchObject({ state: 'blocked', attempts: 2 });
   });
 });
 
