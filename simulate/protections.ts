@@ -59,10 +59,7 @@ const shopProtections: readonly Protection[] = [
   { name: 'a fence grows even if the store has lost its record', bug: rewrite('$isNew ? $_ : $next', '$isNew ? 1 : $next') },
   {
     name: 'a publisher retry with different attributes is a duplicate',
-    bug: rewrite(
-      '$hasOwn ? $own : $hash($message)',
-      '$hasOwn ? $own : $hash({ ...$message, data: Buffer.from(JSON.stringify([$message.data, $message.attributes])) })',
-    ),
+    bug: rewrite('$hasOwn ? $own : $_($message)', '$hasOwn ? $own : fingerprintOf($message)'),
   },
   { name: 'a crash counts as an attempt', bug: force(false) },
   { name: 'a crash counts as an attempt in a stream', bug: rewrite('$cursor.attempts + $_', '$cursor.attempts') },

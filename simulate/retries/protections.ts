@@ -32,7 +32,10 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'no late delivery overtakes a nacked one of its ordering key', bug: remove },
   { name: 'no delivery overtakes a stored message of its ordering key', bug: remove },
   { name: 'the stored messages of an ordering key run in order', bug: setValue('undefined') },
-  { name: 'a batch never exceeds its size', bug: rewrite('$batch.slice(0, $_)', '$batch') },
+  {
+    name: 'a batch never exceeds its size',
+    bug: rewrite('if ($batch.length >= $size) return $_;', 'if ($batch.length > $size) return $batch;'),
+  },
   { name: 'a batch in a transaction excludes duplicates', bug: rewrite('$decide($_, $claim)', '$decide(undefined, $claim)') },
   { name: 'a batch has the messages of a stream in order', bug: remove },
   { name: 'a split batch does not continue a stream after a failure', bug: rewrite('$_?.isStopped', 'false') },
