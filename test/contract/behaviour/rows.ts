@@ -30,6 +30,8 @@ const onB =
 /** Of `a`, `b` and `c`, the messages that are handled while `b` waits. */
 const whileBWaits = ({ order }: Cell) => (order === 'plain' ? ['a', 'c'] : ['a']);
 const storesDeadLetters = ({ store }: Cell) => store !== 'redis';
+/** A batch holds only one message of an ordering key, and the pushes of one stream share a batch only if they arrive together. */
+const oneGroupFillsBatch = ({ order, transport }: Cell) => order === 'plain' || (order === 'stream' && transport === 'pull');
 const waitsBetween = (calls: readonly Call[]) => calls.slice(1).map(({ atMs }, index) => atMs - Number(calls[index]?.atMs));
 
 /** The behaviour table. A row uses only the public API, and expects the same result in every cell. */
@@ -343,11 +345,11 @@ export const rows: readonly Row[] = [
   {
     title: 'in a transaction, the rest of a stream waits for a message whose verdict in the batch is retry()',
     where: ({ batch, order, transaction }) => batch && transaction && order === 'stream',
-    async run({ start, publish, advance, expectResult, calls }) {
+    async run({ start, publish, advance, expectResult, calls, cell }) {
       const verdicts: Record<string, unknown> = { b: retry({ delayMs: minute }) };
       await start(({ names }) => names.map((name) => verdicts[name]), fullBatchesOf(3));
       await publish(...abc);
-      await expect.poll(() => calls[0]?.names).toEqual(abc);
+      if (oneGroupFillsBatch(cell)) await expect.poll(() => calls[0]?.names).toEqual(abc);
       await advance(15 * second);
       await expectResult(['a']);
       verdicts.b = undefined;
@@ -360,8 +362,7 @@ export const rows: readonly Row[] = [
     where: ({ batch }) => batch,
     async run({ start, publish, advance, expectResult, calls, cell }) {
       await start(() => (calls.length === 1 ? retry({ delayMs: minute }) : undefined), fullBatchesOf(3));
-      // A batch holds only one message of an ordering key.
-      await publish(...abc.map((name) => (cell.order === 'orderingKey' ? { name, group: name } : name)));
+      await publish(...abc.map((name) => (oneGroupFillsBatch(cell) ? name : { name, group: name })));
       await expect.poll(() => calls[0]?.names).toHaveLength(3);
       await advance(15 * second);
       await expectResult([]);
