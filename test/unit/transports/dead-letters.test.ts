@@ -179,11 +179,11 @@ describe('a dead letter on a topic', () => {
   });
 
   test('is stored without attributes of its own where they are refused for a reason that is not known here', async () => {
-    const { published, letters } = setUp((message) => 'google-a' in message.attributes);
-    await letters.publish(testMessage({ attributes: { 'google-a': 'x', 'ptk-key': 'k' }, orderingKey: 'o' }), why);
+    const { published, letters } = setUp((message) => 'refused-a' in message.attributes);
+    await letters.publish(testMessage({ attributes: { 'refused-a': 'x', 'ptk-key': 'k' }, orderingKey: 'o' }), why);
     const detail = 'cut, as it was refused: own attributes, the ordering key; ptk-seq is "1e3"';
     expect(published).toMatchObject([{ attributes: { 'ptk-key': 'k', 'ptk-dead-detail': detail } }]);
-    expect([published[0]?.orderingKey, published[0]?.attributes['google-a']]).toEqual([undefined, undefined]);
+    expect([published[0]?.orderingKey, published[0]?.attributes['refused-a']]).toEqual([undefined, undefined]);
   });
 
   test('is not done before the topic has it', async () => {
