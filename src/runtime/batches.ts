@@ -11,7 +11,7 @@ import { anySignal, type Context as Given, lazyContext } from '../shared/core/de
 import { invalid } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
 import { readOptions } from '../shared/core/options.ts';
-import { replayed, resultOf } from '../shared/core/result.ts';
+import { type Result, replayed } from '../shared/core/result.ts';
 import { dedupOptions } from '../shared/dedup/options.ts';
 import type { BatchLayers, ConsumerConfig, Sink } from './consumer.ts';
 import type { Context } from './context.ts';
@@ -80,10 +80,6 @@ export function createBatches<Transaction>(context: Context<Transaction>, parts:
   return withControls(collector, { inboxFifo: (inbox) => createBatchInboxFifo<unknown>(inbox, collector, call as Call<unknown>) });
 }
 
-/** Like `Promise.all`, but rejects only after all promises have settled: a split must not run a message that is still running. */
-const awaitElements = async (elements: readonly unknown[]): Promise<unknown[]> =>
-  Promise.all((await Promise.allSettled(elements)).map(replayed));
-
 const sendUsage =
   'in a batch handler, send needs the source message to derive a key that does not depend on the batch: call send({ topic, … }, message), or call publish with an explicit key and the transaction';
 
@@ -98,11 +94,11 @@ function createCall<Transaction>(
     // The handler may sort or empty its array.
     const passed = [...messages];
     const returned = await batch.handle(passed, given);
-    const values = Array.isArray(returned) && matchVerdicts(await awaitElements(returned), messages, passed);
-    if (!values) return returned;
-    if (values.length === 1) return values[0];
-    const results = messages.map((message, index) => resultOf(() => around(async () => values[index])(message, given)));
-    return new PerMessage(await Promise.all(results));
+    const results = Array.isArray(returned) && matchVerdicts(await Promise.allSettled(returned), messages, passed);
+    if (!results) return returned;
+    const replay = (index: number) => replayed(results[index] as Result);
+    if (messages.length === 1) return replay(0);
+    return new PerMessage(await Promise.allSettled(messages.map((message, index) => around(() => replay(index))(message, given))));
   };
 
   const run = async (members: readonly Member[], given: Given, transaction: Transaction | undefined): Promise<unknown> => {

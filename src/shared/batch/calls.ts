@@ -1,7 +1,8 @@
 import { halvesOf } from '../core/lists.ts';
 import type { Log } from '../core/ports.ts';
 import { type Result, resultOf } from '../core/result.ts';
-import { decideResult } from './decide.ts';
+import { warnOnce } from '../core/warn-once.ts';
+import { decideResult, isOvertaking } from './decide.ts';
 import type { Line } from './line.ts';
 import { type Call, givenBack, type Member } from './member.ts';
 import { perMessageIn } from './verdicts.ts';
@@ -31,11 +32,17 @@ export function createCalls({ call, log, consumer }: { readonly call: Call; read
     const entries = given.filter(mayRun);
     if (entries.length === 0) return;
     const result = await resultOf(() => call(entries));
+    const own = perMessageIn(result) ?? [];
+    if (isOvertaking(entries, own))
+      warnOnce(
+        log,
+        `the batch handler of ${consumer} completed a message after postponing an earlier one of its stream, so they ran out of order; return retry() for the rest of that stream, or set transaction: true`,
+      );
     // Protection: a batch that fails is split.
     if (entries.length > 1 && decideResult(result) === 'split') {
       reportSplit(log, consumer, entries.length);
       for (const half of halvesOf(entries)) await handle(half);
-    } else await Promise.all(entries.map((entry, index) => entry.end(perMessageIn(result)?.[index] ?? result)));
+    } else await Promise.all(entries.map((entry, index) => entry.end(own[index] ?? result)));
   };
 
   return (batch: readonly ClaimedEntry[]): Promise<void> => {

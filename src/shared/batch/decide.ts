@@ -29,28 +29,41 @@ export function decideBatch<Entry extends Sortable>(waiting: readonly Waiting<En
   return isDue ? batch : [];
 }
 
+const verdictIn = (result: Result) => (result.status === 'fulfilled' ? verdictOf(result.value) : verdictOfError(result.reason));
+
 /**
  * Decides what a handler's result means for its batch. `split`: the result would use up an attempt or create a dead letter, and the faulty
  * message is unknown. `each`: the result uses no attempt (a requested retry, for example) and applies to every message, or each message has its own.
  */
 export function decideResult(result: Result): 'done' | 'split' | 'each' {
   if (perMessageIn(result)) return 'each';
-  const verdict = result.status === 'fulfilled' ? verdictOf(result.value) : verdictOfError(result.reason);
+  const verdict = verdictIn(result);
   if (verdict.kind === 'ack') return 'done';
   return verdict.kind === 'deadLetter' || verdict.reason === 'failed' ? 'split' : 'each';
 }
 
 /**
- * The results to record after a shared transaction was rolled back; all other entries run again. With a result for each message, only the first
- * unsuccessful message of a stream counts: the later ones have seen its writes.
+ * The entries that leave a shared transaction after its rollback, each with the result to record. A message whose own result is a failure or a dead
+ * letter gets none, and runs again alone: the rolled-back work of another message may have caused that result.
  * @param entries those that the handler received
  */
-export function resultsToRecord<Entry extends Sortable>(entries: readonly Entry[], result: Result): [Entry, Result][] {
+export function resultsToRecord<Entry extends Sortable>(entries: readonly Entry[], result: Result): [Entry, Result | undefined][] {
   const own = perMessageIn(result);
-  const all = entries.map((entry, index): [Entry, Result] => [entry, own?.[index] ?? result]);
-  if (!own) return all;
-  const heads = new Set(headsOf(all.flatMap(([entry, one]) => (decideResult(one) === 'done' ? [] : [entry]))));
-  return all.filter(([entry]) => heads.has(entry));
+  if (!own) return entries.map((entry) => [entry, result]);
+  const results = new Map(entries.map((entry, index) => [entry, own[index] ?? result]));
+  const meaningOf = (entry: Entry) => decideResult(results.get(entry) ?? result);
+  const unsuccessful = entries.filter((entry) => meaningOf(entry) !== 'done');
+  return headsOf(unsuccessful).map((entry) => [entry, meaningOf(entry) === 'each' ? results.get(entry) : undefined]);
+}
+
+/** Whether a message succeeded although an earlier message of its stream must run again. */
+export function isOvertaking(entries: readonly Sortable[], results: readonly Result[]): boolean {
+  const postponed = new Set<object | undefined>();
+  return results.some((result, index) => {
+    const [{ kind }, line] = [verdictIn(result), entries[index]?.line];
+    if (line && kind === 'nack') postponed.add(line);
+    return kind === 'ack' && postponed.has(line);
+  });
 }
 
 /** The entries that can share a transaction now. Excludes entries that must run alone and any that follow them in a stream. */

@@ -449,6 +449,15 @@ describe.each([false, true])('a batch handler that returns an array (transaction
     },
   );
 
+  test('with a rejection from Promise.allSettled fails that message', async () => {
+    const { subscribe, inject, advance, letters, stored } = serviceWith(transaction);
+    await subscribe({ retry: { attempts: 1 } }, (texts) => Promise.allSettled(texts.map(async (text) => failsFor('2')([text]))));
+    await inject(range(3));
+    await advance(10_000);
+    expect(await letters()).toEqual(['2 attempts']);
+    expect((await stored('rows')).map(({ id }) => id).sort()).toEqual(transaction ? ['1', '3'] : []);
+  });
+
   test('with more verdicts than messages fails', async () => {
     const { subscribe, inject, advance, letters } = serviceWith(transaction);
     await subscribe({ retry: { attempts: 1 } }, () => [undefined, retry({ delayMs: 1 })]);
@@ -456,4 +465,12 @@ describe.each([false, true])('a batch handler that returns an array (transaction
     await advance(10_000);
     expect(await letters()).toEqual(['1 attempts']);
   });
+});
+
+test('a verdict that the rolled-back work of another message caused is not applied', async () => {
+  const { subscribe, inject, advance, letters } = serviceWith(true);
+  await subscribe({}, (texts) => texts.map(() => texts.includes('2') && deadLetter('refused', 'the transaction is aborted')));
+  await inject(range(3));
+  await advance(10_000);
+  expect(await letters()).toEqual(['2 refused']);
 });
