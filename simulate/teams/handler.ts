@@ -44,7 +44,15 @@ export function handlerOf(world: World, { machine, toolkit, firestore }: Process
   };
 
   const reply = async ({ attributes }: Delivered, { transaction, send }: Given, replies: readonly Item[]) => {
-    const messages = replies.map(({ id, stream, delayMs }): Outgoing => ({ text: id, attributes, stream, delayMs }));
+    const messages = replies.map(
+      ({ id, stream, isStreamDerived, delayMs }): Outgoing => ({
+        text: id,
+        attributes,
+        // Workers of 0.3.0 derive no stream.
+        stream: isStreamDerived && !plan.isMixed ? undefined : stream,
+        delayMs,
+      }),
+    );
     if (send && subscriber.replies === 'send') return Promise.all(messages.map((message) => send({ ...message, topic: 'parcels' })));
     return toolkit.publish('parcels', messages, { transaction });
   };

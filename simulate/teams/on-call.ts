@@ -11,6 +11,7 @@ import { minute } from '../plan.ts';
 import { gapTimeoutMs } from '../shop.ts';
 import type { Look, Run, Unblocking } from './outcome.ts';
 import type { Subscriber } from './plan.ts';
+import { topicOfStream } from './plan.ts';
 import type { World } from './world.ts';
 
 /** At random moments an operator diagnoses a stream or a message, and some time later may do what the diagnosis offered. */
@@ -77,7 +78,7 @@ const lookAtProblems: Looking = async (world, sources) =>
       const { outgoing } = world.broker.log.find((one) => one.outgoing.attributes[attribute.key] === key) ?? {};
       const item = stream === undefined && outgoing ? world.items.get(Buffer.from(outgoing.data).toString()) : undefined;
       const subscriber = world.plan.setup.subscribers.find(
-        (one) => one.consumer === consumer && (item ? item.topic === one.topic : stream?.startsWith(one.topic)),
+        (one) => one.consumer === consumer && (item?.topic ?? topicOfStream(world.plan, stream)) === one.topic,
       );
       return subscriber ? [lookOf(world, subscriber, item ? { id: item.id, key } : { stream }, diagnosis)] : [];
     }),

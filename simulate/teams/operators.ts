@@ -5,6 +5,7 @@ import type { Dice } from '../chance.ts';
 import { minute } from '../plan.ts';
 import type { App } from './apps.ts';
 import type { Letter, Unblocking } from './outcome.ts';
+import { topicOfStream } from './plan.ts';
 import type { World } from './world.ts';
 
 /** Each minute one operator works off the stored dead letters of both services, and another one lets blocked streams go on. */
@@ -47,7 +48,7 @@ const unblockStreams: Work = async ({ plan, seen, sinceMs, tell }, { streams }, 
   for (const { subscription, stream, state, last } of await streams.blocked()) {
     const subscriber = plan.setup.subscribers.find(({ name }) => name === subscription);
     // Subscriptions that share a consumer list each other's streams.
-    if (state !== 'blocked' || !subscriber || !stream.startsWith(subscriber.topic)) continue;
+    if (state !== 'blocked' || !subscriber || topicOfStream(plan, stream) !== subscriber.topic) continue;
     const give = async (kind: Unblocking['kind']) => {
       const command: Unblocking = { kind, consumer: subscriber.consumer, stream, seq: last + 1, atMs: sinceMs() };
       seen.unblockings.push(command);

@@ -1,7 +1,8 @@
+import { hash } from '../../src/shared/core/message.ts';
 import { minute } from '../plan.ts';
 import { gapTimeoutMs } from '../shop.ts';
 import { type Choices, choicesOf, type TroubledPlan, troublesOf } from '../troubles.ts';
-import type { ServiceName, TopicName } from './names.ts';
+import { type ServiceName, subscriptionPath, type TopicName } from './names.ts';
 
 export type Region = 'eu' | 'us';
 
@@ -23,6 +24,8 @@ export type Item = {
   /** For a publisher's message; `delayMs` is for a handler's. */
   readonly dueMs?: number;
   readonly delayMs?: number;
+  /** The handler sets no stream: the toolkit derives `stream` from the forwarded attributes. */
+  readonly isStreamDerived?: true;
   readonly flaw?: Flaw;
   /** What the subscription that replies publishes for it, in this order. */
   readonly replies: readonly Item[];
@@ -80,6 +83,11 @@ export type Plan = TroubledPlan & {
   readonly publishings: readonly Publishing[];
   readonly straggler?: Straggler | undefined;
 };
+
+const withDerivedStream = (source: string | undefined, reply: Item): Item =>
+  source === undefined || reply.stream !== undefined || reply.delayMs !== undefined
+    ? reply
+    : { ...reply, stream: `${source}@${reply.topic}~${hash(subscriptionPath('packing')).slice(0, 12)}`, isStreamDerived: true };
 
 /** The messages of publishers and of handlers. */
 export const itemsOf = ({ publishings }: Plan): Item[] =>
@@ -164,11 +172,12 @@ function publishingsOf(
     const topic = pick<TopicName>('orders', 'orders', 'orders', 'refunds');
     const region = pick<Region>('eu', 'us');
     const stream = isBelow(0.75) ? `${topic}-${pick(0, 0, 0, 1)}` : undefined;
-    const replyOf = (index: number): Item => ({
-      ...{ id: `${id}/${index + 1}`, topic: 'parcels', region, replies: [], ...flawIn('parcels') },
-      ...(isBelow(0.6) && { stream: `parcels-of-${stream ?? 'all'}` }),
-      ...(isBelow(0.2) && { delayMs: below(2 * minute) }),
-    });
+    const replyOf = (index: number): Item =>
+      withDerivedStream(stream, {
+        ...{ id: `${id}/${index + 1}`, topic: 'parcels', region, replies: [], ...flawIn('parcels') },
+        ...(isBelow(0.6) && { stream: `parcels-of-${stream ?? 'all'}` }),
+        ...(isBelow(0.2) && { delayMs: below(2 * minute) }),
+      });
     return {
       ...{ id, topic, region, ...flawIn(topic) },
       ...(stream !== undefined && { stream }),
@@ -188,3 +197,6 @@ function publishingsOf(
     };
   });
 }
+
+export const topicOfStream = (plan: Plan, stream: string | undefined): TopicName | undefined =>
+  stream === undefined ? undefined : itemsOf(plan).find((item) => item.stream === stream)?.topic;

@@ -3,6 +3,7 @@ import type { Sink } from '../runtime/consumer.ts';
 import type { SubscriptionConfig } from '../runtime/consuming.ts';
 import { createControls } from '../runtime/controls.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/dead-letters.ts';
+import { asSubscriptionOf } from '../runtime/forwarding.ts';
 import { draftOf, type Outgoing } from '../runtime/message.ts';
 import { defaultDelayId } from '../runtime/prepare.ts';
 import type { ReceiverConfig } from '../runtime/receive.ts';
@@ -74,7 +75,9 @@ export function toolkitOf<Transaction>(
     for (const option of idleInShadow(options))
       runtime.log.warn({ subscription: name }, `${option} has no effect until shadow is removed: shadow mode runs every message`);
     const controls = createControls(runtime, name, options.rate?.perSecond);
-    const guarded = controls.guard((input: Message | Message[], context) => handle(input as never, context as never));
+    const guarded = controls.guard((input: Message | Message[], context) =>
+      asSubscriptionOf(input, () => handle(input as never, context as never)),
+    );
     const batch = batchConfigOf(options, guarded, (run) => runtime.tracing.processingBatch(name, run));
     const typed = validating(options.schema, batch ? joinBatch : guarded);
     const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => typed(message, context), context.idempotencyKey);

@@ -9,8 +9,8 @@ export type Forward = {
   readonly projectId: string;
   readonly orderingKey: string | undefined;
   readonly isDelayed: boolean;
-  /** A handler of this connection received the original, so the calls are in order and the connection has a database. */
-  readonly isFromHandler: boolean;
+  /** The full name of the subscription, if a handler of this connection received the original. The calls are then in order. */
+  readonly subscription: string | undefined;
   /** The handler's transaction may hold the derived stream's counter, and this message is not part of that transaction. */
   readonly isCounterHeld: boolean;
 };
@@ -20,12 +20,14 @@ const longestEncodedName = 500;
 
 /** The stream in which a forwarded message keeps its order (**wire**), or why it is published without one. */
 export function decideForward(forward: Forward): { readonly stream: string } | { readonly unorderedBecause: string } {
-  const { source, topic, projectId, orderingKey } = forward;
-  if (!forward.isFromHandler) return { unorderedBecause: 'it was not published by a handler of this connection' };
+  const { source, topic, projectId, orderingKey, subscription } = forward;
+  if (subscription === undefined) return { unorderedBecause: 'it was not published by a handler of this connection' };
   if (forward.isDelayed) return { unorderedBecause: 'it is delayed, and would hold up the messages after it' };
   if (orderingKey && orderingKey !== source) return { unorderedBecause: 'it has an orderingKey of its own' };
   if (forward.isCounterHeld) return { unorderedBecause: 'its handler also forwards to that topic in a transaction' };
-  const stream = `${source}@${topic.startsWith(`projects/${projectId}/`) ? topic.split('/').at(-1) : topic}`;
+  const destination = topic.startsWith(`projects/${projectId}/`) ? topic.split('/').at(-1) : topic;
+  // Two services may forward one stream to one topic, each with a counter in its own database.
+  const stream = `${source}@${destination}~${hash(subscription).slice(0, 12)}`;
   return { stream: encodeName(stream, attribute.stream).length > longestEncodedName ? `forwarded-${hash(stream)}` : stream };
 }
 

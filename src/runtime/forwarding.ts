@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { attribute, fingerprintOf, fittingKey, hash, type Message, positionOf } from '../shared/core/message.ts';
 import { bytesOf } from '../shared/core/message-limits.ts';
 import { onwardAttributes } from '../shared/core/onward.ts';
@@ -17,6 +18,15 @@ const isStamp = (name: string): boolean => isOurs(name) && !settable.includes(na
 /** A trace context differs from one publish to the next, so it cannot distinguish a copy from an original. */
 const namesIn = (attributes: Attributes): string[] => Object.keys(attributes).filter((name) => !isTraceAttribute(name));
 
+/** A copy of a message's attributes does not say which of several subscriptions of its topic is forwarding it. */
+const callingSubscription = new AsyncLocalStorage<string>();
+
+/** Calls a user's handler so that a stream which it forwards is attributed to its subscription. */
+export function asSubscriptionOf<T>(input: Message | readonly Message[], handle: () => T): T {
+  const inStream = [input].flat().find(({ attributes }) => attribute.stream in attributes);
+  return inStream ? callingSubscription.run(inStream.subscription, handle) : handle();
+}
+
 /** The `attributes` objects that handlers were given, by any connection. */
 const deliveredAttributes = new WeakSet<object>();
 
@@ -28,7 +38,8 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
   /** The keys of received messages whose `ptk-key` belongs to another sender. */
   const keysUnderSender = new WeakMap<Attributes, string>();
   const running = new Set<Received>();
-  const receivedHere = new WeakSet<object>();
+  /** The subscription of each `attributes` object that this connection has delivered. */
+  const receivedHere = new WeakMap<object, string | undefined>();
   /** The topics to which the running handler of a message has forwarded in a transaction. */
   const transactionTopics = new WeakMap<Received, Set<string>>();
   const runningIn = (stream: string) => [...running].filter(({ attributes }) => attributes[attribute.stream] === stream);
@@ -61,11 +72,12 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       const source = attributes && positionOf({ attributes }).stream;
       if (!attributes || !source) return undefined;
       const handled = runningIn(source);
+      const own = handled.find(({ subscription }) => subscription === callingSubscription.getStore());
       if (isInTransaction)
         for (const one of handled) transactionTopics.set(one, (transactionTopics.get(one) ?? new Set<string>()).add(topic));
       return {
         source,
-        isFromHandler: handled.length > 0 || receivedHere.has(attributes),
+        subscription: receivedHere.get(attributes) ?? (own ?? handled[0])?.subscription,
         isCounterHeld: !isInTransaction && handled.some((one) => transactionTopics.get(one)?.has(topic)),
       };
     },
@@ -76,7 +88,7 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       const { [attribute.sender]: sender, [attribute.key]: key = '' } = message.attributes;
       if (sender && idempotencyKey === keyUnderSender(sender, key)) keysUnderSender.set(message.attributes, idempotencyKey);
       deliveredAttributes.add(message.attributes);
-      receivedHere.add(message.attributes);
+      receivedHere.set(message.attributes, message.subscription);
       try {
         return await handle();
       } finally {

@@ -20,7 +20,7 @@ async function pipeline(options: ConnectOptions = {}) {
   const warn = vi.fn();
   const ptk = await connectedAnew({ log: { ...silentLog, warn }, ...options });
   const got: string[] = [];
-  await ptk.subscribe('mails', (one) => void got.push(`${one.stream} ${one.sequence} ${one.text().slice(0, 10)}`));
+  await ptk.subscribe('mails', (one) => void got.push(`${one.stream?.split('~')[0]} ${one.sequence} ${one.text().slice(0, 10)}`));
   const run = async (texts: readonly string[], handle: TransactionHandler, transaction = false) => {
     await ptk.subscribe('orders', handle, { retry, transaction: transaction as true });
     await ptk.publish(
@@ -87,4 +87,22 @@ test('omitting ptk-stream forwards without a stream or a warning', async () => {
   await run(['a'], ({ data, attributes: { 'ptk-stream': _, ...attributes } }) => ptk.publish('mails', { data, attributes }));
   await expect.poll(() => got).toEqual(['undefined undefined a']);
   expect(warnings()).toEqual([]);
+});
+
+test('each forwarding subscription has its own stream, so that services with separate databases do not share a counter', async () => {
+  const ptk = await connectedAnew();
+  const streams = new Set<string>();
+  await ptk.subscribe('mails', (one) => void streams.add(`${one.text()} ${one.stream} ${one.sequence}`));
+  let running = 0;
+  for (const text of ['billing', 'stock']) {
+    const forward = async ({ attributes }: Outgoing) => {
+      running += 1;
+      await expect.poll(() => running).toBe(2);
+      await ptk.publish('mails', { text, attributes: { ...attributes } });
+    };
+    await ptk.subscribe(text, forward as never, { topic: 'orders' });
+  }
+  await ptk.publish('orders', { key: 'a', stream: 's', text: 'a' });
+  await expect.poll(() => streams.size).toBe(2);
+  expect([...streams].map((line) => line.split(' ')[2])).toEqual(['1', '1']);
 });
