@@ -54,3 +54,17 @@ test('a schedule keeps a delayed message with its key, and a delayed message tha
   await ptk.publish('mails', { ...message, id, delayMs: 3_600_000 });
   expect(warn).toHaveBeenCalledWith({ delayId: id }, expect.stringContaining('replaces the schedule'));
 });
+
+test('schedules with one key and interval but different times of day both stay, also after a restart', async () => {
+  const ptk = await connectedAnew();
+  for (const worker of [ptk, await connected()])
+    for (const hour of [8, 17]) await worker.delays.schedule('mails', message, { everyMs: 86_400_000, at: Date.UTC(2031, 0, 1, hour) });
+  expect(await hoursOf(ptk)).toEqual([8, 17]);
+});
+
+test('a single due time does not end the schedule with its key', async () => {
+  const ptk = await connectedAnew();
+  await at(ptk, 8);
+  await ptk.delays.schedule('mails', message, { at: Date.UTC(2031, 0, 1, 17) } as never);
+  expect(await hoursOf(ptk)).toEqual([8, 17]);
+});

@@ -1,7 +1,7 @@
+import { instantOf } from '../core/due.ts';
 import type { Log } from '../core/ports.ts';
 import { type CheckedDelays, type Delayed, type DelayedDraft, recurrenceOf, type Schedule } from './client.ts';
-import { timesOf } from './decide.ts';
-import { decideScheduleId, derivedScheduleId } from './decide-schedule-id.ts';
+import { decideScheduleId, derivedScheduleId, dueTimesOf } from './decide-schedule-id.ts';
 
 /** Bounds memory in a process that creates a schedule for each user. */
 const rememberedIds = 10_000;
@@ -13,8 +13,10 @@ export function createKeyedSchedules(log: Log) {
 
   const schedule = async (delays: CheckedDelays, defaultId: string, draft: DelayedDraft, when: Schedule): Promise<Delayed> => {
     const recurrence = recurrenceOf(when);
-    if (!recurrence) return delays.schedule(draft, { ...when, id: defaultId });
-    const times = timesOf(recurrence);
+    if (!recurrence)
+      return delays.schedule(draft, { ...when, id: declared.has(defaultId) ? derivedScheduleId(defaultId, 'once') : defaultId });
+    const at = 'at' in when ? when.at : undefined;
+    const times = dueTimesOf(recurrence, at === undefined ? undefined : instantOf({ at }, 0));
     const derivedId = derivedScheduleId(defaultId, times);
     const [held, derived] = await Promise.all([delays.get(defaultId), delays.get(derivedId)]);
     const decision = decideScheduleId(times, declared.get(defaultId), { default: held, derived });
