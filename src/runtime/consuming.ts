@@ -106,8 +106,7 @@ export async function openConsuming<Transaction>(
   const { known, controls } = given;
   if (known) context.forwarding.subscribed(fullSubscriptionName(name, context.config.projectId), known.topic);
   const route = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic, mode: consumer.mode });
-  const deadLetters = keyingDeadLetters(route, consumer.keys?.keyOf);
-  if (deadLetters.topic !== undefined) await resources.topic(deadLetters.topic);
+  if (route.topic !== undefined) await resources.topic(route.topic);
   const dedup = { ...lifetimesFor(known), ...consumer.dedup };
   if (known) checkFits(context, name, known.facts, dedup);
   const { isExpiring, mayExpire, forgetRetention } = expiryOf(known?.facts, context.system.clock, given.isPushed);
@@ -125,6 +124,7 @@ export async function openConsuming<Transaction>(
     hasAttemptLimit: consumer.retry !== undefined,
     dedup,
   });
+  const deadLetters = waits.endingWith(keyingDeadLetters(route, consumer.keys?.keyOf));
   const holdEnds: (() => void)[] = [];
   const onHolds = (end: () => void) => void holdEnds.push(end);
   const fifo = rules && { ...rules, wake: waits.wake, onHolds, isExpiring: (message: Message) => isExpiring(message, true) };

@@ -3,7 +3,7 @@ import { textOf } from '../shared/core/errors.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import { attribute, type Message, traceIdOf } from '../shared/core/message.ts';
 import { type Options, readOptions, storeTimeout } from '../shared/core/options.ts';
-import type { SweepPlaces } from '../shared/core/ports.ts';
+import type { DeadLetters, SweepPlaces } from '../shared/core/ports.ts';
 import { defaultBackOff, isFailure, type RetryPolicy } from '../shared/core/retry-policy.ts';
 import { timed } from '../shared/core/time.ts';
 import type { Wait } from '../shared/core/wait.ts';
@@ -13,7 +13,7 @@ import { timedPayloads } from '../shared/delay/payloads.ts';
 import { createCopies } from '../shared/retries/copies.ts';
 import { queueOf } from '../shared/retries/decide.ts';
 import type { WaitParts } from '../shared/retries/parts.ts';
-import { type QueuePlace, recordTimer, recordWait } from '../shared/retries/record.ts';
+import { type QueuePlace, recordTimer, recordWait, removeWait } from '../shared/retries/record.ts';
 import type { Alarm, SchedulerParts } from '../shared/retries/scheduler.ts';
 import type { Sink } from './consumer.ts';
 import type { Context } from './context.ts';
@@ -159,6 +159,15 @@ export function createRetries<Transaction>(
 
   return {
     keepCopy: createCopies({ owner, payloads: async () => (await openParts()).payloads, clock: system.clock, log }),
+    /** Wraps the dead-letter route, so that a message which was both stored and nacked does not run again after it is given up. */
+    endingWith: <Route extends DeadLetters>(route: Route): Route => ({
+      ...route,
+      async publish(message, verdict) {
+        await route.publish(message, verdict);
+        const parts = mayExpire(message) && (await open());
+        if (parts) await removeWait(parts, message);
+      },
+    }),
     /** Runs before the layers. */
     storing:
       (layers: VerdictHandler): VerdictHandler =>

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { manualTime } from '../../src/entry/emulator.ts';
+import { deadLetter } from '../../src/entry/index.ts';
 import { connections, createSubscription } from '../support/connected.ts';
-import { envelope } from '../support/pushes.ts';
+import { envelope, push } from '../support/pushes.ts';
 
 const { connectedAnew, emulator } = connections({ time: manualTime() });
 const minuteMs = 60_000;
@@ -37,6 +38,18 @@ describe('a failing message of a subscription whose retention is unknown', () =>
     ['if another subscription has the name of the receiver', { hasNamesake: true }],
   ])('is handled later even if Pub/Sub deletes it after ten minutes: %s', async (_, setup) => {
     expect(await failOnce(8 * minuteMs, setup)).toEqual({ isAcked: false, runs: 2, deadLetters: 0 });
+  });
+
+  test('does not run again after its redelivery has become a dead letter', async () => {
+    const ptk = await connectedAnew({ cpu: 'requests' });
+    let runs = 0;
+    const ship = () => (++runs === 1 ? Promise.reject(new Error('the carrier is down')) : deadLetter('refused', 'no address'));
+    const receiver = await ptk.receive('shipping', ship, { token: 'platform' });
+    const body = envelope('order', {}, { publishTime: new Date(emulator().time.nowMs() - 8 * minuteMs).toISOString() });
+    expect([await push(receiver, body), await push(receiver, body)]).toEqual([500, 204]);
+    await emulator().time.advance(20 * minuteMs);
+    await ptk.tick();
+    expect(runs).toBe(2);
   });
 
   test('becomes a dead letter before the 24 hours of Eventarc end', async () => {

@@ -1,10 +1,10 @@
 import type { Verdict } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
 import type { Stored, Version } from '../core/ports.ts';
-import { firstRev, refuseUnreadable, type Settled, settledPut } from '../core/records.ts';
+import { firstRev, isReadable, refuseUnreadable, type Settled, settledPut } from '../core/records.ts';
 import { endOfWait, type Wait } from '../core/wait.ts';
 import { storeMessage } from '../dead-letters/messages.ts';
-import { copyIdOf, isStaleCopy, queuedSlackMs, rescheduled, retryIdOf, timerIdOf, withCheck } from './decide.ts';
+import { copyIdOf, isHeld, isStaleCopy, queuedSlackMs, rescheduled, retryIdOf, timerIdOf, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
@@ -75,6 +75,13 @@ export async function recordOnce(parts: WaitParts, message: Message, verdict: Ve
   };
   const put = await settledPut(parts, id, record, 'absent', 'forever');
   return { id, record, earlier: put.kind === 'lost' ? put.current : undefined };
+}
+
+/** Deletes the stored retry of a finished message. A retry that is running or in a queue is left to its runner. @throws STORE_UNAVAILABLE */
+export async function removeWait({ owner, store }: WaitParts, message: Message): Promise<void> {
+  const id = retryIdOf(owner, message);
+  const current = await store.get(id);
+  if (current && isReadable(current.record) && !isHeld(current) && current.record.queue === '') await store.remove(id, current.version);
 }
 
 /** Stores the copy of a message as due, unless it is stored already. @throws STORE_UNAVAILABLE */
