@@ -135,6 +135,7 @@ export function checkedSubscribe(
     ...ofConnect,
     ...adoptionHints,
     flowControl: 'Use concurrency',
+    ...hint(['tx', 'trx', 'txn'], 'Did you mean transaction?'),
     'retry.maxAttempts': 'Use retry.attempts',
     ...hint(['token', 'endpoint'], 'It is an option of receive, which handles push subscriptions'),
     ...hint(['audience', 'account'], 'It belongs in the token option of receive'),
@@ -236,7 +237,10 @@ export function transactionIn<Transaction>(
     (value) => value === false || (typeof value === 'object' && !isClientOrPromise(Object(value))),
   );
   // Ignoring a transaction under another name would publish despite a rollback.
-  const aliases = how?.transaction ? [] : ['t', 'tx', 'trx', 'txn', 'client'];
+  const runsStatements = (value: unknown) =>
+    ['getAll', 'query', 'execute', 'executeQuery', '$queryRawUnsafe'].some((method) => typeof Object(value)[method] === 'function');
+  const suspects = Object.entries(how ?? {}).flatMap(([option, value]) => (runsStatements(value) ? [option] : []));
+  const aliases = how?.transaction ? [] : ['t', 'tx', 'trx', 'txn', 'client', ...suspects];
   const hints = { ...ofConnect, ...ofMessage, ...hint(aliases, 'Did you mean transaction?') };
   return checkedOptions('publish', how, { transaction }, hints, warn).transaction || undefined;
 }

@@ -54,6 +54,7 @@ describe('the toolkit refuses', () => {
     ['delayMs is "5000"; it must be a number of ms', reschedule({ delayMs: '5000' })],
     ['needs either delayMs or deliverAt', reschedule({})],
     ['Did you mean transaction?', publish({ tx: {} })],
+    ['Did you mean transaction?', publish({ manager: { query() {} } })],
     ['was given a transaction as its options', publish({ $queryRawUnsafe() {} })],
     ['receive has no option owner', (ptk) => untyped(ptk.receive, 'billing', () => {}, { owner: 'a' })],
     [
