@@ -2,7 +2,7 @@ import type { HandlerContext, TransactionHandler } from '../connect/api.ts';
 import { type Delivered, delivered, type Parsed } from '../runtime/message.ts';
 import type { SentMessage } from '../runtime/send.ts';
 import { invalid } from '../shared/core/errors.ts';
-import { attribute, type Message } from '../shared/core/message.ts';
+import { attribute, keyOrIdOf, type Message } from '../shared/core/message.ts';
 import { type Json, jsonTextOf } from '../shared/core/publishing.ts';
 import { sentKeyOf } from '../shared/dedup/senders.ts';
 
@@ -39,9 +39,11 @@ export function testMessage<Value = Parsed>(given: MessageFields<Value> = {}): D
     deliveryAttempt: undefined,
     ...rest,
     attributes: {
-      ...(key !== undefined && { [attribute.key]: key }),
-      ...(stream !== undefined && { [attribute.stream]: stream, [attribute.epoch]: '1', [attribute.sequence]: String(sequence ?? 1) }),
+      ...(stream !== undefined && { [attribute.epoch]: '1', [attribute.sequence]: '1' }),
       ...attributes,
+      ...(key !== undefined && { [attribute.key]: key }),
+      ...(stream !== undefined && { [attribute.stream]: stream }),
+      ...(sequence !== undefined && { [attribute.sequence]: String(sequence) }),
     },
     data: typeof body === 'string' ? Buffer.from(body) : body,
   };
@@ -65,7 +67,7 @@ export function testContext<Transaction = never>(
     readonly transaction?: Transaction;
     send?(message: SentMessage): Promise<{ readonly key: string }>;
   } = {},
-): TransactionContext<Transaction> & { readonly sent: readonly SentMessage[] } {
+): TransactionContext<Transaction> & { readonly sent: readonly SentMessage[]; idempotencyKeyOf(message: Message): string } {
   const { idempotencyKey = 'test', transaction } = given;
   const sent: SentMessage[] = [];
   const send = async (message: SentMessage) => {
@@ -77,6 +79,7 @@ export function testContext<Transaction = never>(
     attempt: 1,
     fence: 1,
     send,
+    idempotencyKeyOf: keyOrIdOf,
     ...given,
     idempotencyKey,
     transaction: transaction as Transaction,

@@ -111,7 +111,7 @@ describe('documents have the ids, fields and types of the protocol', () => {
         ...{ runId: 'text', opId: 'text', by: 'int', started: 'int', leaseMs: 'int', attempts: 'int', skipped: [] },
         blocked: { seq: 'int', reason: 'text', since: 'time', failure: { name: 'text', code: 'text', place: 'text' } },
         tried: { seq: 'int', since: 'time' },
-        recent: [{ seq: 'int', key: 'text', originMs: 'int' }],
+        recent: [{ seq: 'int', content: 'text', key: 'text', originMs: 'int' }],
       },
     });
     const message = { messageId: 'text', data: 'bytes', attributes: wire, orderingKey: 'text', publishTimeMs: 'int', subscription: 'text' };

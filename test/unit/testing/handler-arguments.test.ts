@@ -33,3 +33,12 @@ test('testContext completes an InboxContext', async () => {
   const old: InboxContext<never> = { signal: AbortSignal.abort(), transaction: {} as never, send: async () => ({ key: 'own' }) };
   expect(await invoice(testMessage(), testContext(old))).toBe('own');
 });
+
+test('the fields of testMessage override the attributes of a copied message', () => {
+  const copy = testMessage({ ...testMessage({ key: 'a', stream: 's' }), key: 'b', sequence: 2 });
+  expect([copy.attributes['ptk-key'], copy.sequence]).toEqual(['b', 2]);
+});
+
+test('testContext serves a batch handler', () => {
+  expect(testContext().idempotencyKeyOf(testMessage({ key: 'a' }))).toBe('a');
+});
