@@ -342,7 +342,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
    * Runs `work` in a database transaction, and runs it again after a conflict. Resolves once the messages that it published are in their
    * topics, or scheduled if they are delayed.
    * @throws the error from `work` or the database; SERVICE_UNAVAILABLE or REFUSED with `committed: true` and `result` if only publishing
-   * failed
+   * failed; STORE_UNAVAILABLE with `committed: 'unknown'` if the database cannot say whether it committed
    */
   transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T>;
   /**
