@@ -158,7 +158,7 @@ export function messageOf(request: PushRequest, { subscription = '', newId }: Un
     return unwrappedMessage(headers, data);
   }
   const isBare = newId && data?.length && envelopeId === undefined && isWithoutMetadata(headers);
-  if (!isBare) refuseOtherEvent(headers['ce-type'] ?? eventTypeOf(body));
+  if (!isBare && !isFromSubscription(isMessageEvent(body) ? body.data : body)) refuseOtherEvent(headers['ce-type'] ?? eventTypeOf(body));
   if (isMessageEvent(body) && !isBare)
     return wrappedMessage(body.data, { ...(typeof body.id === 'string' && { 'ce-id': body.id }), ...headers });
   const event = backgroundEvent(body);
@@ -183,6 +183,10 @@ function eventTypeOf(body: unknown): unknown {
   if (!isObject(body) || idOfEnvelope(body) !== undefined) return undefined;
   return body.type ?? body.eventType ?? (isObject(body.context) ? body.context.eventType : undefined);
 }
+
+/** A complete push envelope is from Pub/Sub, even if an event router has given it another type. */
+const isFromSubscription = (envelope: unknown): boolean =>
+  idOfEnvelope(envelope) !== undefined && /^projects\/[^/]+\/subscriptions\//.test(String(Object(envelope).subscription));
 
 /** Matches the CloudEvent type, its Knative predecessor, and both generations of background events. */
 const pubsubEventType = /pubsub.*publish/i;
