@@ -96,9 +96,9 @@ function createCall<Transaction>(
     const returned = await batch.handle(passed, given);
     const results = Array.isArray(returned) && matchVerdicts(await Promise.allSettled(returned), messages, passed);
     if (!results) return returned;
-    const replay = (index: number) => replayed(results[index] as Result);
-    if (messages.length === 1) return replay(0);
-    return new PerMessage(await Promise.allSettled(messages.map((message, index) => around(() => replay(index))(message, given))));
+    const resultAt = (index: number) => replayed(results[index] as Result);
+    if (messages.length === 1) return resultAt(0);
+    return new PerMessage(await Promise.allSettled(messages.map((message, index) => around(() => resultAt(index))(message, given))));
   };
 
   const run = async (members: readonly Member[], given: Given, transaction: Transaction | undefined): Promise<unknown> => {

@@ -133,7 +133,7 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
     const { topic, stream, key } = one.unnumbered;
     const writeOne = one.unnumbered.sender === undefined ? writeForwarding : write;
     const [published = { key }] = await writeOne(transaction, topic, [one], sender).catch(async (error: unknown) => {
-      // After a replay, the handler may derive the same key for other data.
+      // In a replayed stream, the handler may derive the same key for other data.
       if (errorCodeOf(error) === 'KEY_CONFLICT' && one.unnumbered.sender !== undefined)
         return write(transaction, topic, [{ ...one, unnumbered: keyedBy(sender, one.unnumbered) }], sender);
       if (stream === '' || errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;

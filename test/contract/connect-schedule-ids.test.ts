@@ -58,7 +58,8 @@ test('a schedule keeps a delayed message with its key, and a delayed message tha
 test('schedules with one key and interval but different times of day both stay, also after a restart', async () => {
   const ptk = await connectedAnew();
   for (const worker of [ptk, await connected()])
-    for (const hour of [8, 17]) await worker.delays.schedule('mails', message, { everyMs: 86_400_000, at: Date.UTC(2031, 0, 1, hour) });
+    for (const hour of [8, 17])
+      await worker.delays.schedule('mails', message, { everyMs: 86_400_000, at: Date.UTC(2031, 0, 1, hour) } as never);
   expect(await hoursOf(ptk)).toEqual([8, 17]);
 });
 

@@ -56,7 +56,7 @@ function checkMessage({ data, attributes, orderingKey }: MessageContent): void {
     if (nameBytes === 0 || nameBytes > limits.attributeNameBytes) {
       throw invalidArgument(`an attribute name takes ${nameBytes} bytes; 1 to ${limits.attributeNameBytes} are allowed`);
     }
-    if (/^goog/i.test(name) && !name.startsWith('googclient_')) {
+    if (/^goog/i.test(name) && !/^googclient_/.test(name)) {
       throw invalidArgument(`the attribute name ${name} starts with "goog", which is reserved`);
     }
     if (valueBytes > limits.attributeValueBytes) {
