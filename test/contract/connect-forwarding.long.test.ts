@@ -25,7 +25,9 @@ async function forwarded(incoming: Outgoing, mailsOf: (message: Delivered) => Ou
     .pubsub.messages(`projects/${ptk.projectId}/subscriptions/mails`)
     .map(({ message }) =>
       Object.fromEntries(
-        Object.entries(message.attributes).filter(([name]) => !(message.attributes['ptk-stream']?.startsWith('s@mails~') && ofPosition.test(name))),
+        Object.entries(message.attributes).filter(
+          ([name]) => !(message.attributes['ptk-stream']?.startsWith('s@mails~') && ofPosition.test(name)),
+        ),
       ),
     );
 }

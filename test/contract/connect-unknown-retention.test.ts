@@ -1,10 +1,11 @@
-import { describe, expect, test } from 'vitest';
+import { Subscription } from '@google-cloud/pubsub';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../src/entry/emulator.ts';
 import { deadLetter } from '../../src/entry/index.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { envelope, push } from '../support/pushes.ts';
 
-const { connectedAnew, emulator } = connections({ time: manualTime() });
+const { backlog, connectedAnew, emulator } = connections({ time: manualTime() });
 const minuteMs = 60_000;
 
 /** Delivers one failing message of this age from Eventarc's subscription, and never again. */
@@ -50,6 +51,21 @@ describe('a failing message of a subscription whose retention is unknown', () =>
     await emulator().time.advance(20 * minuteMs);
     await ptk.tick();
     expect(runs).toBe(2);
+  });
+
+  test('is stored and acked by a pull worker that may not read its subscription', async () => {
+    const ptk = await connectedAnew();
+    await createSubscription(ptk, 'shipping');
+    await ptk.publish('shipping', { key: 'order', json: {} });
+    await emulator().time.advance(8 * minuteMs);
+    const lookUp = vi.spyOn(Subscription.prototype, 'getMetadata').mockRejectedValue(Object.assign(new Error('denied'), { code: 7 }));
+    onTestFinished(() => lookUp.mockRestore());
+    let runs = 0;
+    await ptk.subscribe('shipping', () => (++runs === 1 ? Promise.reject(new Error('the carrier is down')) : undefined));
+    await expect.poll(() => backlog('shipping')).toBe(0);
+    expect(runs).toBe(1);
+    await emulator().time.advance(minuteMs);
+    await expect.poll(() => runs).toBe(2);
   });
 
   test('becomes a dead letter before the 24 hours of Eventarc end', async () => {
