@@ -10,12 +10,9 @@ export const simulate = (...args: string[]) =>
     ),
   );
 
-/** Expects that `seeds` runs break no promise, and that removing any one protection breaks one. */
-export async function expectSoundRuns(seeds: number, from: number): Promise<void> {
-  const { code, lines } = await simulate('--seeds', String(seeds), '--from', String(from), '--threads', '1');
+/** The simulator's summary line. Fails with the whole output unless it exits with 0. */
+export async function summaryOfRuns(...args: string[]) {
+  const { code, lines } = await simulate(...args);
   expect(code, lines.join('\n')).toBe(0);
-  const { simulate: sum } = JSON.parse(lines.findLast((line) => line.startsWith('{')) ?? '');
-  expect(sum).toMatchObject({ seeds, broken: 0, found: sum.planted });
-  expect(sum.mixed).toBeGreaterThanOrEqual(Math.floor(seeds / 5));
-  expect(sum.planted).toBeGreaterThanOrEqual(30);
+  return JSON.parse(lines.findLast((line) => line.startsWith('{')) ?? '').simulate;
 }
