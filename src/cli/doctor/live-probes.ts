@@ -168,7 +168,8 @@ export function createProbes(live: Live, run: ProbeRun, topic: string, clients: 
         { key: names.committed, stream: names.committed, text },
         { key: names.unordered, text },
       ];
-      await runtime.transaction((transaction) => runtime.publish(topic, messages, transaction));
+      // Not a user transaction: on Firestore, that would leave a commit receipt which the cleanup cannot find.
+      await (await runtime.store()).transaction((transaction) => runtime.publish(topic, messages, transaction));
       await runtime.flush();
       await until('the messages have not left the outbox', () => messages.every(({ key }) => runsOf(key).length > 0));
       return ok('transaction', 'two messages were committed, published from the outbox, and handled');
