@@ -6,7 +6,7 @@ import type { DedupRecord } from '../dedup/decide.ts';
 import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../dedup/retrying.ts';
 import { becameDeadLetter } from '../delay/decide.ts';
 import type { Cursor } from '../fifo/cursor.ts';
-import { heldMs, isUnderWay, restOfWaitMs, retryBackOffMs } from '../fifo/decide.ts';
+import { heldMs, isUnderWay, restOfWaitMs, retryBackOffMs, triedMs } from '../fifo/decide.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
 import { shortNameOf } from '../redrive/decide.ts';
@@ -60,12 +60,19 @@ export function passedBy(cursor: Cursor, place: SequenceRef): 'done' | 'skipped'
 
 const levelIf = (isProblem: boolean): Finding['level'] => (isProblem ? 'problem' : 'waiting');
 
+/** A crash records no error, and each takeover starts a fresh lease, so no single attempt of a crash loop looks overdue. */
+const isCrashLoop = ({ cursor, limits }: StreamFacts, { cause }: Finding): boolean =>
+  (cause === 'running' || cause === 'process-died') &&
+  cursor !== undefined &&
+  cursor.record.attempts > 1 &&
+  triedMs(cursor) >= limits.gapTimeoutMs;
+
 function ofStream(facts: StreamFacts): Finding {
   const { cursor, counter, lowest } = facts;
   const { epoch, seq } = nextOf(facts);
   const head = lowest?.epoch === epoch && lowest.seq === seq ? lowest : undefined;
   const begun = cursor && ofCursor(facts, cursor, head);
-  if (begun) return { sequence: seq, epoch, ...begun };
+  if (begun) return { sequence: seq, epoch, ...begun, ...(isCrashLoop(facts, begun) && { level: 'problem' }) };
   if (head) return { sequence: seq, epoch, ...ofParkedHead(head, facts.nowMs) };
   const isAssigned = lowest !== undefined || (counter?.epoch === epoch && counter.next > seq);
   if (cursor && !isAssigned) return { cause: 'done', level: 'ok', isStream: true };

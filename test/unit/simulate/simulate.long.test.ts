@@ -30,11 +30,12 @@ const seeds = (from: number, count: number) => Array.from({ length: count }, (_,
  * 2100005433: a process loses its stream while it claims the dedup key.
  * 2100016183: a takeover joins the failing handler call of its own process, which counts twice.
  * 2104319180: a transaction outlasts both its claim and the retry of its dead letter, which the check must see.
+ * 2322904864: a message crashes one process after another, and no single attempt looks overdue.
  */
 const rare = [
   664, 9_171, 15_553, 17_820, 24_489, 679_830_524, 679_834_109, 679_834_169, 679_834_301, 1_639_635_754, 1_974_674_881, 1_974_676_413,
-  1_974_677_481, 2_100_005_433, 2_100_016_183, 2_104_319_180, 3_259_022_506, 3_259_026_362, 1_798_392_212_406, 1_798_392_218_866,
-  1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426,
+  1_974_677_481, 2_100_005_433, 2_100_016_183, 2_104_319_180, 2_322_904_864, 3_259_022_506, 3_259_026_362, 1_798_392_212_406,
+  1_798_392_218_866, 1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426,
 ];
 
 test('the runs that break a promise without one of the protections break none with all of them', { timeout: 90_000 }, async () => {
