@@ -47,7 +47,17 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
   [
     'is in a later attempt of version 0.2.0',
     { cursor: at3({ ...held, attempts: 9, tried: { seq: 4, sinceMs: ago(60) } }, 0) },
-    'running ok',
+    'running problem',
+  ],
+  [
+    'has kept crashing for the gap timeout',
+    { cursor: at3({ ...held, attempts: 2, tried: { seq: 4, sinceMs: ago(5) } }, 1.5) },
+    'process-died problem',
+  ],
+  [
+    'has kept crashing for a shorter time',
+    { cursor: at3({ ...held, attempts: 2, tried: { seq: 4, sinceMs: ago(4) } }, 1.5) },
+    'process-died waiting',
   ],
   ['has just lost its process', { cursor: at3(held, 1.5) }, 'process-died waiting'],
   ['lost its process, and is parked', { cursor: at3(held, 3), lowest: parked(4) }, 'process-died problem retry'],
