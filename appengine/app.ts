@@ -1,5 +1,5 @@
 import express, { type Express, type Response } from 'express';
-import { createTaskCalls, type TaskCallsParts } from '../src/runtime/task-calls.ts';
+import { createTaskCalls, type TaskCallsParts } from '../src/runtime/delays/task-calls.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 
 export type AppParts = TaskCallsParts & {

@@ -1,5 +1,5 @@
 import { startEmulator } from '../src/emulator/server.ts';
-import { configOf } from '../src/runtime/config.ts';
+import { configOf } from '../src/runtime/config/config.ts';
 import { openRuntime } from '../src/runtime/open.ts';
 import { pause, system } from '../src/shared/core/time.ts';
 import { silentLog } from '../src/testing/doubles.ts';

@@ -1,5 +1,5 @@
 import pg from 'pg';
-import { lineLog } from '../src/runtime/log.ts';
+import { lineLog } from '../src/runtime/context/log.ts';
 import { system } from '../src/shared/core/time.ts';
 import { postgres } from '../src/shared/postgres/database.ts';
 import type { DemoDatabase } from './database.ts';

@@ -1,4 +1,4 @@
-import { lineLog } from '../src/runtime/log.ts';
+import { lineLog } from '../src/runtime/context/log.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
 import { createPublisher } from '../src/shared/core/publishing.ts';
 import { system } from '../src/shared/core/time.ts';

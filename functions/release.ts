@@ -1,7 +1,7 @@
+import { httpHandlerOf } from '../src/runtime/context/http.ts';
+import { createTaskCalls } from '../src/runtime/delays/task-calls.ts';
 import { openDeployable } from '../src/runtime/deployable.ts';
-import { httpHandlerOf } from '../src/runtime/http.ts';
 import { releaseService } from '../src/runtime/services.ts';
-import { createTaskCalls } from '../src/runtime/task-calls.ts';
 import { invalid } from '../src/shared/core/errors.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import { oidcVerifier } from '../src/shared/google/oidc.ts';

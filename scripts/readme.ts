@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { faultKinds } from '../src/emulator/core/faults.ts';
-import { programs as programTable } from '../src/runtime/config.ts';
-import { type Program, settings } from '../src/runtime/settings.ts';
+import { programs as programTable } from '../src/runtime/config/config.ts';
+import { type Program, settings } from '../src/runtime/config/settings.ts';
 import type { OptionTable } from '../src/shared/core/options.ts';
 import { costTables } from './cost-tables.ts';
 import { code, row } from './markdown.ts';

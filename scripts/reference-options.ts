@@ -1,5 +1,5 @@
 import { checkedConnect, checkedSubscribe } from '../src/connect/options.ts';
-import { presets } from '../src/runtime/config.ts';
+import { presets } from '../src/runtime/config/config.ts';
 import { batchLimitsOf } from '../src/shared/batch/options.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 import type { OptionTable } from '../src/shared/core/options.ts';

@@ -1,5 +1,5 @@
-import { programs } from '../src/runtime/config.ts';
-import type { Program } from '../src/runtime/settings.ts';
+import { programs } from '../src/runtime/config/config.ts';
+import type { Program } from '../src/runtime/config/settings.ts';
 import type { OptionTable } from '../src/shared/core/options.ts';
 import { dedupOptions, versionedOptions } from '../src/shared/dedup/options.ts';
 import { delayOptions } from '../src/shared/delay/options.ts';

@@ -1,4 +1,4 @@
-import type { Outgoing } from '../src/runtime/message.ts';
+import type { Outgoing } from '../src/runtime/context/message.ts';
 import { createPublisher } from '../src/shared/core/publishing.ts';
 import { untilDone } from './asking.ts';
 import { type Act, minute, type Sent, startMs } from './plan.ts';

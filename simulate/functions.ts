@@ -1,7 +1,7 @@
 import type { Transaction } from '@google-cloud/firestore';
+import type { Deployable } from '../src/runtime/config/settings.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import type { PushService } from '../src/runtime/services.ts';
-import type { Deployable } from '../src/runtime/settings.ts';
 import { lazy } from '../src/shared/core/lazy.ts';
 import type { Environment } from '../src/shared/core/options.ts';
 import { envelopeOf } from '../src/shared/transports/push.ts';

@@ -1,5 +1,5 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
-import type { Ports } from '../src/runtime/ports.ts';
+import type { Ports } from '../src/runtime/context/ports.ts';
 import type { Log, Publisher } from '../src/shared/core/ports.ts';
 import { pause } from '../src/shared/core/time.ts';
 import type { Broker } from './broker.ts';

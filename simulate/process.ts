@@ -1,5 +1,5 @@
 import type { Toolkit } from '../src/connect/api.ts';
-import type { Outgoing } from '../src/runtime/message.ts';
+import type { Outgoing } from '../src/runtime/context/message.ts';
 import type { Handle } from './billing.ts';
 import { connectOn, releaseRouteOf, subscribeBilling } from './connect.ts';
 import { dedupFunction, delayFunction, fifoFunction, pushEndpoint, releaseApp } from './functions.ts';

@@ -1,5 +1,5 @@
 import type { Transaction } from '@google-cloud/firestore';
-import { createTaskCalls } from '../src/runtime/task-calls.ts';
+import { createTaskCalls } from '../src/runtime/delays/task-calls.ts';
 import { calendar } from '../src/shared/calendar.ts';
 import { nack, type VerdictHandler } from '../src/shared/core/delivery.ts';
 import { pause } from '../src/shared/core/time.ts';

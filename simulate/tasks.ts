@@ -1,4 +1,4 @@
-import type { TaskAnswer, TaskCall } from '../src/runtime/task-calls.ts';
+import type { TaskAnswer, TaskCall } from '../src/runtime/delays/task-calls.ts';
 import type { Scheduler, Task, TaskName } from '../src/shared/core/ports.ts';
 import type { ReleaseTarget } from '../src/shared/delay/tasks.ts';
 import type { BrokerTrouble } from './broker.ts';

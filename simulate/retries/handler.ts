@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 import type { Transaction } from '@google-cloud/firestore';
-import type { Delivered } from '../../src/runtime/message.ts';
+import type { Delivered } from '../../src/runtime/context/message.ts';
 import type { Verdict } from '../../src/shared/core/delivery.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { pause } from '../../src/shared/core/time.ts';

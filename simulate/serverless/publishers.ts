@@ -1,6 +1,6 @@
 import type { Transaction } from '@google-cloud/firestore';
 import type { Toolkit } from '../../src/connect/api.ts';
-import type { Delivered, Outgoing } from '../../src/runtime/message.ts';
+import type { Delivered, Outgoing } from '../../src/runtime/context/message.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import type { TaskBody } from '../../src/shared/delay/tasks.ts';
 import { untilDone } from '../asking.ts';

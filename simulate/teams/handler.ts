@@ -1,5 +1,5 @@
 import type { TransactionHandler } from '../../src/connect/api.ts';
-import type { Delivered, Outgoing } from '../../src/runtime/message.ts';
+import type { Delivered, Outgoing } from '../../src/runtime/context/message.ts';
 import type { Context } from '../../src/shared/core/delivery.ts';
 import { attribute } from '../../src/shared/core/message.ts';
 import { pause } from '../../src/shared/core/time.ts';

@@ -1,6 +1,6 @@
 import type { Transaction } from '@google-cloud/firestore';
 import type { Toolkit } from '../../src/connect/api.ts';
-import type { Outgoing } from '../../src/runtime/message.ts';
+import type { Outgoing } from '../../src/runtime/context/message.ts';
 import { errorCodeOf } from '../../src/shared/core/errors.ts';
 import { untilDone } from '../asking.ts';
 import { startMs } from '../plan.ts';

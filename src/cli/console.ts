@@ -2,7 +2,7 @@ import { createServer } from 'node:http';
 import { listenerOf } from '../console/console.ts';
 import type { Access } from '../console/guard.ts';
 import { identityProxy } from '../console/identity-proxy.ts';
-import { decideDatabase } from '../runtime/decide-database.ts';
+import { decideDatabase } from '../runtime/config/decide-database.ts';
 import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { databaseFlagsOf } from './command-line/database-flags.ts';

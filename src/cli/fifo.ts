@@ -1,5 +1,5 @@
-import { findConsumer, findConsumers } from '../runtime/find-consumer.ts';
-import { topicName } from '../runtime/settings.ts';
+import { findConsumer, findConsumers } from '../runtime/admin/find-consumer.ts';
+import { topicName } from '../runtime/config/settings.ts';
 import type { Diagnosis } from '../shared/core/diagnosis.ts';
 import { failureLine } from '../shared/core/errors.ts';
 import { bare, type Environment } from '../shared/core/options.ts';

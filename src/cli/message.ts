@@ -1,5 +1,5 @@
+import { sourcesOf } from '../runtime/admin/sources.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
-import { sourcesOf } from '../runtime/sources.ts';
 import type { Problem } from '../shared/core/diagnosis.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { type Life, readMessage } from '../shared/diagnosis/read-message.ts';

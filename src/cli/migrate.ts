@@ -1,4 +1,4 @@
-import { postgresAddressOf, schemaOf } from '../runtime/decide-database.ts';
+import { postgresAddressOf, schemaOf } from '../runtime/config/decide-database.ts';
 import { postgresOf } from '../runtime/open.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';

@@ -1,4 +1,4 @@
-import type { BackgroundPass } from '../runtime/background.ts';
+import type { BackgroundPass } from '../runtime/background/background.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { commandConfig, withRuntime } from './command-line/with-runtime.ts';

@@ -1,4 +1,4 @@
-import { sourcesOf } from '../runtime/sources.ts';
+import { sourcesOf } from '../runtime/admin/sources.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Counts, Overview, OverviewRow } from '../shared/overview/overview.ts';
 import { readOverview } from '../shared/overview/read.ts';

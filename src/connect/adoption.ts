@@ -1,5 +1,5 @@
-import type { ConsumerConfig } from '../runtime/consumer.ts';
-import { type Delivered, delivered } from '../runtime/message.ts';
+import type { ConsumerConfig } from '../runtime/consume/layers.ts';
+import { type Delivered, delivered } from '../runtime/context/message.ts';
 import { invalid } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
 import { checkValue, type Hints, is, type Shape } from '../shared/core/option-checks.ts';

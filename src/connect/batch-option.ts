@@ -1,4 +1,4 @@
-import type { BatchConfig } from '../runtime/batches.ts';
+import type { BatchConfig } from '../runtime/consume/batches.ts';
 import { type BatchOptions, batchLimitsOf, batchShape } from '../shared/batch/options.ts';
 import type { Context } from '../shared/core/delivery.ts';
 import { invalid } from '../shared/core/errors.ts';

@@ -1,4 +1,4 @@
-import { delivered } from '../runtime/message.ts';
+import { delivered } from '../runtime/context/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { type DeadLetterFilter, explicitSelectionOf, selectionOf } from '../shared/dead-letters/filter.ts';

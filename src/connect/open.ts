@@ -1,8 +1,8 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
-import type { Config } from '../runtime/config.ts';
-import { databasesOf } from '../runtime/emulator-databases.ts';
-import { type LogLevel, lineLog, terminalLog } from '../runtime/log.ts';
+import type { Config } from '../runtime/config/config.ts';
+import { type LogLevel, lineLog, terminalLog } from '../runtime/context/log.ts';
+import { databasesOf } from '../runtime/local/emulator-databases.ts';
 import { databaseOf, findProject, openRuntime } from '../runtime/open.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid } from '../shared/core/errors.ts';

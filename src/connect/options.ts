@@ -1,5 +1,5 @@
-import { queueName, topicName } from '../runtime/settings.ts';
-import { schemaRule } from '../runtime/validation.ts';
+import { queueName, topicName } from '../runtime/config/settings.ts';
+import { schemaRule } from '../runtime/consume/validation.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { typeNameOf } from '../shared/core/message-limits.ts';
 import { releaseServiceName, releaseUrl } from '../shared/core/names.ts';

@@ -14,9 +14,9 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import type { Prepared } from '../runtime/prepare.ts';
-import { shortName } from '../runtime/resources.ts';
-import { type Tracing, withTraceContext } from '../runtime/tracing.ts';
+import type { Prepared } from '../runtime/context/prepare.ts';
+import { shortName } from '../runtime/context/resources.ts';
+import { type Tracing, withTraceContext } from '../runtime/context/tracing.ts';
 import { type Context, verdictOf } from '../shared/core/delivery.ts';
 import { keptFailureOf } from '../shared/core/errors.ts';
 import { type Message, positionOf } from '../shared/core/message.ts';

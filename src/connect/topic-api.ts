@@ -1,5 +1,5 @@
-import type { Outgoing, Published } from '../runtime/message.ts';
-import type { StandardSchema } from '../runtime/standard-schema.ts';
+import type { StandardSchema } from '../runtime/consume/standard-schema.ts';
+import type { Outgoing, Published } from '../runtime/context/message.ts';
 import type { Queryable } from '../shared/postgres/driver.ts';
 
 /** The options of a typed topic. `Input` is the type that is published, and `Output` is the type that the schema returns. */

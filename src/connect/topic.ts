@@ -1,7 +1,7 @@
-import type { Outgoing } from '../runtime/message.ts';
-import { checkTopicName } from '../runtime/resources.ts';
+import { schemaRule, validated } from '../runtime/consume/validation.ts';
+import type { Outgoing } from '../runtime/context/message.ts';
+import { checkTopicName } from '../runtime/context/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import { schemaRule, validated } from '../runtime/validation.ts';
 import { invalid, malformed } from '../shared/core/errors.ts';
 import { checkedAttributes, checkedText } from '../shared/core/message-limits.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';

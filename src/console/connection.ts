@@ -1,9 +1,9 @@
 import type { Emulator } from '../emulator/server.ts';
+import { sourcesOf } from '../runtime/admin/sources.ts';
 import { choosePostgres, withRegisteredProject } from '../runtime/choose-database.ts';
-import { configOf } from '../runtime/config.ts';
-import type { DatabaseFlags } from '../runtime/decide-database.ts';
+import { configOf } from '../runtime/config/config.ts';
+import type { DatabaseFlags } from '../runtime/config/decide-database.ts';
 import { findProject, type OpenRuntime, openRuntime } from '../runtime/open.ts';
-import { sourcesOf } from '../runtime/sources.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { checkCredentials } from '../shared/google/credentials.ts';

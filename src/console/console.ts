@@ -1,7 +1,7 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Emulator } from '../emulator/server.ts';
-import type { DatabaseFlags } from '../runtime/decide-database.ts';
-import { lineLog } from '../runtime/log.ts';
+import type { DatabaseFlags } from '../runtime/config/decide-database.ts';
+import { lineLog } from '../runtime/context/log.ts';
 import { failureOf, textOf } from '../shared/core/errors.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';

@@ -1,6 +1,6 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Emulator } from '../emulator/server.ts';
-import { databasesOf } from '../runtime/emulator-databases.ts';
+import { databasesOf } from '../runtime/local/emulator-databases.ts';
 import { consoleHandler } from './console.ts';
 import { projectsOf } from './pages/emulator-names.ts';
 

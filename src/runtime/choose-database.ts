@@ -3,10 +3,10 @@ import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { system, within } from '../shared/core/time.ts';
 import { readRegistry } from '../shared/services/registry.ts';
-import { configOf } from './config.ts';
-import { type DatabaseFlags, decideDatabase, type Look, type PostgresAddress } from './decide-database.ts';
+import { configOf } from './config/config.ts';
+import { type DatabaseFlags, decideDatabase, type Look, type PostgresAddress } from './config/decide-database.ts';
+import { readSettings } from './config/settings.ts';
 import { isDataInFirestore, postgresOf } from './open.ts';
-import { readSettings } from './settings.ts';
 
 /**
  * Applies `decideDatabase`, inspects the database if DATABASE_URL is the only sign of Postgres, and logs the warning.

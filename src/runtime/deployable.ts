@@ -1,11 +1,11 @@
 import type { Environment } from '../shared/core/options.ts';
 import { otelMeter } from '../shared/otel.ts';
 import { postgresAt } from '../shared/postgres/open.ts';
-import { configOf } from './config.ts';
-import { explicitPostgresOf } from './decide-database.ts';
-import { type LogLevel, lineLog } from './log.ts';
+import { configOf } from './config/config.ts';
+import { explicitPostgresOf } from './config/decide-database.ts';
+import type { Deployable } from './config/settings.ts';
+import { type LogLevel, lineLog } from './context/log.ts';
 import { type OpenRuntime, openRuntime } from './open.ts';
-import type { Deployable } from './settings.ts';
 
 /** The runtime of a function or of the App Engine app: it logs to standard output, and reports to OpenTelemetry. @throws INVALID_SETTINGS */
 export async function openDeployable(deployable: Deployable, environment: Environment): Promise<OpenRuntime> {

@@ -18,9 +18,9 @@ import { checkRedis } from '../shared/redis/records.ts';
 import { redisStore } from '../shared/redis/store.ts';
 import type { Database, DatabaseParts } from '../shared/store/database.ts';
 import type { Store } from '../shared/store/store.ts';
-import { type Config, terraformDatabase } from './config.ts';
-import type { PostgresAddress } from './decide-database.ts';
-import type { EmbeddedEmulator, Ports } from './ports.ts';
+import { type Config, terraformDatabase } from './config/config.ts';
+import type { PostgresAddress } from './config/decide-database.ts';
+import type { EmbeddedEmulator, Ports } from './context/ports.ts';
 import { createRuntime } from './runtime.ts';
 
 export type Given = Pick<Ports<unknown>, 'log' | 'meter' | 'tracing' | 'emulator'> & {

@@ -1,9 +1,9 @@
 import { textOf } from '../shared/core/errors.ts';
 import { within } from '../shared/core/time.ts';
-import type { SubscriptionConfig } from './consuming.ts';
-import type { Context } from './context.ts';
-import type { RunningReceiver } from './receive.ts';
+import type { SubscriptionConfig } from './consume/subscription.ts';
+import type { Context } from './context/context.ts';
 import { shutdownLimits } from './shutdown.ts';
+import type { RunningReceiver } from './transports/receive.ts';
 
 type PlatformParts = { readonly receivers: ReadonlySet<RunningReceiver>; setTimers(areOn: boolean): Promise<void> };
 

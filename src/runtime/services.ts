@@ -11,12 +11,12 @@ import { codeOf, grpcCode } from '../shared/google/grpc.ts';
 import { readingOfSettings } from '../shared/keys/keys.ts';
 import { createPush } from '../shared/transports/push.ts';
 import { checkedFifoSubscription, checkedSubscription } from '../shared/transports/subscription.ts';
-import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consumer.ts';
-import { type DeadLetterContext, deadLettersOf } from './dead-letters.ts';
-import { recordReleaseDatabase } from './release-database.ts';
-import { createRequestExpiry } from './request-expiry.ts';
+import { createRequestExpiry } from './background/request-expiry.ts';
+import { doubtAbout } from './config/settings.ts';
+import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consume/layers.ts';
+import { type DeadLetterContext, deadLettersOf } from './context/dead-letters.ts';
+import { recordReleaseDatabase } from './delays/release-database.ts';
 import type { Runtime } from './runtime.ts';
-import { doubtAbout } from './settings.ts';
 
 /** A deployed function without its HTTP glue. */
 export type PushService = {

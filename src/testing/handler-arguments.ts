@@ -1,6 +1,6 @@
 import type { HandlerContext, TransactionHandler } from '../connect/api.ts';
-import { type Delivered, delivered, type Parsed } from '../runtime/message.ts';
-import type { SentMessage } from '../runtime/send.ts';
+import { type Delivered, delivered, type Parsed } from '../runtime/context/message.ts';
+import type { SentMessage } from '../runtime/publish/send.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { attribute, keyOrIdOf, type Message } from '../shared/core/message.ts';
 import { type Json, jsonTextOf } from '../shared/core/publishing.ts';

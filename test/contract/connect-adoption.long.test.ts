@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { shadowReport, subscribeInvoices } from '../../examples/existing-topic.ts';
 import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { ignoredVariables } from '../../src/connect/options.ts';
-import type { Delivered } from '../../src/runtime/message.ts';
+import type { Delivered } from '../../src/runtime/context/message.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { payloadKey } from '../../src/shared/keys/keys.ts';
 import { silentLog } from '../../src/testing/doubles.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { describe, expect, test, vi } from 'vitest';
 import type { SubscribeOptions } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
-import type { Delivered } from '../../src/runtime/message.ts';
+import type { Delivered } from '../../src/runtime/context/message.ts';
 import type { Context } from '../../src/shared/core/delivery.ts';
 import { connections, recorder } from '../support/connected.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import type { ConnectOptions, Toolkit, TransactionHandler } from '../../src/connect/api.ts';
-import type { Outgoing } from '../../src/runtime/message.ts';
+import type { Outgoing } from '../../src/runtime/context/message.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { collected } from '../support/collected.ts';
 import { connections } from '../support/connected.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
-import type { Delivered, Outgoing } from '../../src/runtime/message.ts';
+import type { Delivered, Outgoing } from '../../src/runtime/context/message.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 

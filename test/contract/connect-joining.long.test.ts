@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { SubscribeOptions, Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/entry/emulator.ts';
-import type { Outgoing } from '../../src/runtime/message.ts';
+import type { Outgoing } from '../../src/runtime/context/message.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { onFirestore } from '../support/database-under-test.ts';
 import { storedIn } from '../support/stored-rows.ts';

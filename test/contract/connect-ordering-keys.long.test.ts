@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import type { ConnectOptions, Toolkit } from '../../src/connect/api.ts';
-import type { Outgoing } from '../../src/runtime/message.ts';
+import type { Outgoing } from '../../src/runtime/context/message.ts';
 import { connections, createSubscription } from '../support/connected.ts';
 import { storedIn } from '../support/stored-rows.ts';
 import { hangMs } from '../support/until.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
-import type { Outgoing, Published } from '../../src/runtime/message.ts';
+import type { Outgoing, Published } from '../../src/runtime/context/message.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { upTo } from '../support/emulator-sequencing.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { configOf } from '../../src/runtime/config.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { deadLetterSubscription } from '../../src/shared/google/dead-letter-subscription.ts';
 import { silentLog } from '../../src/testing/doubles.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
-import type { Delivered } from '../../src/runtime/message.ts';
+import type { Delivered } from '../../src/runtime/context/message.ts';
 import { collected } from '../support/collected.ts';
 import { connections } from '../support/connected.ts';
 

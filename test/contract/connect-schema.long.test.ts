@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import type { ConnectOptions } from '../../src/connect/api.ts';
-import type { Outgoing } from '../../src/runtime/message.ts';
+import type { Outgoing } from '../../src/runtime/context/message.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { numberings } from '../support/database-under-test.ts';
 import { hangMs } from '../support/until.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { deadLetter } from '../../src/entry/index.ts';
-import type { Delivered, Parsed } from '../../src/runtime/message.ts';
-import type { SentMessage } from '../../src/runtime/send.ts';
+import type { Delivered, Parsed } from '../../src/runtime/context/message.ts';
+import type { SentMessage } from '../../src/runtime/publish/send.ts';
 import { collected } from '../support/collected.ts';
 import { connections } from '../support/connected.ts';
 import { userData } from '../support/user-data.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { configOf } from '../../src/runtime/config.ts';
-import { deadLetterPartsOf } from '../../src/runtime/dead-letters.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
+import { deadLetterPartsOf } from '../../src/runtime/context/dead-letters.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
 import { readDeadLetterGroups } from '../../src/shared/dead-letters/groups.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createOwnWrites } from '../../src/runtime/own-writes.ts';
+import { createOwnWrites } from '../../src/runtime/context/own-writes.ts';
 import { createOutboxFlush } from '../../src/shared/outbox/flush.ts';
 import { createOutbox } from '../../src/shared/outbox/outbox.ts';
 import { silentLog } from '../../src/testing/doubles.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { configOf } from '../../src/runtime/config.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import type { Environment } from '../../src/shared/core/options.ts';
 import { silentLog } from '../../src/testing/doubles.ts';

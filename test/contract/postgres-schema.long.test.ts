@@ -3,7 +3,7 @@ import pg from 'pg';
 import { describe, expect, inject, onTestFinished, test } from 'vitest';
 import type { ConnectOptions } from '../../src/connect/api.ts';
 import { postgres } from '../../src/entry/postgres.ts';
-import { configOf } from '../../src/runtime/config.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { serverFault } from '../../src/shared/postgres/decide.ts';
 import { expiryBatch } from '../../src/shared/postgres/expiry.ts';

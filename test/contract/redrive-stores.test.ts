@@ -1,6 +1,6 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
-import { configOf } from '../../src/runtime/config.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import type { DedupRecord } from '../../src/shared/dedup/decide.ts';
 import { twoTierRecordStore } from '../../src/shared/dedup/two-tier.ts';

@@ -1,10 +1,10 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { toolkitOf } from '../../src/connect/toolkit.ts';
-import { configOf } from '../../src/runtime/config.ts';
-import type { Ports } from '../../src/runtime/ports.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
+import type { Program } from '../../src/runtime/config/settings.ts';
+import type { Ports } from '../../src/runtime/context/ports.ts';
 import { createRuntime } from '../../src/runtime/runtime.ts';
 import { releaseService } from '../../src/runtime/services.ts';
-import type { Program } from '../../src/runtime/settings.ts';
 import { firestoreStore } from '../../src/shared/firestore/store.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../support/databases.ts';

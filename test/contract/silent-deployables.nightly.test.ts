@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { configOf } from '../../src/runtime/config.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { loadFirestore } from '../../src/shared/firestore/open.ts';
 import { firestoreRecordStore } from '../../src/shared/firestore/records.ts';

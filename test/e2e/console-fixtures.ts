@@ -1,7 +1,7 @@
 import { expect } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
 import { sections } from '../../src/console/sections.ts';
-import type { Outgoing } from '../../src/runtime/message.ts';
+import type { Outgoing } from '../../src/runtime/context/message.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { rowVersionsOf } from '../support/postgres-schemas.ts';
 import { storeOf } from '../support/store-under-test.ts';

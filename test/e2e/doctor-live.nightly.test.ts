@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { configOf } from '../../src/runtime/config.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { startCloudFront } from '../support/cloud-front/front.ts';

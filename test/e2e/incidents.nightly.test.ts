@@ -2,7 +2,7 @@
 
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/facts.ts';
-import type { Outgoing } from '../../src/runtime/message.ts';
+import type { Outgoing } from '../../src/runtime/context/message.ts';
 import type { Cause, Diagnosis } from '../../src/shared/core/diagnosis.ts';
 import { reasonSentences } from '../../src/shared/dead-letters/explanations.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';

@@ -34,7 +34,7 @@ function privateNamesIn(text: string): string[] {
 const unrelated: Readonly<Record<string, readonly string[]>> = {
   'src/shared/core/onward.ts': ['googclient_'],
   // Where Zod documents a schema's definition, for library authors.
-  'src/runtime/schema-paths.ts': ['_def', '_zod'],
+  'src/runtime/consume/schema-paths.ts': ['_def', '_zod'],
 };
 
 test('private members of Google’s clients are used in one file per client, and only those that are listed', () => {

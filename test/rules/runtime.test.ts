@@ -21,7 +21,7 @@ const deadLetterFactory = /^(deadLetterTopic|rejectedDeadLetters)$/;
 
 describe('the runtime', () => {
   test('alone constructs stores', () => {
-    expect(callers(storeFactory)).toEqual(['src/runtime/context.ts', 'src/runtime/open.ts']);
+    expect(callers(storeFactory)).toEqual(['src/runtime/context/context.ts', 'src/runtime/open.ts']);
   });
 
   test('alone assembles layers, relays and transports', () => {
@@ -29,7 +29,7 @@ describe('the runtime', () => {
   });
 
   test('decides in one function where dead letters go', () => {
-    const path = 'src/runtime/dead-letters.ts';
+    const path = 'src/runtime/context/dead-letters.ts';
     expect(callers(deadLetterFactory)).toEqual([path]);
     const text = textOf(path);
     const functions = nodesOf(text).filter(({ type }) => type === 'FunctionDeclaration');

@@ -9,11 +9,11 @@ import { runCli } from '../../src/cli/program.ts';
 import type { FieldOverride, IndexDefinitions } from '../../src/emulator/firestore/index-definitions.ts';
 import type { Grant } from '../../src/emulator/iam/grants.ts';
 import { startEmulator } from '../../src/emulator/server.ts';
-import { configOf } from '../../src/runtime/config.ts';
-import { httpHandlerOf } from '../../src/runtime/http.ts';
+import { configOf } from '../../src/runtime/config/config.ts';
+import { httpHandlerOf } from '../../src/runtime/context/http.ts';
+import { createTaskCalls } from '../../src/runtime/delays/task-calls.ts';
 import { openRuntime } from '../../src/runtime/open.ts';
 import { releaseService } from '../../src/runtime/services.ts';
-import { createTaskCalls } from '../../src/runtime/task-calls.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 

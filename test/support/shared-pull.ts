@@ -1,4 +1,4 @@
-import { createControls } from '../../src/runtime/controls.ts';
+import { createControls } from '../../src/runtime/consume/controls.ts';
 import { type Handler, verdictOf } from '../../src/shared/core/delivery.ts';
 import { type PullParts, type PullRules, startSharedPull } from '../../src/shared/transports/pull.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';

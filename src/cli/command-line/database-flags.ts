@@ -1,4 +1,4 @@
-import type { DatabaseFlags } from '../../runtime/decide-database.ts';
+import type { DatabaseFlags } from '../../runtime/config/decide-database.ts';
 
 export type DatabaseFlagValues = { readonly [Name in 'database-url' | 'database-schema']: string | undefined };
 

@@ -1,4 +1,4 @@
-import { type DatabaseFlags, type PostgresAddress, publicUrlOf } from '../../runtime/decide-database.ts';
+import { type DatabaseFlags, type PostgresAddress, publicUrlOf } from '../../runtime/config/decide-database.ts';
 import { quoted } from './quoted.ts';
 
 /** What a printed command needs beyond the variables of the shell, to reach the same data as the command that printed it. Both may be empty. */

@@ -1,4 +1,4 @@
-import { type LogLevel, lineLog } from '../../runtime/log.ts';
+import { type LogLevel, lineLog } from '../../runtime/context/log.ts';
 import { printable } from './printable.ts';
 
 /** A command logs to standard error, beside its own output. */

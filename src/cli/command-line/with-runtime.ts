@@ -1,7 +1,7 @@
 import { choosePostgres, withRegisteredProject } from '../../runtime/choose-database.ts';
-import { type Config, configOf } from '../../runtime/config.ts';
+import { type Config, configOf } from '../../runtime/config/config.ts';
+import type { Program } from '../../runtime/config/settings.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
-import type { Program } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { type DatabaseFlagValues, databaseFlagsOf } from './database-flags.ts';
 import { stderrLog } from './log.ts';

@@ -1,4 +1,4 @@
-import { checkDeadLetterTopics, defaultDeadLetterSubscription, prepareImport } from '../../runtime/dead-letter-topics.ts';
+import { checkDeadLetterTopics, defaultDeadLetterSubscription, prepareImport } from '../../runtime/admin/dead-letter-topics.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';

@@ -1,4 +1,4 @@
-import type { TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { failureLine, withoutDetails } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { reasonSentences } from '../../shared/dead-letters/explanations.ts';

@@ -1,6 +1,6 @@
-import type { DelayCommands } from '../../runtime/delays.ts';
+import { queueMismatch } from '../../runtime/admin/stored-delays.ts';
+import type { DelayCommands } from '../../runtime/delays/delays.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import { queueMismatch } from '../../runtime/stored-delays.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { isOnTime } from '../../shared/delay/status.ts';

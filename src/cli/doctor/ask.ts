@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import type { Settings } from '../../runtime/settings.ts';
+import type { Settings } from '../../runtime/config/settings.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system, within } from '../../shared/core/time.ts';

@@ -1,6 +1,6 @@
 import { withRegisteredProject } from '../../runtime/choose-database.ts';
-import { configOf } from '../../runtime/config.ts';
-import { decideDatabase } from '../../runtime/decide-database.ts';
+import { configOf } from '../../runtime/config/config.ts';
+import { decideDatabase } from '../../runtime/config/decide-database.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { bare } from '../../shared/core/options.ts';

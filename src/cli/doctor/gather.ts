@@ -1,9 +1,9 @@
 import { dirname, join } from 'node:path';
 import type { PubSub } from '@google-cloud/pubsub';
-import { configOf } from '../../runtime/config.ts';
+import { configOf } from '../../runtime/config/config.ts';
+import type { Settings } from '../../runtime/config/settings.ts';
+import { shortName } from '../../runtime/context/resources.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
-import { shortName } from '../../runtime/resources.ts';
-import type { Settings } from '../../runtime/settings.ts';
 import { system, within } from '../../shared/core/time.ts';
 import { cloudAdmin } from '../../shared/google/admin.ts';
 import { attemptLimitOf, longestRetentionSeconds } from '../../shared/google/safe-resources.ts';

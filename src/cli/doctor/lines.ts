@@ -1,6 +1,6 @@
 import { styleText } from 'node:util';
-import type { Config } from '../../runtime/config.ts';
-import { publicUrlOf } from '../../runtime/decide-database.ts';
+import type { Config } from '../../runtime/config/config.ts';
+import { publicUrlOf } from '../../runtime/config/decide-database.ts';
 import { type Location, located } from '../command-line/location.ts';
 import { printable } from '../command-line/printable.ts';
 import { fixLines } from './diagnosis-lines.ts';

@@ -1,4 +1,4 @@
-import { terraformDatabase } from '../../runtime/config.ts';
+import { terraformDatabase } from '../../runtime/config/config.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import { isReleaseRecorded } from '../../shared/delay/release-record.ts';

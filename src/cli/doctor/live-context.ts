@@ -1,6 +1,6 @@
 import type { PubSub } from '@google-cloud/pubsub';
+import type { Settings } from '../../runtime/config/settings.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import type { Settings } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { CloudAdmin } from '../../shared/google/admin.ts';
 import type { Asking } from './ask.ts';

@@ -1,7 +1,7 @@
-import { configOf } from '../../runtime/config.ts';
+import { configOf } from '../../runtime/config/config.ts';
+import { shortName } from '../../runtime/context/resources.ts';
+import { type ReleaseServer, serveReleases } from '../../runtime/delays/release-server.ts';
 import { type Given, openRuntime } from '../../runtime/open.ts';
-import { type ReleaseServer, serveReleases } from '../../runtime/release-server.ts';
-import { shortName } from '../../runtime/resources.ts';
 import { deadLetter } from '../../shared/core/delivery.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
 import type { Log, Meter, Task } from '../../shared/core/ports.ts';

@@ -1,5 +1,5 @@
+import { shortName } from '../../runtime/context/resources.ts';
 import type { Given } from '../../runtime/open.ts';
-import { shortName } from '../../runtime/resources.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import { fullTopicName, hash } from '../../shared/core/message.ts';
 import { system } from '../../shared/core/time.ts';

@@ -1,6 +1,6 @@
-import { configOf } from '../../runtime/config.ts';
+import { configOf } from '../../runtime/config/config.ts';
+import { shortName } from '../../runtime/context/resources.ts';
 import { findProject, openRuntime } from '../../runtime/open.ts';
-import { shortName } from '../../runtime/resources.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { bare, type Environment } from '../../shared/core/options.ts';
 import { system, within } from '../../shared/core/time.ts';

@@ -1,4 +1,4 @@
-import type { DatabaseChoice, DatabaseFlags, PostgresAddress } from '../../runtime/decide-database.ts';
+import type { DatabaseChoice, DatabaseFlags, PostgresAddress } from '../../runtime/config/decide-database.ts';
 import { type OpenRuntime, postgresOf } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { urlWordOf } from '../command-line/location.ts';

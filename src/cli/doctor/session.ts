@@ -1,5 +1,5 @@
+import type { Program } from '../../runtime/config/settings.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import type { Program } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { type DatabaseFlagValues, databaseFlagsOf } from '../command-line/database-flags.ts';
 import { databaseWordsOf, type Location } from '../command-line/location.ts';

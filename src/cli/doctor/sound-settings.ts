@@ -1,4 +1,4 @@
-import { readSettings, settings } from '../../runtime/settings.ts';
+import { readSettings, settings } from '../../runtime/config/settings.ts';
 import { errorCodeOf, invalid, textOf } from '../../shared/core/errors.ts';
 import { bare, type Environment, readOptions } from '../../shared/core/options.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';

@@ -1,5 +1,5 @@
-import { defaultDeadLetterSubscription, hasDeadLetterStore, readableSubscription } from '../../runtime/dead-letter-topics.ts';
-import { letterStorePartsOf } from '../../runtime/dead-letters.ts';
+import { defaultDeadLetterSubscription, hasDeadLetterStore, readableSubscription } from '../../runtime/admin/dead-letter-topics.ts';
+import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';

@@ -1,4 +1,4 @@
-import { topicName } from '../../runtime/settings.ts';
+import { topicName } from '../../runtime/config/settings.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import { isReason, type Reason, reasons } from '../../shared/redrive/reasons.ts';

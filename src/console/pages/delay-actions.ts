@@ -1,4 +1,4 @@
-import { queueMismatch } from '../../runtime/stored-delays.ts';
+import { queueMismatch } from '../../runtime/admin/stored-delays.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Delayed } from '../../shared/delay/client.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';

@@ -1,4 +1,4 @@
-import { type ImportResult, prepareImport, type TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import { type ImportResult, prepareImport, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { importWarning } from '../../shared/dead-letters/explanations.ts';
 import { forgetTopicChecks } from '../reads/dead-letter-topics.ts';

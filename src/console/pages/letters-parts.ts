@@ -1,4 +1,4 @@
-import { configOf } from '../../runtime/config.ts';
+import { configOf } from '../../runtime/config/config.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { reasonSentences } from '../../shared/dead-letters/explanations.ts';

@@ -1,5 +1,5 @@
-import { hasDeadLetterStore, readableSubscription } from '../../runtime/dead-letter-topics.ts';
-import { letterStorePartsOf } from '../../runtime/dead-letters.ts';
+import { hasDeadLetterStore, readableSubscription } from '../../runtime/admin/dead-letter-topics.ts';
+import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
 import { withStoredLetters } from '../../shared/dead-letters/redriven.ts';

@@ -1,4 +1,4 @@
-import type { TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import type { Cause, ProblemGroup } from '../../shared/core/diagnosis.ts';
 import { type ProblemsAnswer, readProblems } from '../../shared/diagnosis/read-problems.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';

@@ -1,4 +1,4 @@
-import { NoDeadLetterTopic } from '../../runtime/dead-letters.ts';
+import { NoDeadLetterTopic } from '../../runtime/context/dead-letters.ts';
 import { invalid, malformed } from '../../shared/core/errors.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import { pause } from '../../shared/core/time.ts';

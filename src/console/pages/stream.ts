@@ -1,4 +1,4 @@
-import { shortName } from '../../runtime/resources.ts';
+import { shortName } from '../../runtime/context/resources.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { readStream, type Square, type StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
 import type { Registry } from '../../shared/services/registry.ts';

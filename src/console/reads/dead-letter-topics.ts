@@ -1,5 +1,5 @@
 import type { Emulator } from '../../emulator/server.ts';
-import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/dead-letter-topics.ts';
+import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import type { System } from '../../shared/core/ports.ts';
 import type { Registry } from '../../shared/services/registry.ts';

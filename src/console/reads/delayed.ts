@@ -1,4 +1,4 @@
-import { shortName } from '../../runtime/resources.ts';
+import { shortName } from '../../runtime/context/resources.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { countOf, hourOf, merged, quantileMs } from '../../shared/delay/status.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';

@@ -1,6 +1,6 @@
+import { sourcesOf } from '../../runtime/admin/sources.ts';
+import { resolveSettings } from '../../runtime/config/resolve-settings.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import { resolveSettings } from '../../runtime/resolve-settings.ts';
-import { sourcesOf } from '../../runtime/sources.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import type { Answer, Sources } from '../../shared/diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../../shared/services/registry.ts';

@@ -1,4 +1,4 @@
-import { shortName } from '../../runtime/resources.ts';
+import { shortName } from '../../runtime/context/resources.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { failureLine } from './failure.ts';
 import { type Html, html } from './html.ts';

@@ -1,8 +1,8 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../../emulator/server.ts';
-import type { DelayCommands } from '../../runtime/delays.ts';
+import type { Settings } from '../../runtime/config/settings.ts';
+import type { DelayCommands } from '../../runtime/delays/delays.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import type { Settings } from '../../runtime/settings.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
 import type { CheckedDelays } from '../../shared/delay/client.ts';

@@ -2,7 +2,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import pg from 'pg';
 import { connect } from '../../../src/entry/index.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
-import { presets } from '../../../src/runtime/config.ts';
+import { presets } from '../../../src/runtime/config/config.ts';
 import { errorCodeOf, textOf } from '../../../src/shared/core/errors.ts';
 import { atOnce } from '../../../src/shared/core/time.ts';
 import { pubsubSettings } from '../../../src/shared/google/broker.ts';

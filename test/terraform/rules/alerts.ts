@@ -1,6 +1,6 @@
 import { redriveCommandOf } from '../../../src/cli/redrive/input.ts';
-import { lineLog } from '../../../src/runtime/log.ts';
-import { readSettings } from '../../../src/runtime/settings.ts';
+import { readSettings } from '../../../src/runtime/config/settings.ts';
+import { lineLog } from '../../../src/runtime/context/log.ts';
 import { textOf as errorText } from '../../../src/shared/core/errors.ts';
 import { invocationOf } from '../../support/invocation.ts';
 import { deployedIn, isRelease } from './deployables.ts';

@@ -1,4 +1,4 @@
-import { readSettings, settings } from '../../../src/runtime/settings.ts';
+import { readSettings, settings } from '../../../src/runtime/config/settings.ts';
 import { type OptionTable, readOptions } from '../../../src/shared/core/options.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { delayOptions } from '../../../src/shared/delay/options.ts';

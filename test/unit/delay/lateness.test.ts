@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { lineLog } from '../../../src/runtime/log.ts';
+import { lineLog } from '../../../src/runtime/context/log.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { latenessBoundsMs } from '../../../src/shared/core/metrics.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';

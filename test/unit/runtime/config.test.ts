@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { configOf, presets } from '../../../src/runtime/config.ts';
-import { deadLettersOf } from '../../../src/runtime/dead-letters.ts';
-import type { Program } from '../../../src/runtime/settings.ts';
+import { configOf, presets } from '../../../src/runtime/config/config.ts';
+import type { Program } from '../../../src/runtime/config/settings.ts';
+import { deadLettersOf } from '../../../src/runtime/context/dead-letters.ts';
 import { readOptions } from '../../../src/shared/core/options.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';

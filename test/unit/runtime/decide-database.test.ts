@@ -1,6 +1,12 @@
 import { expect, test } from 'vitest';
-import { type DatabaseFlags, decideDatabase, explicitPostgresOf, type Look, publicUrlOf } from '../../../src/runtime/decide-database.ts';
-import { readSettings } from '../../../src/runtime/settings.ts';
+import {
+  type DatabaseFlags,
+  decideDatabase,
+  explicitPostgresOf,
+  type Look,
+  publicUrlOf,
+} from '../../../src/runtime/config/decide-database.ts';
+import { readSettings } from '../../../src/runtime/config/settings.ts';
 import type { Environment } from '../../../src/shared/core/options.ts';
 
 const url = 'postgres://shop:s3cret@127.0.0.1/shop';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decideForward } from '../../../src/runtime/decide-forwarding.ts';
+import { decideForward } from '../../../src/runtime/publish/decide-forwarding.ts';
 
 const forward = {
   source: 's',

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { refusingEarly, waitingUntilDue } from '../../../src/runtime/early-messages.ts';
+import { refusingEarly, waitingUntilDue } from '../../../src/runtime/consume/early-messages.ts';
 import { ack, type Context, verdictOf } from '../../../src/shared/core/delivery.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { lineLog } from '../../../src/runtime/log.ts';
+import { lineLog } from '../../../src/runtime/context/log.ts';
 
 function lines(least?: Parameters<typeof lineLog>[1]): string[] {
   const written: string[] = [];

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createBackground } from '../../../src/runtime/background.ts';
+import { createBackground } from '../../../src/runtime/background/background.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
 test('a message that a relay moves from its counter to the outbox between two reads still gets a wake-up', async () => {

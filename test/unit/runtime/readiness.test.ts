@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createReadiness } from '../../../src/runtime/readiness.ts';
+import { createReadiness } from '../../../src/runtime/context/readiness.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { configOf } from '../../../src/runtime/config.ts';
-import { resolveSettings } from '../../../src/runtime/resolve-settings.ts';
+import { configOf } from '../../../src/runtime/config/config.ts';
+import { resolveSettings } from '../../../src/runtime/config/resolve-settings.ts';
 import { firestoreStore } from '../../../src/shared/firestore/store.ts';
 import { registrationKeyOf } from '../../../src/shared/services/decide.ts';
 import { readRegistry } from '../../../src/shared/services/registry.ts';

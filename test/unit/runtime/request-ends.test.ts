@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { createControls } from '../../../src/runtime/controls.ts';
-import { createRequestPasses } from '../../../src/runtime/request-passes.ts';
+import { createRequestPasses } from '../../../src/runtime/background/request-passes.ts';
+import { createControls } from '../../../src/runtime/consume/controls.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import { createPushPlaces, type RequestScope } from '../../../src/shared/transports/push-places.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';

@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { honouringWaits } from '../../../src/runtime/requested-waits.ts';
+import { honouringWaits } from '../../../src/runtime/consume/requested-waits.ts';
 import { nack } from '../../../src/shared/core/delivery.ts';
 import { longestWaitMs } from '../../../src/shared/core/wait.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { expiryOf } from '../../../src/runtime/retention.ts';
+import { expiryOf } from '../../../src/runtime/consume/retention.ts';
 import { factsOf } from '../../../src/shared/transports/subscription.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 

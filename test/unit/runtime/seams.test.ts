@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { AnySubscribeOptions } from '../../../src/connect/api.ts';
 import { deadLetter, retry } from '../../../src/entry/index.ts';
-import type { Delivered } from '../../../src/runtime/message.ts';
+import type { Delivered } from '../../../src/runtime/context/message.ts';
 import { virtualService } from '../../support/memory-runtimes.ts';
 
 /** One process in virtual time, subscribed to `orders`. */

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type Deployable, doubtAbout, readSettings } from '../../../src/runtime/settings.ts';
+import { type Deployable, doubtAbout, readSettings } from '../../../src/runtime/config/settings.ts';
 
 const queue = 'projects/p/locations/l/queues/q';
 const dedup = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: 'topic:out' };

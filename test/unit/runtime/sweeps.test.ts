@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { skippingIdleSweeps } from '../../../src/runtime/sweeps.ts';
+import { skippingIdleSweeps } from '../../../src/runtime/consume/sweeps.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import { fakePull } from '../../support/fake-subscription.ts';
 import { manualSystem } from '../../support/manual-system.ts';

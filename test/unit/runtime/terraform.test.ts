@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { readConfigurations, resourcesOf, terraformFolder } from '../../../scripts/terraform-hcl.ts';
 import { allowedSettings } from '../../../scripts/terraform-settings.ts';
-import { settings } from '../../../src/runtime/settings.ts';
+import { settings } from '../../../src/runtime/config/settings.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { delayOptions } from '../../../src/shared/delay/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';

@@ -4,9 +4,9 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import * as mini from 'zod/mini';
 import { z as z3 } from 'zod/v3';
-import { type Delivered, delivered } from '../../../src/runtime/message.ts';
-import type { StandardSchema } from '../../../src/runtime/standard-schema.ts';
-import { validated, validating } from '../../../src/runtime/validation.ts';
+import type { StandardSchema } from '../../../src/runtime/consume/standard-schema.ts';
+import { validated, validating } from '../../../src/runtime/consume/validation.ts';
+import { type Delivered, delivered } from '../../../src/runtime/context/message.ts';
 import { failureOf } from '../../../src/shared/core/errors.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { createCommits } from '../../../src/runtime/commits.ts';
-import { createOwnWrites } from '../../../src/runtime/own-writes.ts';
-import { createRate } from '../../../src/runtime/rate.ts';
+import { createRate } from '../../../src/runtime/consume/rate.ts';
+import { createOwnWrites } from '../../../src/runtime/context/own-writes.ts';
+import { createCommits } from '../../../src/runtime/publish/commits.ts';
 import { beforeKill } from '../../../src/runtime/shutdown.ts';
 import { createPushPlaces } from '../../../src/shared/transports/push-places.ts';
 import { checkTimeOf, nextPassOf, wakeBodyOf, wakeTimeOf, wakeUpOf } from '../../../src/shared/wake/decide.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { createRate } from '../../../src/runtime/rate.ts';
+import { createRate } from '../../../src/runtime/consume/rate.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 import { heldHandler, sharedPull } from '../../support/shared-pull.ts';
 

@@ -1,0 +1,110 @@
+import { lazy } from '../../shared/core/lazy.ts';
+import { encodeName, fullSubscriptionName } from '../../shared/core/message.ts';
+import { isReadable, settledGet } from '../../shared/core/records.ts';
+import { createDeadLetterCommands, type Retrier, type Verb, type Work } from '../../shared/dead-letters/commands.ts';
+import { isRunByService, type ServiceKind } from '../../shared/dead-letters/decide.ts';
+import type { Selection } from '../../shared/dead-letters/filter.ts';
+import type { DeadLetterParts } from '../../shared/dead-letters/parts.ts';
+import { createRepublish } from '../../shared/dead-letters/republish.ts';
+import type { DeadLetterRecord, RetryOwner } from '../../shared/dead-letters/store.ts';
+import { successorsOf } from '../../shared/fifo/consumers.ts';
+import { keyOfSetting } from '../../shared/keys/keys.ts';
+import { acceptNew } from '../../shared/redrive/redrive.ts';
+import type { RegisteredSubscription, Registry } from '../../shared/services/registry.ts';
+import type { RunningSubscription } from '../consume/subscription.ts';
+import type { Context } from '../context/context.ts';
+import { deadLetterPartsOf } from '../context/dead-letters.ts';
+import { shortName } from '../context/resources.ts';
+import { redrivePartsOf } from './redrive.ts';
+
+/** Opens the commands for stored dead letters. A retry starts at once if one of `subscriptions` owns it. */
+export const deadLetterCommandsOf = <Transaction>(context: Context<Transaction>, subscriptions: ReadonlySet<RunningSubscription>) =>
+  lazy(async () => {
+    const { config, publisher, system, log } = context;
+    const { streams, inspect } = await context.store();
+    const onRequested = (owner: RetryOwner, id: string) =>
+      [...subscriptions]
+        .find(({ name, consumer }) => consumer === owner.consumer && shortName(name) === owner.subscription)
+        ?.offerRetry(id);
+    const republish = createRepublish({ streams, publisher, system, log }, config.delays.finalTopic);
+    const parts = await deadLetterPartsOf(context);
+    const newRetrier = () => createRetrier(context, parts);
+    const commands = createDeadLetterCommands({ ...parts, inspect, republish, newRetrier, onRequested });
+    const work = async (verb: Verb, given: Work): Promise<number> => {
+      const count = await commands.work(verb, given);
+      // An earlier call may have stored a retry and ended before its wake-up. This call no longer finds that dead letter.
+      // Protection: a retried dead letter gets a wake-up.
+      if (verb === 'retry') await Promise.all([...subscriptions].map((subscription) => subscription.checkRetries?.()));
+      return count;
+    };
+    return { ...commands, work, retry: (of: Selection) => work('retry', { of }), discard: (of: Selection) => work('discard', { of }) };
+  });
+
+/**
+ * The registration of a subscription, by its full name: a dead-letter topic may serve several projects. If there are several, the most recently seen is
+ * used.
+ */
+export const registrationOf = ({ subscriptions }: Pick<Registry, 'subscriptions'>, source: string): RegisteredSubscription | undefined =>
+  subscriptions
+    .filter(({ name, service }) => fullSubscriptionName(name, service.project) === source)
+    .sort((a, b) => b.lastSeenAtMs - a.lastSeenAtMs)[0];
+
+/** Remembers the result for each list of arguments. */
+function memoized<Given extends readonly string[], T>(find: (...given: Given) => T): (...given: Given) => T {
+  const known = new Map<string, T>();
+  return (...given) => {
+    const key = JSON.stringify(given);
+    if (!known.has(key)) known.set(key, find(...given));
+    return known.get(key) as T;
+  };
+}
+
+function createRetrier<Transaction>(context: Context<Transaction>, parts: DeadLetterParts): Retrier {
+  const { resources, broker } = context;
+  const registry = lazy(() => context.registry());
+
+  const subscriptionsOf = memoized(async (consumer: string) => {
+    const { record } =
+      (await settledGet({ ...parts, store: (await context.store()).consumers }, encodeName(consumer, 'the consumer'))) ?? {};
+    return record && isReadable(record) ? record.subscriptions : [];
+  });
+
+  const currentSubscription = memoized(async (consumer: string, subscription: string, source: string): Promise<string> => {
+    const successors = successorsOf(await subscriptionsOf(consumer), source);
+    if (successors.length === 0) return subscription;
+    for (const name of [source, ...successors.map(({ name }) => name)]) if (!(await resources.isDeleted(name))) return shortName(name);
+    return subscription;
+  });
+
+  const serviceOf = async ({ consumer, message }: DeadLetterRecord): Promise<{ kind: ServiceKind; consumer: string }> => {
+    const registered = registrationOf(await registry(), message?.source ?? '');
+    // Only a service that runs stored retries lists its subscriptions in its consumer's record.
+    if (!registered) return { kind: consumer !== '' && (await subscriptionsOf(consumer)).length > 0 ? 'stopped' : 'other', consumer };
+    const kind = !registered.storesDeadLetters ? 'other' : registered.status === 'down' ? 'stopped' : 'stores';
+    return { kind, consumer: consumer || registered.consumer };
+  };
+
+  const topicOf = async (source: string): Promise<string> => {
+    const [{ topic }] = await broker.subscription(source).getMetadata();
+    if (!topic?.startsWith('projects/')) throw new Error(`the topic of ${source} was deleted`);
+    return topic;
+  };
+
+  const accepting = memoized(async (consumer: string) => {
+    const { CONSUMER, DEDUP_KEY } = context.config.settings;
+    const redriving = await redrivePartsOf(context, consumer || CONSUMER, keyOfSetting(DEDUP_KEY));
+    return acceptNew({ ...redriving, deadLetters: { topicOf }, as: 'accept-new', dryRun: false });
+  });
+
+  return {
+    async ownerOf(letter) {
+      const { kind, consumer } = isRunByService(letter, 'other') ? { kind: 'other' as const, ...letter } : await serviceOf(letter);
+      if (!isRunByService(letter, kind)) return undefined;
+      return { consumer, subscription: await currentSubscription(consumer, letter.subscription, letter.message?.source ?? '') };
+    },
+    async redrive(info, letter) {
+      const outcome = await (await accepting((await serviceOf(letter)).consumer))({ info, pull: 0 });
+      return outcome.kind === 'left' ? outcome.why : undefined;
+    },
+  };
+}

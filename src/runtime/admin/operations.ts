@@ -1,0 +1,74 @@
+import { keyOrIdOf, type Message } from '../../shared/core/message.ts';
+import { forwarded } from '../../shared/core/onward.ts';
+import { readOptions } from '../../shared/core/options.ts';
+import type { DeadLetters } from '../../shared/core/ports.ts';
+import { within } from '../../shared/core/time.ts';
+import { diagnoseStream } from '../../shared/diagnosis/read-stream.ts';
+import { createFifoCommands, type FifoCommandParts, type FifoCommands } from '../../shared/fifo/commands.ts';
+import type { StartAt } from '../../shared/fifo/decide.ts';
+import { fifoOptions } from '../../shared/fifo/options.ts';
+import type { Context } from '../context/context.ts';
+import { deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
+import { withFields } from '../context/log.ts';
+import { shortName } from '../context/resources.ts';
+import type { DelayParts } from '../delays/delays.ts';
+import { type RedriveRequest, runRedrive } from './redrive.ts';
+import { sourcesOf } from './sources.ts';
+
+/** Operator commands, used by `connect`, the CLI and the console. */
+export function createOperations<Transaction>(context: Context<Transaction>, delays: DelayParts<Transaction>) {
+  const { broker, publisher, resources, system, log } = context;
+
+  /** A skipped message goes where the subscription's other dead letters go. The CLI and the console find that topic in the registry. */
+  const deadLettersFor = (consumer: string, subscription: string | undefined): DeadLetters => ({
+    async publish(message, verdict) {
+      const findTopic = async () =>
+        subscription === undefined
+          ? (await context.resolvedSettings()).deadLetterTopicOf(consumer, message.subscription)
+          : resources.deadLetterPolicyTopic(subscription);
+      const policyTopic = deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
+      // Protection: a message that an operator skips is stored.
+      await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
+    },
+  });
+
+  return {
+    /** Shows and changes a consumer's position in its streams. `skip` throws `NoDeadLetterTopic` rather than lose a message. */
+    async streamCommands(
+      consumer: string,
+      more?: Partial<FifoCommandParts>,
+      subscription?: string,
+      startAt?: StartAt,
+    ): Promise<FifoCommands> {
+      // A process that handles the subscription knows its settings without the registry.
+      const own = more?.sweep && readOptions(fifoOptions, more.options, context.config.tuning);
+      const sources = await sourcesOf(
+        { ...context, delays },
+        own && { gapTimeoutMs: own.gapTimeoutMs, ...(typeof startAt === 'number' && { startAt }) },
+      );
+      const { gapTimeoutMs = fifoOptions.gapTimeoutMs.default } = sources.limitsOf?.(consumer) ?? {};
+      const options = { gapTimeoutMs, ...more?.options };
+      const limited = { ...sources, limitsOf: () => ({ ...sources.limitsOf?.(consumer), gapTimeoutMs: options.gapTimeoutMs }) };
+      const { storeTimeoutMs } = readOptions(fifoOptions, options);
+      return createFifoCommands({
+        ...{ consumer, system, log, store: sources.store.cursors },
+        diagnose: (stream) =>
+          within(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the diagnosis', diagnoseStream(limited, consumer, stream)),
+        deadLetters: loggingDeadLetters(
+          deadLettersFor(consumer, subscription),
+          withFields(log, { consumer, subscription: subscription && shortName(subscription) }),
+        ),
+        ...more,
+        options,
+      });
+    },
+
+    /** Publishes a parked message to its topic again: its consumer runs it at once, and other consumers see a duplicate. */
+    async redeliver(message: Message): Promise<void> {
+      const [{ topic }] = await broker.subscription(message.subscription).getMetadata();
+      await publisher.publish(topic ?? '', [forwarded(message, keyOrIdOf(message))]);
+    },
+
+    redrive: (request: RedriveRequest) => runRedrive(context, request),
+  };
+}

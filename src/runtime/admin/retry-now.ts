@@ -1,0 +1,66 @@
+import { invalid, textOf } from '../../shared/core/errors.ts';
+import { checkedKey } from '../../shared/core/message.ts';
+import { checkedOptions, is } from '../../shared/core/option-checks.ts';
+import type { RetryOwner } from '../../shared/dead-letters/store.ts';
+import type { RetryNowRequest, RetryNowResult } from '../../shared/retries/decide-now.ts';
+import { requestRetry } from '../../shared/retries/now.ts';
+import { createWakes } from '../background/wake-ups.ts';
+import { waitPartsOf } from '../consume/retries.ts';
+import type { RunningSubscription } from '../consume/subscription.ts';
+import type { Context } from '../context/context.ts';
+import { shortName } from '../context/resources.ts';
+import type { DelayParts } from '../delays/delays.ts';
+import { endpointOf } from '../transports/push-subscription.ts';
+
+const isName = (name: unknown) => typeof name === 'string' && name !== '';
+const shape = {
+  consumer: is.rule('the name of a consumer', isName),
+  key: is.rule('the key of a message', isName),
+  attempts: is.rule('a whole number, 0 or greater', (count) => Number.isSafeInteger(count) && Number(count) >= 0),
+};
+
+const requested = 'The message runs now, if a service of its subscription is running.';
+const atNextPass =
+  'The message is due now, but its push service could not be woken. It runs at the next tick of that service, or within a minute if it always has CPU.';
+
+/** "Retry now" for a message without a stream. @returns a function that @throws INVALID_SETTINGS, MALFORMED_MESSAGE, STORE_UNAVAILABLE */
+export function createRetryNow<Transaction>(
+  context: Context<Transaction>,
+  delays: DelayParts<Transaction>,
+  subscriptions: ReadonlySet<RunningSubscription>,
+): (request: RetryNowRequest) => Promise<RetryNowResult> {
+  const { resources, log } = context;
+
+  /** A pull watches the store. A push service has CPU only in a request, so it is sent a wake-up. @returns whether the retry starts at once */
+  const wake = async ({ consumer, subscription }: RetryOwner): Promise<boolean> => {
+    const own = [...subscriptions].find((one) => one.consumer === consumer && shortName(one.name) === subscription);
+    if (own) return (await own.wakeNow?.()) ?? true;
+    const { delivery } =
+      (await context.registry()).subscriptions.find((one) => one.consumer === consumer && one.name === subscription) ?? {};
+    if (delivery === 'pull') return true;
+    const push = await resources.pushConfig(subscription);
+    if (!push) return delivery === undefined;
+    const endpoint = async () => endpointOf(push);
+    return createWakes(context, { subscription, endpoint, delays, timers: undefined }).now();
+  };
+
+  const hasKeysInDatabase = async (consumer: string): Promise<boolean> => {
+    if (context.config.keyStore === 'database') return true;
+    const own = [...subscriptions].find((one) => one.consumer === consumer);
+    if (own) return own.mode === 'inbox';
+    return (await context.registry()).subscriptions.some((one) => one.consumer === consumer && one.keys === 'database');
+  };
+
+  return async (given) => {
+    const { consumer, key, attempts } = checkedOptions<Partial<RetryNowRequest>>('retryNow', given, shape, {
+      subscription: 'Did you mean consumer? It is the name of the subscription, unless subscribe was given a different consumer name.',
+    });
+    if (consumer === undefined || key === undefined) throw invalid('retryNow needs consumer and key');
+    const parts = { ...(await waitPartsOf(context)), records: await context.recordsOf(await hasKeysInDatabase(consumer)) };
+    const owner = await requestRetry(parts, { consumer, key: checkedKey(key, 'the key'), attempts });
+    if ('outcome' in owner) return owner;
+    log.info({ ...owner, key }, 'retry requested by an operator');
+    const isWoken = await wake(owner).catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'wake-up not created'));
+    return { outcome: 'requested', text: isWoken ? requested : atNextPass };
+  };
+}

@@ -1,0 +1,65 @@
+import { invalid } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { readOptions } from '../../shared/core/options.ts';
+import { timed } from '../../shared/core/time.ts';
+import { createTaskChecks } from '../../shared/delay/task-checks.ts';
+import type { Limits } from '../../shared/diagnosis/facts.ts';
+import type { Sources } from '../../shared/diagnosis/sources.ts';
+import { fifoOptions } from '../../shared/fifo/options.ts';
+import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
+import type { Context } from '../context/context.ts';
+import type { DelayParts } from '../delays/delays.ts';
+
+type Parts<Transaction> = Pick<Context<Transaction>, 'config' | 'store' | 'redis' | 'system' | 'resolvedSettings'> & {
+  readonly delays: Pick<DelayParts<Transaction>, 'services'>;
+};
+
+/**
+ * The data sources of the operator tools, based on the current registry. Variables override the registry.
+ * @param own the settings of the only consumer that is asked about; the registry is then read only for its topics, when a message is missing
+ * @throws STORE_UNAVAILABLE
+ */
+export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Partial<Limits>): Promise<Sources> {
+  const { config, system } = parts;
+  const { tuning, settings, emulators } = config;
+  const [store, resolved] = await Promise.all([parts.store(), own ? undefined : parts.resolvedSettings()]);
+  const { gapTimeoutMs, storeTimeoutMs } = readOptions(fifoOptions, {}, tuning);
+  // A service may lack the permission to read the registry.
+  const registered = lazy(async () => resolved ?? parts.resolvedSettings().catch(() => undefined));
+  const schedulerFor = async (queue: string) => {
+    // Data from an emulator must not trigger calls to Google Cloud.
+    if (!isStoredQueue(queue) && !emulators.tasks && (emulators.pubsub || emulators.firestore))
+      throw invalid('the other services are emulators, and Cloud Tasks is not: set CLOUD_TASKS_EMULATOR_HOST');
+    return (await parts.delays.services()).scheduler;
+  };
+  return {
+    store: store as Sources['store'],
+    clock: system.clock,
+    ...(config.keyStore === 'redis' && {
+      redis: {
+        records: { get: async (key) => (await parts.redis()).records.get(key) },
+        duplicatesIn: async (hourAtMs) => (await parts.redis()).duplicatesIn(hourAtMs),
+      },
+    }),
+    consumers: resolved?.consumers ?? [],
+    pushed:
+      resolved?.registry.subscriptions.flatMap(({ consumer, name, delivery, storesDeadLetters }) =>
+        delivery === 'push' && storesDeadLetters ? [{ consumer, subscription: name }] : [],
+      ) ?? [],
+    queues: {
+      names: resolved?.queues ?? [],
+      stateOf: async (queue) => (await schedulerFor(queue)).stateOf(queue),
+      tasks: createTaskChecks(timed(store.delays, system.clock, storeTimeoutMs), async (name) =>
+        (await schedulerFor(name.queue)).exists(name),
+      ),
+    },
+    topicsOf: async (consumer) => (await registered())?.subscriptionsOf(consumer).map(({ topic }) => topic) ?? [],
+    limitsOf(consumer) {
+      const subscriptions = resolved?.subscriptionsOf(consumer) ?? [];
+      const timeouts = subscriptions.flatMap((one) => one.gapTimeoutMs ?? []);
+      const startAt = subscriptions.find((one) => one.startAt)?.startAt ?? (Number(settings.FIFO_START_AT) || 1);
+      const isGiven = Boolean(tuning[fifoOptions.gapTimeoutMs.env]?.trim()) || timeouts.length === 0;
+      return { gapTimeoutMs: isGiven ? gapTimeoutMs : Math.max(...timeouts), startAt, ...own };
+    },
+  };
+}

@@ -1,0 +1,262 @@
+import { startDueWork } from '../../shared/core/due-work.ts';
+import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { readOptions } from '../../shared/core/options.ts';
+import type { Clock } from '../../shared/core/ports.ts';
+import { requestRunMs } from '../../shared/core/time.ts';
+import type { TasksPass } from '../../shared/delay/missing-tasks.ts';
+import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
+import { createOutboxFlush } from '../../shared/outbox/flush.ts';
+import { outboxOptions } from '../../shared/outbox/options.ts';
+import { createRelay, type RelayPass, startRelay } from '../../shared/outbox/relay.ts';
+import { createStandby } from '../../shared/outbox/standby.ts';
+import type { StreamStore } from '../../shared/outbox/store.ts';
+import { recheckTimeOf } from '../../shared/wake/decide.ts';
+import type { Context } from '../context/context.ts';
+import type { OwnWrites } from '../context/own-writes.ts';
+import type { DelayParts } from '../delays/delays.ts';
+
+const expireEveryMs = 60_000;
+/** A program without timers may make only one pass a minute. */
+const expiryBatchesInPass = 100;
+/** Listeners report new work, so polling only covers a listener that has stopped responding. */
+const idlePollMs = 900_000;
+/** Longer than the lease of a relay that has died. */
+const flushStallMs = 45_000;
+/** Cloud Run kills a process 10 s after SIGTERM, and the warning should be logged before that. */
+const closeStallMs = 8_000;
+
+/** Longer than any lease or back-off of the outbox. */
+const horizonMs = 3_600_000;
+
+/** `tasks` is present if any delayed messages were missing their task. */
+export type BackgroundPass = RelayPass & { readonly tasks?: TasksPass };
+
+/** Work that no request waits for: the outbox relay, tasks that a publisher did not create, and the deletion of expired rows. */
+export function createBackground<Transaction>(context: Context<Transaction>, delays: DelayParts<Transaction>) {
+  const { config, publisher, ownWrites, system, log } = context;
+
+  const relayParts = async (tuning = config.tuning) => {
+    const options = readOptions(outboxOptions, {}, tuning);
+    const { streams, relayLeases: leases } = await context.store();
+    return { streams, leases, publisher, system, log, options };
+  };
+
+  /** Entries that a relay has claimed are not visible anywhere else until they are published. */
+  const relayCalls = countingCalls();
+
+  /** An in-process emulator is free to query, and its clock may be frozen. `pubsub-toolkit relay` writes no entries itself. */
+  const standby = config.relays && !context.emulator ? createStandby(system.clock) : undefined;
+
+  /** Starts all timers. @param onPass called after each pass of the relay that did something */
+  const run = async (onPass?: (pass: RelayPass) => void) => {
+    const [parts, store, missingTasks] = await Promise.all([relayParts(), context.store(), delays.missingTasks()]);
+    const releases = await delays.startReleasing();
+    const relay = startRelay({
+      ...parts,
+      ...(config.emulators.pubsub && {
+        streams: { ...parts.streams, claimUnordered: (...call) => relayCalls.add(parts.streams.claimUnordered(...call)) },
+        publisher: { publish: (...call) => relayCalls.add(publisher.publish(...call)) },
+      }),
+      ...(onPass && { onPass }),
+      ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
+      // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
+      ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
+      ...(standby && store.billsReads && { standby }),
+      // Other processes may use compact numbering even if this one does not.
+      watchesCounters: true,
+    });
+    const pass = store.expire?.bind(store);
+    const expiry =
+      pass && startDueWork({ name: 'the expiry', pass, watch: () => () => {}, pollMs: () => expireEveryMs, clock: system.clock, log });
+    // Protection: a process creates missing tasks even if it uses no delays.
+    const tasks = missingTasks.start(idlePollMs);
+    return { releases, stop: () => Promise.all([tasks.stop(), relay.stop(), expiry?.stop(), releases?.stop()]) };
+  };
+  let running = lazy(run);
+  /** Without timers the work is done within requests. */
+  let hasTimers = config.platform.cpu !== 'requests';
+
+  const flushes = new Set<Promise<unknown>>();
+
+  /** When any flush last made progress. */
+  let anyProgressAtMs = Number.NEGATIVE_INFINITY;
+
+  const finishOwnWrites = async (ownWrites: OwnWrites, signal: AbortSignal, onProgress: () => void): Promise<void> => {
+    const results = await Promise.allSettled([
+      // Protection: flush publishes what its process committed.
+      !ownWrites.entries.isEmpty() && relayParts().then((parts) => createOutboxFlush(parts, ownWrites.entries)(signal, onProgress)),
+      // Protection: flush creates the tasks of its process.
+      ownWrites.hasMarks() && delays.missingTasks().then(({ flush }) => flush(signal, onProgress, ownWrites)),
+    ]);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  };
+
+  /**
+   * Gives up after `stallMs` without progress.
+   * @param before work that must finish first; it counts towards the time limit
+   * @param progressBeforeAtMs when `before` last made progress
+   */
+  const flush = async (
+    stallMs: number,
+    before: Promise<unknown>,
+    progressBeforeAtMs = () => Number.NEGATIVE_INFINITY,
+    writes: OwnWrites = ownWrites,
+  ): Promise<void> => {
+    const ended = new AbortController();
+    let progressAtMs = system.clock.monotonicMs();
+    const onProgress = () => {
+      progressAtMs = system.clock.monotonicMs();
+      anyProgressAtMs = progressAtMs;
+    };
+    const work = before.then(() => finishOwnWrites(writes, ended.signal, onProgress));
+    const bounded = unlessStalled(system.clock, stallMs, () => Math.max(progressAtMs, progressBeforeAtMs()), work);
+    flushes.add(bounded);
+    try {
+      await bounded;
+    } finally {
+      flushes.delete(bounded);
+      ended.abort();
+    }
+  };
+
+  /** Creates missing tasks. Without a signal, it stops at the time limit of a request. */
+  const createTasks = async (signal?: AbortSignal): Promise<TasksPass> => {
+    const late = new AbortController();
+    const missingTasks = await delays.missingTasks();
+    return missingTasks.once(signal ?? late.signal).finally(system.clock.after(requestRunMs, () => late.abort()));
+  };
+
+  /** For programs without timers. @returns a function that makes one pass of the relay, creates missing tasks, and deletes expired rows */
+  const relayOnce = async (
+    tuning?: typeof config.tuning,
+  ): Promise<(how?: { readonly signal?: AbortSignal }) => Promise<BackgroundPass>> => {
+    const relay = createRelay(await relayParts(tuning));
+    return async (how) => {
+      const [pass, tasks] = await Promise.all([relay(how), createTasks(how?.signal)]);
+      const { expire } = await context.store();
+      for (let batches = 0; batches < expiryBatchesInPass && (await expire?.()); ) batches += 1;
+      return { ...pass, ...(tasks.created + tasks.failed > 0 && { tasks }) };
+    };
+  };
+  const ownPass = lazy(relayOnce);
+  const pass = async (): Promise<BackgroundPass | undefined> => {
+    if (!config.hasDatabase && !(await context.storeSetup.exists())) return undefined;
+    const done = await (await ownPass())();
+    return { ...done, published: done.published + (await delays.releaseStored()) };
+  };
+
+  /** @returns whether an entry is due that no relay has published yet */
+  const relayDue = async (): Promise<boolean> => {
+    await (await ownPass())();
+    const releases = running.current()?.releases;
+    if (releases) await releases.settle();
+    else if (!config.delays.hasQueue) await delays.releaseStored();
+    const { streams } = await context.store();
+    for await (const stream of streams.dueStreams(system.clock.nowMs())) {
+      // An entry in back-off blocks the later entries of its stream.
+      const [lowest] = stream === '' ? [] : await streams.pending(stream, 1);
+      if (!lowest || lowest.entry.nextAttemptAtMs <= system.clock.nowMs()) return true;
+    }
+    return relayCalls.hasAny();
+  };
+
+  return {
+    run,
+    standby,
+    /**
+     * For `settled`: runs the timers' work immediately. A message that cannot be published backs off, and is then no longer due.
+     * @param flushes whether to finish this process's writes even if it runs no relay
+     * @returns whether any due work remains
+     */
+    async runDue(flushes: boolean): Promise<boolean> {
+      const isRelaying = hasTimers ? (await running.opened()) !== undefined : config.relays && context.store.current() !== undefined;
+      if (isRelaying || flushes)
+        await flush(flushStallMs, Promise.resolve()).catch((error: unknown) => {
+          if (errorCodeOf(error) === 'STORE_UNAVAILABLE') throw error;
+        });
+      return isRelaying && relayDue();
+    },
+    createTasks,
+    /** Runs the timers until `stop`, if this process relays. */
+    async start(): Promise<void> {
+      if (!config.relays) return;
+      delays.standBy();
+      // The store observes commits only after it has been opened.
+      await (hasTimers ? running() : context.store());
+    },
+    /** Timers that lose their CPU would hold the leases of streams, which other instances then wait for. */
+    async setTimers(areOn: boolean): Promise<void> {
+      hasTimers = areOn;
+      if (areOn) return;
+      const stopping = running;
+      running = lazy(run);
+      await (await stopping.opened())?.stop();
+    },
+    pass,
+    /** When the next pass should check the remaining outbox entries, counters or marks; `undefined` if there are none. */
+    async nextPassAtMs(): Promise<number | undefined> {
+      const { streams, delayTransactions } = await context.store();
+      const nowMs = delayTransactions.nowMs();
+      // Counters first: between the two reads a relay may turn what a counter carries into entries.
+      // Protection: a pass schedules a wake-up while a counter holds messages.
+      if (await hasCarried(streams, nowMs + horizonMs)) return recheckTimeOf(nowMs);
+      // Protection: a pass schedules a wake-up while the outbox has entries.
+      for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);
+      return (await delayTransactions.marks(nowMs + horizonMs, 1)).length > 0 ? recheckTimeOf(nowMs) : delays.nextStoredAtMs();
+    },
+    /** Finishes the writes of one transaction. */
+    finish: async (writes: OwnWrites, stallMs: number) =>
+      writes.isEmpty() ? undefined : flush(stallMs, Promise.resolve(), undefined, writes),
+    /** Publishes the outbox entries that this process wrote, and creates the tasks of its delayed messages. */
+    flush: (before: Promise<unknown>) => flush(flushStallMs, before),
+    /** Stops the timers, and flushes unless this process leaves that to others. What cannot be finished in time is logged. */
+    async stop(): Promise<void> {
+      const pending = Promise.allSettled([...flushes]);
+      // Protection: close flushes what its process wrote.
+      const flushed = (config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending).catch((error: unknown) =>
+        log.warn(
+          { reason: textOf(error) },
+          'closed with unfinished messages; they are stored, and the next process or relay finishes them',
+        ),
+      );
+      await Promise.all([flushed, running.opened().then((work) => work?.stop())]);
+    },
+    relayOnce,
+  };
+}
+
+/** Whether the counter of a compact stream carries messages that are due by then. A database without the index for this query carries none. */
+async function hasCarried(streams: Pick<StreamStore, 'dueCounters'>, atMs: number): Promise<boolean> {
+  try {
+    for await (const _ of streams.dueCounters?.(atMs) ?? []) return true;
+  } catch (error) {
+    if (codeOf(Object(error).cause) !== grpcCode.failedPrecondition) throw error;
+  }
+  return false;
+}
+
+function countingCalls() {
+  let count = 0;
+  return {
+    hasAny: () => count > 0,
+    add<T>(call: Promise<T>): Promise<T> {
+      count += 1;
+      return call.finally(() => (count -= 1));
+    },
+  };
+}
+
+/** @param progressAtMs monotonic @throws SERVICE_UNAVAILABLE once the last progress is `stallMs` ago */
+function unlessStalled(clock: Clock, stallMs: number, progressAtMs: () => number, work: Promise<void>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const checkAfter = (delayMs: number, sinceMs: number): (() => void) =>
+      clock.after(delayMs, () => {
+        const lastMs = progressAtMs();
+        if (lastMs > sinceMs) cancel = checkAfter(Math.max(lastMs + stallMs - clock.monotonicMs(), 0), lastMs);
+        else reject(new ToolkitError('SERVICE_UNAVAILABLE', `flush made no progress for ${stallMs} ms`));
+      });
+    let cancel = checkAfter(stallMs, progressAtMs());
+    work.finally(() => cancel()).then(resolve, reject);
+  });
+}

@@ -1,0 +1,92 @@
+import { textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { hash } from '../../shared/core/message.ts';
+import type { TaskEndpoint } from '../../shared/core/ports.ts';
+import { timed } from '../../shared/core/time.ts';
+import { queueOf } from '../../shared/delay/tasks.ts';
+import { checkTimeOf, wakeBodyOf, wakeTimeOf } from '../../shared/wake/decide.ts';
+import type { Context } from '../context/context.ts';
+import type { DelayParts } from '../delays/delays.ts';
+import type { WakeTimers } from './wake-timers.ts';
+
+export type Wakes = ReturnType<typeof createWakes>;
+
+const clockTimeoutMs = 10_000;
+
+type WakeParts = {
+  readonly subscription: string;
+  /** The receiver's own URL, if it is known. */
+  readonly endpoint: () => Promise<TaskEndpoint | undefined>;
+  readonly delays: Pick<DelayParts<unknown>, 'services' | 'client'>;
+  readonly timers: WakeTimers | undefined;
+};
+
+/** Creates the Cloud Tasks that call a receiver when its stored work is due: at its push endpoint, or else at the release service. */
+export function createWakes<Transaction>(context: Context<Transaction>, { subscription, endpoint, delays, timers }: WakeParts) {
+  const { config, resources, log } = context;
+  const { queues, release, hasQueue } = config.delays;
+  const created = new Map<number, Promise<boolean>>();
+  // On an emulator this process stands in for App Engine, once it has opened its delays.
+  const open = lazy<unknown>(() => (config.isLocal ? delays.client() : Promise.all(queues.map(resources.queue))));
+
+  /** The store knows its clock only from a response. */
+  const retries = lazy(async () => {
+    const store = (await context.store()).retries;
+    await timed(store, context.system.clock, clockTimeoutMs).nextDueAtMs({ consumer: '', subscription: '' });
+    return store;
+  });
+  const storeNowMs = async () => (await retries()).nowMs();
+
+  const warnOfNone = lazy(async () => {
+    const fix = hasQueue ? 'pass the endpoint option to receive' : 'pass queues to connect, or set TASK_QUEUES';
+    log.warn(
+      { subscription },
+      `a stored retry runs only at the next tick after it is due: have a schedule call ptk.work; to have it run on time, ${fix}`,
+    );
+  });
+
+  /** @returns false if there is nothing to call */
+  const create = async (scheduledForMs: number, ...salt: string[]): Promise<boolean> => {
+    const callTo = await endpoint();
+    if (!callTo && !('url' in release) && !config.isLocal) return false;
+    const [{ scheduler }] = await Promise.all([delays.services(), open()]);
+    const id = hash(JSON.stringify(['wake', scheduler.ledgerLocation, subscription, callTo?.url, scheduledForMs, ...salt]));
+    const body = Buffer.from(wakeBodyOf({ subscription, atMs: scheduledForMs }));
+    await scheduler.schedule({ queue: queueOf(id, queues), id, scheduledForMs, body, ...(callTo && { callTo }) });
+    return true;
+  };
+
+  const ensure = async (dueAtOf: (nowMs: number) => number, isNameUsed = false): Promise<boolean> => {
+    if (!hasQueue && !timers) return false;
+    const nowMs = await storeNowMs();
+    const atMs = wakeTimeOf(dueAtOf(nowMs), nowMs);
+    timers?.at(atMs, nowMs);
+    if (!hasQueue) return false;
+    if (isNameUsed) return create(atMs, context.system.randomId());
+    if (created.size > 1_000) created.clear();
+    const creating = created.get(atMs) ?? create(atMs);
+    created.set(atMs, creating);
+    // Protection: a wake-up that could not be created is tried again.
+    creating.catch(() => created.delete(atMs));
+    return creating;
+  };
+
+  return {
+    nowMs: storeNowMs,
+    /** Call it after the work is stored. @throws SERVICE_UNAVAILABLE, REFUSED, NOT_FOUND */
+    async at(dueAtMs: number): Promise<void> {
+      if (!(await ensure(() => dueAtMs)) && !timers) await warnOfNone();
+    },
+    /** Like `at`, for work that does not need to be on time, and without the warning. */
+    next: async (dueAtMs: number, isNameUsed: boolean): Promise<void> => void (await ensure(() => dueAtMs, isNameUsed)),
+    /** For work that is due. @returns whether a wake-up or a timer follows */
+    now: async (): Promise<boolean> => (await ensure(() => 0)) || timers !== undefined,
+    /** For a caller whose work is done, and which must not fail just because the wake-up failed. */
+    orNextTick: (waking: Promise<void>): Promise<void> =>
+      waking.catch((error: unknown) =>
+        log.error({ subscription, reason: textOf(error) }, 'wake-up not created; the next tick finishes what is left'),
+      ),
+    /** Schedules a pass to look for unfinished work soon. */
+    check: async (): Promise<void> => void (await ensure(checkTimeOf)),
+  };
+}

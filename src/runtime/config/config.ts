@@ -1,0 +1,306 @@
+import { invalid } from '../../shared/core/errors.ts';
+import { fullTopicName } from '../../shared/core/message.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import type { RecordStore } from '../../shared/core/ports.ts';
+import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
+import { explicitPostgresOf, type PostgresAddress } from './decide-database.ts';
+import { type Program, readSettings, type SettingName, type Settings, settings as table } from './settings.ts';
+
+/** The differences between a deployed function and `connect`. */
+export type Preset = {
+  /** Defaults of numeric options, by the names of their variables. */
+  readonly defaults: Environment;
+  /** Whether it takes its numeric options from the environment, and rejects an invalid variable that only other programs use. */
+  readonly ownsEnvironment: boolean;
+  /** Whether a store must respond when it is opened. */
+  readonly checksStores: boolean;
+  /** Whether the store of dedup records must also pass its self-test, which writes a probe record. */
+  readonly writesProbes: boolean;
+  /** Whether timers run the relay and other background work. A function has no CPU between requests. */
+  readonly hasTimers: boolean;
+  /** Whether it needs no setup on an emulator: it creates topics, subscriptions and a queue, and releases delayed messages itself. */
+  readonly setsUpEmulator: boolean;
+  /** Whether dead letters are records in the store. A pushed function has no process that could run their retries. */
+  readonly recordsDeadLetters: boolean;
+  /** What happens to a dead letter without a record and a topic: it is logged and acked, or stays where it is. */
+  readonly withoutDeadLetterTopic: 'drop' | 'keep';
+  /** Where messages wait if they arrive faster than their stream is processed. */
+  readonly bursts: 'park' | 'wait';
+  /** Whether a delayed message may go to any topic: true if the program chooses the topic, false if a publisher does. */
+  readonly allowsAnyTarget: boolean;
+  /** Whether a handler's `send` is `publish` in its transaction. Otherwise it is the low-level outbox: no sequence numbers, no delay ledger. */
+  readonly sendsByPublish: boolean;
+  /** Whether any error with one of the toolkit's codes has that code's effect, or only a `ToolkitError`. A sink module may be unable to import it. */
+  readonly trustsErrorCodes: boolean;
+  /** Whether its release service is deployed on App Engine unless it has a URL, and accepts the tokens of a Cloud Tasks emulator. */
+  readonly isDeployedRelease: boolean;
+};
+
+export const presets = {
+  function: {
+    // The platform ends a request after an hour.
+    defaults: { DEDUP_MAX_RUN_MS: '3600000' },
+    ownsEnvironment: true,
+    checksStores: true,
+    writesProbes: true,
+    hasTimers: false,
+    setsUpEmulator: false,
+    recordsDeadLetters: false,
+    withoutDeadLetterTopic: 'drop',
+    bursts: 'park',
+    allowsAnyTarget: false,
+    sendsByPublish: false,
+    trustsErrorCodes: true,
+    isDeployedRelease: true,
+  },
+  connect: {
+    // A pulled message can wait in memory for its predecessor, which saves parking it.
+    defaults: { FIFO_HOLD_MS: '5000' },
+    ownsEnvironment: false,
+    checksStores: false,
+    writesProbes: false,
+    hasTimers: true,
+    setsUpEmulator: true,
+    recordsDeadLetters: true,
+    withoutDeadLetterTopic: 'keep',
+    bursts: 'wait',
+    allowsAnyTarget: true,
+    sendsByPublish: true,
+    trustsErrorCodes: false,
+    isDeployedRelease: false,
+  },
+} as const satisfies Record<string, Preset>;
+
+/** The database that Terraform creates by default. */
+export const terraformDatabase = 'pubsub-toolkit';
+
+const all = Object.keys(table) as SettingName[];
+const location = ['GOOGLE_CLOUD_PROJECT', 'FIRESTORE_DATABASE', 'COLLECTION_PREFIX'] as const;
+const postgresLocation = ['DATABASE_URL', 'DATABASE_SCHEMA'] as const;
+const command = [...location, ...postgresLocation, 'PROBE_TIMEOUT_MS'] as const;
+const deployable = [...command, 'DEAD_LETTER_TOPIC', 'LOG_LEVEL'] as const;
+const keys = ['STORE', 'REDIS_URL', 'REDIS_CLUSTER', 'REDIS_CA_FILE'] as const;
+const tasks = ['TASK_QUEUES', 'FINAL_TOPIC', 'RELEASE_SERVICE', 'RELEASE_URL', 'RELEASE_ACCOUNT'] as const;
+const dedup = [
+  ...deployable,
+  ...keys,
+  'ERROR_DETAILS' as const,
+  ...all.filter((name) => /^(CONSUMER|SUBSCRIPTION|SINK|DEDUP_)/.test(name)),
+];
+/** It also releases what `connect` has delayed, and any process can retry such a dead letter. */
+const release = {
+  preset: { ...presets.function, recordsDeadLetters: true },
+  variables: [...deployable, ...keys, ...tasks, 'DRAINING_QUEUES'],
+} as const;
+
+/** The preset of each program, and the variables that have an effect on it. */
+export const programs: Readonly<Record<Program, { readonly preset: Preset; readonly variables: readonly SettingName[] }>> = {
+  dedup: { preset: presets.function, variables: dedup },
+  fifo: { preset: presets.function, variables: [...dedup, ...all.filter((name) => name.startsWith('FIFO_'))] },
+  delay: { preset: presets.function, variables: [...deployable, ...tasks, 'SUBSCRIPTION', 'TARGET_TOPICS', 'DELAY_LEDGER', 'DELAY_MODE'] },
+  appengine: release,
+  release: { ...release, variables: [...release.variables, 'DRAINING_RELEASE_URL'] },
+  // On Postgres it releases delayed messages too.
+  relay: { preset: release.preset, variables: command },
+  redrive: {
+    preset: { ...presets.function, recordsDeadLetters: true },
+    variables: [...command, ...keys, 'CONSUMER', 'DEDUP_KEY', 'DEAD_LETTER_TOPIC', 'FINAL_TOPIC'],
+  },
+  delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
+  // An operator's skip must not lose the message.
+  fifoCommand: {
+    preset: { ...presets.function, recordsDeadLetters: true },
+    variables: [...command, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
+  },
+  statusCommand: {
+    preset: { ...presets.function, recordsDeadLetters: true, writesProbes: false },
+    variables: [...command, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC'],
+  },
+  // `doctor` reports an unreachable store and continues.
+  doctor: { preset: { ...presets.function, checksStores: false, writesProbes: false }, variables: all },
+  connect: {
+    preset: presets.connect,
+    variables: [
+      ...location,
+      ...tasks,
+      'DRAINING_QUEUES',
+      'DEAD_LETTER_TOPIC',
+      'LOG_LEVEL',
+      'ERROR_DETAILS',
+      'PUSH_AUDIENCE',
+      'PUSH_ACCOUNT',
+    ],
+  },
+  console: {
+    preset: presets.connect,
+    variables: [...location, ...postgresLocation, ...keys, ...tasks, 'CONSUMER', 'DEAD_LETTER_TOPIC', 'DEDUP_KEY'],
+  },
+};
+
+const servicePrograms: readonly Program[] = ['connect', 'dedup', 'fifo', 'delay', 'appengine', 'release'];
+
+/** The `host:port` of each emulator; a service without one is Google Cloud's. */
+type Emulators = { readonly [Service in 'pubsub' | 'firestore' | 'tasks']: string | undefined };
+
+const emulatorsIn = (environment: Environment): Emulators => ({
+  pubsub: environment.PUBSUB_EMULATOR_HOST || undefined,
+  firestore: environment.FIRESTORE_EMULATOR_HOST || undefined,
+  tasks: environment.CLOUD_TASKS_EMULATOR_HOST || undefined,
+});
+
+/** What a program sets in code. It takes precedence over the environment. */
+export type Overrides = {
+  readonly store?: string | RecordStore<DedupRecord> | undefined;
+  readonly redis?: unknown;
+  readonly firestore?: unknown;
+  /** Postgres, in place of Firestore. */
+  readonly database?: unknown;
+  /** Postgres at a URL, as `decideDatabase` has chosen it. */
+  readonly postgres?: PostgresAddress | undefined;
+  readonly deadLetterTopic?: string | undefined;
+  readonly deadLetterRetentionDays?: number | undefined;
+  readonly errorDetails?: boolean | undefined;
+  readonly queues?: readonly string[] | undefined;
+  readonly release?: ReleaseTarget | undefined;
+  readonly create?: boolean | undefined;
+  readonly relay?: boolean | undefined;
+  readonly registers?: boolean | undefined;
+  readonly cpu?: 'always' | 'requests' | undefined;
+  readonly numbering?: 'outbox' | 'compact' | undefined;
+};
+
+export type Config = ReturnType<typeof configOf>;
+
+/** Turns variables and options into the runtime's configuration. @throws INVALID_SETTINGS */
+export function configOf(program: Program, environment: Environment, overrides: Overrides = {}) {
+  const { preset, variables } = programs[program];
+  if (preset.ownsEnvironment) readSettings(program, environment);
+  const settings: Settings = readSettings(program, Object.fromEntries(variables.map((name) => [name, environment[name]])));
+  const {
+    GOOGLE_CLOUD_PROJECT: projectId,
+    FINAL_TOPIC,
+    RELEASE_URL,
+    RELEASE_ACCOUNT,
+    RELEASE_SERVICE,
+    PUSH_AUDIENCE,
+    PUSH_ACCOUNT,
+  } = settings;
+  const { numbering = 'outbox' } = overrides;
+  if (numbering !== 'outbox' && numbering !== 'compact') throw invalid(`numbering is "${numbering}"; it must be outbox or compact`);
+  const emulators = emulatorsIn(environment);
+  const isLocal = preset.setsUpEmulator && emulators.pubsub !== undefined;
+  const full = (topic: string) => fullTopicName(topic, projectId);
+  const queues = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
+  const release: ReleaseTarget = RELEASE_URL ? { url: RELEASE_URL, account: RELEASE_ACCOUNT } : { service: RELEASE_SERVICE || undefined };
+  // `connect` takes its database from its options alone.
+  const postgres = overrides.postgres ?? (overrides.database || program === 'connect' ? undefined : explicitPostgresOf(environment));
+  const database: 'firestore' | 'postgres' = overrides.database || postgres ? 'postgres' : 'firestore';
+  const isPostgres = database === 'postgres';
+  if (isPostgres && numbering === 'compact') throw invalid('numbering is "compact", which only Firestore supports; remove the option');
+  const hasQueue = isLocal ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0) : queues.length > 0;
+  const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
+  const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
+  return {
+    preset,
+    settings,
+    /** Whether it records itself in the registry. Commands and the console never do. */
+    registers: overrides.registers ?? servicePrograms.includes(program),
+    service: { program, ...serviceNameOf(environment) },
+    projectId,
+    emulators,
+    /** On an emulator that the runtime sets up itself. */
+    isLocal,
+    /** The variables of numeric options, for `readOptions`. */
+    tuning: { ...preset.defaults, ...(preset.ownsEnvironment && environment) } as Environment,
+    database,
+    /** Set if the runtime connects to Postgres itself. */
+    postgres,
+    /** Where dedup records are kept. */
+    keyStore,
+    hasRedis: Boolean(overrides.redis),
+    /** A program that uses a separate key store may have no database. */
+    hasDatabase:
+      isPostgres ||
+      Boolean(overrides.firestore) ||
+      overrides.store === 'firestore' ||
+      overrides.store === 'two-tier' ||
+      (!overrides.redis && typeof overrides.store !== 'object'),
+    deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
+    deadLetters: {
+      /** A program that keeps its keys elsewhere may have no database. */
+      records: preset.recordsDeadLetters && (keyStore === 'database' || keyStore === 'two-tier'),
+      keepMs: (overrides.deadLetterRetentionDays ?? 90) * 86_400_000,
+    },
+    /** Whether a stored failure has the message and stack of its error. */
+    errorDetails: overrides.errorDetails ?? settings.ERROR_DETAILS === 'on',
+    mayCreate: overrides.create ?? isLocal,
+    /** Whether this process finishes, in the background, what transactions and other processes left. */
+    relays: preset.hasTimers && overrides.relay !== false,
+    numbering,
+    platform: platformOf(environment, overrides, emulators),
+    push: {
+      token: PUSH_AUDIENCE && PUSH_ACCOUNT ? { audience: PUSH_AUDIENCE, account: PUSH_ACCOUNT } : undefined,
+      certsUrl: isLocal ? `http://${emulators.tasks ?? emulators.pubsub}/oauth2/v3/certs` : undefined,
+    },
+    delays: {
+      queues: queues.length === 0 && isLocal ? [`projects/${projectId}/locations/local/queues/ptk`] : queues,
+      /** The queues set by a variable or an option. */
+      namedQueues: queues,
+      /** Whether it can create Cloud Tasks for its own messages. */
+      hasQueue,
+      /** Whether a delayed message waits in the database, for a timer or a tick. */
+      storesTasks: (preset.hasTimers || isPostgres) && !hasQueue,
+      /** Whether timers release such messages. On Firestore only a tick does. */
+      releasesByTimer: isPostgres,
+      /** These get no new tasks, but their old tasks are still released. */
+      drainingQueues: listOf(settings.DRAINING_QUEUES),
+      finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
+      targets: preset.allowsAnyTarget ? ('any' as const) : listOf(settings.TARGET_TOPICS).map(full),
+      release: overrides.release ?? release,
+      /** Whether it creates the tasks that publishers did not create: never on Google Cloud for an emulator's data, nor in a `connect` without queues. */
+      mayCreateTasks: Boolean(emulators.tasks) || (!emulators.pubsub && !emulators.firestore && (queues.length > 0 || !preset.hasTimers)),
+      /** App Engine removes its own headers from outside requests, so there they prove that a task is calling. */
+      isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
+      /** Whether its release service is deployed elsewhere on Google Cloud, and this program's database was not set explicitly. */
+      mayMissRelease:
+        !preset.isDeployedRelease &&
+        !isPostgres &&
+        !emulators.pubsub &&
+        !environment.GAE_SERVICE &&
+        !environment.FIRESTORE_DATABASE &&
+        !overrides.firestore,
+      /** The URL of the public keys for task tokens, if they are not Google's. */
+      certsUrl: (preset.isDeployedRelease || isLocal) && emulators.tasks ? `http://${emulators.tasks}/oauth2/v3/certs` : undefined,
+    },
+  };
+}
+
+/** No variable shows whether a Cloud Run service has instance-based billing, so only the option `cpu` can. */
+function platformOf(
+  { K_SERVICE, K_REVISION, FUNCTION_TARGET, CLOUD_RUN_WORKER_POOL }: Environment,
+  { cpu }: Overrides,
+  emulators: Emulators,
+) {
+  const isThrottled = cpu === undefined ? Boolean(K_SERVICE || FUNCTION_TARGET) : cpu === 'requests';
+  return {
+    cpu,
+    /** The Cloud Run service and revision, if the environment provides them. */
+    deployment: [K_SERVICE || CLOUD_RUN_WORKER_POOL, K_REVISION].filter(Boolean).join(', revision '),
+    isFunction: Boolean(FUNCTION_TARGET),
+    /** The process has CPU only during requests, as far as is known. */
+    isThrottled,
+    /** Other platforms also freeze processes, but cannot be detected. */
+    mayThrottle: isThrottled || (cpu === undefined && !emulators.pubsub),
+    /** SIGKILL follows SIGTERM after 10 s. */
+    killsSoon: Boolean(K_SERVICE || FUNCTION_TARGET || CLOUD_RUN_WORKER_POOL),
+  };
+}
+
+/** The service name and revision on Cloud Run, Cloud Functions and App Engine; empty elsewhere. */
+const serviceNameOf = (environment: Environment) => ({
+  name: environment.K_SERVICE || environment.CLOUD_RUN_WORKER_POOL || environment.CLOUD_RUN_JOB || environment.GAE_SERVICE || '',
+  revision: environment.K_REVISION || environment.CLOUD_RUN_REVISION || environment.GAE_VERSION || '',
+});
+
+const listOf = (text: string): readonly string[] => text.split(',').filter((item) => item !== '');

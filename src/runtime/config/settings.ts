@@ -1,0 +1,334 @@
+import { invalid } from '../../shared/core/errors.ts';
+import { accountName, queuePattern as queue, queueName, topicPattern as topic, topicName } from '../../shared/core/names.ts';
+import { bare, type Environment } from '../../shared/core/options.ts';
+
+export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine' | 'release';
+/** A reader of these settings: a deployable, a CLI command, or the library's `connect`. */
+export type Program =
+  | Deployable
+  | 'redrive'
+  | 'relay'
+  | 'fifoCommand'
+  | 'statusCommand'
+  | 'delayCommand'
+  | 'doctor'
+  | 'console'
+  | 'connect';
+
+/** The name of a program in error messages, if it differs from its key. */
+const programNames: Partial<Record<Program, string>> = {
+  statusCommand: 'this command',
+  fifoCommand: 'the fifo command',
+  delayCommand: 'the delay command',
+};
+
+type Setting = {
+  readonly about: string;
+  /** Programs that do not start without it. */
+  readonly requiredBy?: readonly Program[];
+  readonly default?: string;
+  /** The allowed values, case-insensitive. */
+  readonly oneOf?: readonly string[];
+  /** A comma-separated list; white space around the commas is ignored. */
+  readonly isList?: true;
+  /** Starts with a case-insensitive keyword, alone or followed by a colon. */
+  readonly hasKind?: true;
+  /** Surrounding white space and quotes are part of the value. */
+  readonly isVerbatim?: true;
+  readonly pattern?: RegExp;
+  /** A program may have this variable for its own data, so it is validated only where it is used. */
+  readonly isShared?: true;
+};
+
+export { queueName, topicName };
+
+const origin = /^(https:\/\/[A-Za-z0-9.-]+|http:\/\/(localhost|127\.0\.0\.1|\[::1\]))(:\d{1,5})?$/;
+
+/** Every string setting of the deployables (**wire**). Numeric settings are in the option tables of their features. */
+export const settings = {
+  GOOGLE_CLOUD_PROJECT: {
+    about: 'The Google Cloud project of all resources.',
+    requiredBy: [
+      'dedup',
+      'delay',
+      'fifo',
+      'appengine',
+      'release',
+      'redrive',
+      'relay',
+      'fifoCommand',
+      'statusCommand',
+      'delayCommand',
+      'connect',
+    ],
+  },
+  FIRESTORE_DATABASE: { about: 'The id of the Firestore database.', default: '(default)' },
+  COLLECTION_PREFIX: {
+    about: 'A prefix for all collection names: up to 64 letters, digits, `_` or `-`.',
+    default: '',
+    pattern: /^[\w-]{0,64}$/,
+  },
+  DATABASE_URL: {
+    about: 'The URL of the Postgres database, which may include a user and password. A deployable uses it only with `STORE=postgres`.',
+    isShared: true,
+  },
+  DATABASE_SCHEMA: { about: "The Postgres schema of the toolkit's tables; `pubsub_toolkit` if unset.", isShared: true },
+  CONSUMER: {
+    about: 'The deduplication scope: keys and stream positions are stored under this name. Give each consumer a different name.',
+    requiredBy: ['dedup', 'fifo'],
+    // Normalising the name would orphan existing keys and cursors.
+    isVerbatim: true,
+  },
+  DEAD_LETTER_TOPIC: {
+    about: 'The name of the topic that receives dead letters.',
+    pattern: topicName,
+  },
+  SINK: {
+    about: 'Where messages are delivered: `topic:NAME`, `https://…` or `module:./path.js`.',
+    requiredBy: ['dedup', 'fifo'],
+    hasKind: true,
+  },
+  SINK_IDEMPOTENCY_KEY: {
+    about:
+      'The format of the `Idempotency-Key` header for an `https://` sink: the bare key (`plain`), or a quoted string as in the IETF draft (`quoted`).',
+    default: 'plain',
+    oneOf: ['plain', 'quoted'],
+  },
+  SUBSCRIPTION: {
+    about:
+      'The subscription that pushes to this function. `dedup` and `fifo` check its timing settings against the lease and key retention.',
+  },
+  STORE: {
+    about:
+      'Where deduplication keys are stored. `two-tier` uses Redis as a cache in front of Firestore. `postgres` stores everything at `DATABASE_URL` instead of in Firestore.',
+    default: 'firestore',
+    oneOf: ['firestore', 'redis', 'two-tier', 'postgres'],
+  },
+  DEDUP_MODE: {
+    about:
+      '`lease` claims the key, runs the sink and records the result. `inbox` runs a module sink in the transaction that records the message. `shadow` counts duplicates but still delivers them. `off` leaves only ordering, and ignores `DEDUP_KEY`.',
+    default: 'lease',
+    oneOf: ['lease', 'inbox', 'shadow', 'off'],
+  },
+  DEDUP_KEY: {
+    about:
+      'The deduplication key: `message-id`, `cloudevent`, `attribute:NAME,…`, `payload` or `payload:JSONPATH;…`. If unset, `ptk-key`, the CloudEvents ids or the message id is used.',
+    hasKind: true,
+  },
+  DEDUP_FINGERPRINT: {
+    about:
+      'What must be equal in messages with the same key: `data`, the whole `message` with its attributes, `payload:JSONPATH;…`, or `none`. If it differs, the later message becomes a dead letter.',
+    default: 'data',
+    hasKind: true,
+    pattern: /^(data|message|none|payload:.+)$/s,
+  },
+  DEDUP_MISSING_KEY: {
+    about: 'Whether a message without the configured key becomes a dead letter, or runs without deduplication.',
+    default: 'dead-letter',
+    oneOf: ['dead-letter', 'run'],
+  },
+  DEDUP_ON_OUTAGE: {
+    about: 'While the store is down, messages are nacked (`closed`) or run without deduplication (`open`).',
+    default: 'closed',
+    oneOf: ['closed', 'open'],
+  },
+  DEDUP_EFFECTS: {
+    about: "With `external`, a crashed attempt is not repeated until the module sink's `reconcile` export has determined its outcome.",
+    default: 'internal',
+    oneOf: ['internal', 'external'],
+  },
+  FIFO_EARLY: {
+    about: 'An early message is stored until its turn and acked (`park`), or nacked, which uses a delivery attempt each time (`nack`).',
+    default: 'park',
+    oneOf: ['park', 'nack'],
+  },
+  FIFO_ON_POISON: {
+    about:
+      'After `FIFO_MAX_ATTEMPTS` failures, a message blocks its stream (`block`), is skipped as a dead letter (`dead-letter`), or diverts its stream to `FIFO_LANE_TOPIC` (`divert`).',
+    default: 'block',
+    oneOf: ['block', 'dead-letter', 'divert'],
+  },
+  FIFO_LANE_TOPIC: {
+    about: "The name of the diversion topic, which receives a diverted stream's messages in order (`FIFO_ON_POISON=divert`).",
+    pattern: topicName,
+  },
+  FIFO_ON_NEW_EPOCH: {
+    about:
+      "When a publisher's counter restarts in a new epoch, the stream waits for an operator (`block`) or switches immediately (`follow`).",
+    default: 'block',
+    oneOf: ['block', 'follow'],
+  },
+  FIFO_START_AT: {
+    about: 'The sequence number at which the consumer starts a stream that it has not seen before, or `first-seen`.',
+    default: '1',
+    hasKind: true,
+    pattern: /^([1-9]\d{0,14}|first-seen)$/,
+  },
+  FIFO_ON_GAP: {
+    about: 'Whether a missing sequence number without an outbox entry (from a publisher in `direct` mode) is reported or skipped.',
+    default: 'report',
+    oneOf: ['report', 'skip'],
+  },
+  REDIS_URL: {
+    about:
+      'The `redis://` or `rediss://` URL of Redis (6 or later) or Valkey, for `STORE=redis` or `two-tier`. It may include a user and password.',
+    hasKind: true,
+    pattern: /^rediss?:\/\/./,
+  },
+  REDIS_CLUSTER: { about: 'Whether `REDIS_URL` is a node of a cluster.', default: 'off', oneOf: ['on', 'off'] },
+  REDIS_CA_FILE: { about: "The PEM file of the CA that signed the Redis server's certificate." },
+  TASK_QUEUES: {
+    about: 'Full names of the queues that hold delayed messages, comma-separated: `projects/P/locations/L/queues/Q`.',
+    requiredBy: ['delay', 'appengine', 'release'],
+    isList: true,
+    pattern: new RegExp(`^${queue}(,${queue})*$`),
+  },
+  DRAINING_QUEUES: {
+    about:
+      'Full names of queues that are being drained, comma-separated. They get no new tasks, but the release service still accepts their existing tasks.',
+    isList: true,
+    pattern: new RegExp(`^${queue}(,${queue})*$`),
+  },
+  DELAY_LEDGER: {
+    about:
+      'Which delayed messages get a ledger entry: `all`, or only those with a `ptk-delay-id` (`ids`). A message without an entry cannot be changed, and is lost if its task is deleted.',
+    default: 'all',
+    oneOf: ['ids', 'all'],
+  },
+  DELAY_MODE: {
+    about: 'Whether a task calls the release service (`handler`), or publishes directly as `RELEASE_ACCOUNT` (`handler-less`).',
+    default: 'handler',
+    oneOf: ['handler', 'handler-less'],
+  },
+  RELEASE_URL: {
+    about:
+      'The origin (`https://HOST`) of a release service outside App Engine. Tasks call it with an OIDC token for `RELEASE_ACCOUNT`, and it rejects other requests. On App Engine it still accepts App Engine tasks.',
+    hasKind: true,
+    pattern: origin,
+  },
+  DRAINING_RELEASE_URL: {
+    about:
+      'The origin of this release function while it is being replaced. It accepts the tasks for this URL, and creates new tasks for its replacement.',
+    hasKind: true,
+    pattern: origin,
+  },
+  RELEASE_ACCOUNT: {
+    requiredBy: ['release'],
+    about: 'The email address of the service account that tasks authenticate as, with `RELEASE_URL` or `DELAY_MODE=handler-less`.',
+    pattern: accountName,
+  },
+  PUSH_AUDIENCE: { about: 'Audience of the OIDC tokens that `receive` and `work` accept, with `PUSH_ACCOUNT`.', pattern: /^\S+$/ },
+  PUSH_ACCOUNT: {
+    about: 'Service account whose OIDC tokens `receive` and `work` accept, with `PUSH_AUDIENCE`.',
+    pattern: accountName,
+  },
+  RELEASE_SERVICE: {
+    about:
+      'The App Engine service name of the release service; the default service if unset. In CLI commands it overrides the registered release service.',
+    pattern: /^[a-z][a-z0-9-]{0,62}$/,
+  },
+  TARGET_TOPICS: {
+    about: 'Topics that a message may name in `ptk-target` instead of `FINAL_TOPIC`, comma-separated.',
+    isList: true,
+    pattern: new RegExp(`^${topic}(,${topic})*$`),
+  },
+  FINAL_TOPIC: {
+    about: 'The name of the topic that receives delayed messages when they are due.',
+    requiredBy: ['delay', 'appengine', 'release'],
+    pattern: topicName,
+  },
+  PROBE_TOPIC: {
+    about: 'Topic for the probes of `doctor --live`, with `probe` in its name and one pull subscription of the same name.',
+    pattern: topicName,
+  },
+  PROBE_TIMEOUT_MS: {
+    about: 'How long the check at startup, and each request of `doctor`, waits for a service: a whole number of ms from 1 to 999999.',
+    default: '5000',
+    pattern: /^[1-9]\d{0,5}$/,
+  },
+  ERROR_DETAILS: {
+    about: "Whether stored failures include the message and stack trace of the handler's error, which may contain payload data.",
+    default: 'off',
+    oneOf: ['on', 'off'],
+  },
+  LOG_LEVEL: { about: 'The minimum severity that is logged.', default: 'info', oneOf: ['debug', 'info', 'warn', 'error'] },
+} as const satisfies Record<string, Setting>;
+
+/** Values that make no sense in inbox mode, where the effect and the record commit together. */
+const leaseModeOnly = { DEDUP_MISSING_KEY: 'run', DEDUP_ON_OUTAGE: 'open', DEDUP_EFFECTS: 'external' };
+
+export type SettingName = keyof typeof settings;
+export type Settings = { readonly [Name in SettingName]: string };
+
+/**
+ * Reads and validates all settings. An unset optional setting without a default is an empty string.
+ * @throws INVALID_SETTINGS naming the variable, its value and the allowed values
+ */
+export function readSettings(program: Program, environment: Environment): Settings {
+  const values: Record<string, string> = {};
+  for (const [name, setting] of Object.entries<Setting>(settings)) {
+    const given = environment[name] ?? '';
+    const value = normalise(setting, given) || setting.default || '';
+    if (value === '' && setting.requiredBy?.includes(program))
+      throw invalid(`${name} is not set; ${programNames[program] ?? program} needs it. ${setting.about}`);
+    if (!setting.isVerbatim && !setting.isShared && trailingComment.test(value))
+      throw invalid(
+        `${name} is "${withoutSecret(value).replace(/#.*/s, '#…')}": the # comment was read as part of the value; remove the comment`,
+      );
+    if (value !== '' && setting.oneOf && !setting.oneOf.includes(value))
+      throw invalid(`${name} is "${given}"; it must be one of ${setting.oneOf.join(', ')}`);
+    if (value !== '' && setting.pattern && !setting.pattern.test(value))
+      throw invalid(`${name} is "${withoutSecret(value)}", which has an invalid format. ${setting.about}`);
+    values[name] = value;
+  }
+  if (values.FIFO_ON_POISON === 'divert' && values.FIFO_LANE_TOPIC === '')
+    throw invalid('FIFO_LANE_TOPIC is not set; FIFO_ON_POISON=divert needs it');
+  for (const [name, value] of [
+    ['DELAY_MODE', 'handler-less'],
+    ['RELEASE_URL', values.RELEASE_URL],
+  ] as const)
+    if (value && values[name] === value && values.RELEASE_ACCOUNT === '')
+      throw invalid(`RELEASE_ACCOUNT is not set; ${name}=${value} needs it`);
+  if (values.DELAY_MODE === 'handler-less' && environment.DELAY_LEDGER && values.DELAY_LEDGER === 'all')
+    throw invalid('DELAY_LEDGER=all needs DELAY_MODE=handler: a task that publishes directly does not check the ledger');
+  const usesRedis = values.STORE === 'redis' || values.STORE === 'two-tier';
+  if (usesRedis && values.REDIS_URL === '') throw invalid(`REDIS_URL is not set; STORE=${values.STORE} needs it`);
+  if (usesRedis && values.DEDUP_MODE === 'inbox')
+    throw invalid('DEDUP_MODE=inbox needs STORE=firestore or postgres: effect and record commit in one transaction');
+  if (values.DEDUP_MODE === 'inbox')
+    for (const [name, value] of Object.entries(leaseModeOnly))
+      if (values[name] === value)
+        throw invalid(
+          `${name}=${value} needs DEDUP_MODE=lease: in inbox mode the handler's writes and the record commit in one transaction`,
+        );
+  return values as Settings;
+}
+
+/** A trailing comment left by an env file parser that does not support them. A `#` after a quote or bracket belongs to a JSONPath. */
+const trailingComment = /^[^\s'"[]*\s+#/;
+
+/** A warning if the consumer name looks mistyped. The name is still used unchanged, because keys may already be stored under it. */
+export function doubtAbout({ CONSUMER }: Pick<Settings, 'CONSUMER'>): string | undefined {
+  if (CONSUMER === bare(CONSUMER)) return undefined;
+  return `CONSUMER is ${JSON.stringify(CONSUMER)}, white space and quotes included: keys are stored under that exact name, and are not found if you change it`;
+}
+
+/** Normalises a variable's value, undoing what a shell, an editor or YAML did to it. */
+function normalise({ isVerbatim, isList, hasKind, oneOf }: Setting, given: string): string {
+  if (isVerbatim) return given;
+  const value = bare(given);
+  if (isList) return value.split(',').map(bare).join(',');
+  if (hasKind) return value.replace(/^[a-z-]+(:\s*|$)/i, (kind) => kind.trim().toLowerCase());
+  if (!oneOf) return value;
+  const choice = value.toLowerCase();
+  return (oneOf.includes('on') && booleanAliases.get(choice)) || choice;
+}
+
+/** YAML turns `on` into `true`. */
+const booleanAliases: ReadonlyMap<string, string> = new Map([
+  ...['true', 'yes', '1'].map((word) => [word, 'on'] as const),
+  ...['false', 'no', '0'].map((word) => [word, 'off'] as const),
+]);
+
+/** Redacts the password or token that a URL may contain, even if the URL is malformed. */
+export const withoutSecret = (text: string): string => text.replace(/^.*@/s, '…@').replace(/(\?[^=]*=).*$/s, '$1…');

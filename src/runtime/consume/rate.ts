@@ -1,0 +1,93 @@
+import type { Clock } from '../../shared/core/ports.ts';
+import type { Pace } from '../../shared/transports/pull-pace.ts';
+
+/** The most timer lateness that is compensated for. Without compensation, high rates would not be reached. */
+const catchUpMs = 5;
+
+/** `slotAtMs`: when the next start is due by even spacing. `recent`: the timestamps of the last starts, as many as a second allows, oldest first. */
+type Starts = { readonly slotAtMs: number; readonly recent: readonly number[] };
+
+/** Starts are evenly spaced, and making up for late timers never puts more of them into a second than the rate allows. */
+function nextStartAtMs({ slotAtMs, recent }: Starts, perSecond: number): number {
+  const count = Math.ceil(perSecond);
+  return Math.max(slotAtMs, (recent.at(-count) ?? Number.NEGATIVE_INFINITY) + (count * 1_000) / perSecond);
+}
+
+/** @param start calls the handler @param reject returns a result without calling the handler */
+type Waiter = { start(): void; refuse(): void };
+
+/** Starts handlers at a fixed rate, first come, first served. Unused time does not accumulate, so there are no bursts. */
+export function createRate(clock: Clock, perSecond: number) {
+  const intervalMs = 1_000 / perSecond;
+  const starts = { slotAtMs: Number.NEGATIVE_INFINITY, recent: [] as number[] };
+  const waiters = new Set<Waiter>();
+  let running = 0;
+  let cancel: (() => void) | undefined;
+  let onStart = () => {};
+
+  const leftMs = () => Math.max(nextStartAtMs(starts, perSecond) - clock.monotonicMs(), 0);
+  const record = (graceMs: number) => {
+    const nowMs = clock.monotonicMs();
+    starts.slotAtMs = Math.max(starts.slotAtMs, nowMs - graceMs) + intervalMs;
+    if (starts.recent.push(nowMs) > Math.ceil(perSecond)) starts.recent.shift();
+  };
+  const stopTimer = () => {
+    cancel?.();
+    cancel = undefined;
+  };
+  const startDue = (graceMs: number) => {
+    stopTimer();
+    for (const waiter of waiters) {
+      // Protection: each handler call waits for the rate limit.
+      if (leftMs() > 0) break;
+      waiters.delete(waiter);
+      record(graceMs);
+      waiter.start();
+    }
+    if (waiters.size > 0) cancel ??= clock.after(Math.ceil(leftMs()), () => startDue(catchUpMs));
+    onStart();
+  };
+
+  const pace: Pace = {
+    perSecond,
+    running: () => running,
+    waitMs: () => leftMs() + waiters.size * intervalMs,
+    onStart(listener) {
+      onStart = listener;
+    },
+  };
+  return {
+    pace,
+    /** Calls the handler when the rate allows it. Resolves to `refused` without calling it if the signal aborts or `refuseAll` is called first. */
+    run: <T, Refused>(handle: () => Promise<T>, signal: AbortSignal, refused: () => Refused): Promise<T | Refused> =>
+      new Promise((resolve) => {
+        const counted = async () => {
+          running += 1;
+          try {
+            return await handle();
+          } finally {
+            running -= 1;
+          }
+        };
+        const waiter: Waiter = {
+          start() {
+            signal.removeEventListener('abort', waiter.refuse);
+            resolve(signal.aborted ? refused() : counted());
+          },
+          refuse() {
+            signal.removeEventListener('abort', waiter.refuse);
+            waiters.delete(waiter);
+            if (waiters.size === 0) stopTimer();
+            resolve(refused());
+          },
+        };
+        if (signal.aborted) return resolve(refused());
+        signal.addEventListener('abort', waiter.refuse);
+        waiters.add(waiter);
+        if (!cancel) startDue(0);
+      }),
+    refuseAll(): void {
+      for (const waiter of waiters) waiter.refuse();
+    },
+  };
+}

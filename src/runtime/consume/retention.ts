@@ -1,0 +1,51 @@
+import { deadLetter, type VerdictHandler } from '../../shared/core/delivery.ts';
+import { attribute, type Message } from '../../shared/core/message.ts';
+import type { Clock } from '../../shared/core/ports.ts';
+import { isNearExpiry, likelyRetention, type Retention, shortestRetention } from '../../shared/dead-letters/decide.ts';
+import type { SubscriptionFacts } from '../../shared/transports/subscription.ts';
+
+export type IsExpiring = (message: Message, hasFailed: boolean) => boolean;
+
+export type Expiry = {
+  /** Whether a nacked message must become a dead letter, because its subscription is about to delete it. */
+  readonly isExpiring: IsExpiring;
+  /** Whether a failed message must be stored, because the retention is unknown and may end before the next delivery. */
+  mayExpire(message: Message): boolean;
+  /** Call this if messages come from another subscription than the one that was looked up. */
+  forgetRetention(): void;
+};
+
+/** @param facts `undefined` if the subscription is not found under its name, or may not be read */
+export function expiryOf(facts: SubscriptionFacts | undefined, clock: Pick<Clock, 'nowMs'>, isPushed = false): Expiry {
+  const { minimumSeconds = 0, maximumSeconds = 0 } = facts?.retryPolicy ?? {};
+  let known: Retention | undefined = facts && {
+    retentionMs: Math.max(facts.retentionSeconds, facts.topicRetentionSeconds ?? 0) * 1_000,
+    minBackOffMs: minimumSeconds * 1_000,
+    maxBackOffMs: maximumSeconds * 1_000,
+  };
+  return {
+    isExpiring({ publishTimeMs }, hasFailed) {
+      if (publishTimeMs === undefined) return false;
+      const ageMs = clock.nowMs() - publishTimeMs;
+      return isNearExpiry(known ?? likelyRetention(ageMs, isPushed), ageMs, hasFailed);
+    },
+    // Deliveries are counted only under a dead-letter policy, which a stored message would escape.
+    mayExpire: ({ publishTimeMs, deliveryAttempt }) =>
+      !known && !deliveryAttempt && publishTimeMs !== undefined && isNearExpiry(shortestRetention, clock.nowMs() - publishTimeMs, true),
+    forgetRetention() {
+      known = undefined;
+    },
+  };
+}
+
+/** Makes a nacked message a dead letter before its subscription deletes it. */
+export const guardingRetention =
+  (isExpiring: IsExpiring, handle: VerdictHandler): VerdictHandler =>
+  async (message, context) => {
+    const verdict = await handle(message, context);
+    if (verdict.kind !== 'nack') return verdict;
+    // A stream applies `onPoison` to its own failures, and may nack a message for the failure of another one.
+    const hasFailed = verdict.reason === 'failed' && message.attributes[attribute.stream] === undefined;
+    if (!isExpiring(message, hasFailed)) return verdict;
+    return deadLetter('attempts', `it was not handled (${verdict.reason}), and the retention of its subscription is about to end`);
+  };

@@ -1,0 +1,240 @@
+import { ack, deadLetter, type Context as Given, nack, type Verdict, type VerdictHandler, waitOf } from '../../shared/core/delivery.ts';
+import { textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { attribute, type Message, traceIdOf } from '../../shared/core/message.ts';
+import { type Options, readOptions, storeTimeout } from '../../shared/core/options.ts';
+import type { DeadLetters, SweepPlaces } from '../../shared/core/ports.ts';
+import { defaultBackOff, isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
+import { timed } from '../../shared/core/time.ts';
+import type { Wait } from '../../shared/core/wait.ts';
+import type { RetryOwner } from '../../shared/dead-letters/store.ts';
+import { dedupOptions } from '../../shared/dedup/options.ts';
+import { timedPayloads } from '../../shared/delay/payloads.ts';
+import { createCopies } from '../../shared/retries/copies.ts';
+import { queueOf } from '../../shared/retries/decide.ts';
+import type { WaitParts } from '../../shared/retries/parts.ts';
+import { type QueuePlace, recordTimer, recordWait, removeWait } from '../../shared/retries/record.ts';
+import type { Alarm, SchedulerParts } from '../../shared/retries/scheduler.ts';
+import type { Context } from '../context/context.ts';
+import type { KnownSubscription } from '../context/resources.ts';
+import type { Sink } from './layers.ts';
+import type { Expiry } from './retention.ts';
+import { retriesAtOnce } from './subscription-streams.ts';
+
+export type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
+  readonly owner: RetryOwner;
+  /** The subscription delivers the messages of an ordering key in order, and the transport hands them over one at a time. */
+  readonly isOrdered: () => boolean;
+  /** Due work cannot run during a pause, so callers must not wait for it then. */
+  readonly unlessPaused: (work: Promise<unknown>) => Promise<unknown>;
+  /** Whether the option `retry` is set. Without it a message may fail for as long as its subscription would have kept it. */
+  readonly hasAttemptLimit: boolean;
+  /** A consumer with transactions has a database, even if other consumers of its program use only Redis. */
+  readonly isTransactional: boolean;
+  readonly isPushed: boolean;
+  /** The subscription's own options; others come from the environment or are defaults. */
+  readonly dedup?: Partial<Options<typeof dedupOptions>>;
+};
+
+export type StoredRetries = Pick<SchedulerParts, 'deadLetters' | 'leaseMs' | 'maxRunMs'> & {
+  readonly handle: VerdictHandler;
+  sweep(stream: string, places: SweepPlaces): Promise<unknown>;
+  /** The short names of deleted subscriptions that this subscription replaces. */
+  readonly replaces: readonly string[];
+};
+
+/** Runs the stored records of one subscription: by timers, or within requests. A rejection of `offer` or `expect` nacks the delivery. */
+type Runner = {
+  /** Called after a queued message was stored, because it may now be first in its queue. */
+  offer(id: string): unknown;
+  expect(dueAtMs: number): unknown;
+  settle?(): Promise<boolean>;
+  stop(): Promise<void>;
+};
+type RunnerOf = (parts: Omit<SchedulerParts, 'places' | 'sweep'> & Pick<StoredRetries, 'sweep'>) => Runner;
+
+/** Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would redeliver a failed message at once. */
+export function defaultPolicyOf(context: Pick<Context, 'emulator'>, known: KnownSubscription | undefined): RetryPolicy | undefined {
+  const hasNoPolicy = known !== undefined && !known.facts.retryPolicy && known.deadLetterTopic === undefined;
+  // Protection: a subscription without a policy gets a back-off.
+  return hasNoPolicy && !retriesAtOnce(context, known) ? defaultBackOff : undefined;
+}
+
+const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
+
+/** Opens the store. */
+export async function waitPartsOf<Transaction>(
+  context: Context<Transaction>,
+  dedup?: RetryRules['dedup'],
+): Promise<Omit<WaitParts, 'owner'>> {
+  const { config, system, log } = context;
+  const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  // Protection: a stored duplicate is deleted before its dedup record expires.
+  const checkEveryMs = (readOptions(dedupOptions, dedup, config.tuning).ttlSeconds * 1_000) / 2;
+  const { retries, payloads } = await context.store();
+  const store = timed(retries, system.clock, storeTimeoutMs);
+  return { store, payloads: timedPayloads(payloads, system, storeTimeoutMs), system, storeTimeoutMs, checkEveryMs, log };
+}
+
+/** Stores the messages of a subscription that must wait, and runs them when they are due. */
+export function createRetries<Transaction>(
+  context: Context<Transaction>,
+  { owner, isOrdered, unlessPaused, hasAttemptLimit, isTransactional, isPushed, isExpiring, mayExpire, dedup }: RetryRules,
+) {
+  const { config, system, log, meter, storeSetup } = context;
+  /** Messages that go through the layers only to find out whether they are duplicates. */
+  const queued = new WeakSet<Message>();
+  let hasDatabase = config.hasDatabase || isTransactional;
+  // A queue costs each ordered message a read. A program with Redis alone must not come to depend on the database for that, unless it asks for retries.
+  const storesQueues = hasDatabase || hasAttemptLimit;
+  const schedulers: Runner[] = [];
+  let running: (StoredRetries & { readonly schedulerOf: RunnerOf }) | undefined;
+
+  const openParts = lazy(async (): Promise<WaitParts> => ({ ...(await waitPartsOf(context, dedup)), owner }));
+
+  /** `undefined` for a program with Redis alone that has no database. */
+  const open = async (): Promise<WaitParts | undefined> => {
+    if (!hasDatabase && !(await storeSetup.exists())) return undefined;
+    const parts = await openParts();
+    if (running && schedulers.length === 0) {
+      const { handle, replaces, schedulerOf, ...rest } = running;
+      const run = async (message: Message, given: Given, agedFromMs: number) =>
+        unlessExpired(await handle(message, given), message, agedFromMs);
+      const check = (message: Message, given: Given) => {
+        queued.add(message);
+        return handle(message, given);
+      };
+      for (const subscription of [owner.subscription, ...replaces])
+        schedulers.push(schedulerOf({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run, check }));
+    }
+    return parts;
+  };
+
+  const unlessExpired = (verdict: Verdict, message: Message, publishTimeMs = message.publishTimeMs): Verdict =>
+    verdict.reason === 'failed' && !hasAttemptLimit && !isInStream(message) && isExpiring({ ...message, publishTimeMs }, true)
+      ? deadLetter('attempts', 'it has failed for as long as its subscription retains messages')
+      : verdict;
+
+  const warnOfNoDatabase = lazy(async () =>
+    log.warn(
+      { subscription: owner.subscription },
+      "a retry delay cannot be stored, so Pub/Sub redelivers its message until it is due, within the subscription's retention and delivery attempts; create a Firestore database, and pass the retry option to subscribe",
+    ),
+  );
+
+  const store = async (message: Message, verdict: Verdict, place: QueuePlace | undefined): Promise<Verdict> => {
+    const parts = await open();
+    if (!parts) return warnOfNoDatabase().then(() => verdict);
+    // The subscription closed before its first retry, so nothing could schedule a wake-up.
+    if (schedulers.length === 0) return verdict;
+    const { id, dueAtMs } = await recordWait(parts, message, verdict, place);
+    const reason = place?.last ? 'queued' : verdict.reason;
+    meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
+    log.debug({ messageId: message.messageId, traceId: traceIdOf(message), reason, dueAtMs }, 'stored until its retry is due');
+    // The messages before it may have finished while it was being written.
+    await (place?.last ? schedulers[0]?.offer(id) : schedulers[0]?.expect(dueAtMs));
+    return ack('scheduled');
+  };
+
+  /** Stores a failed message that Pub/Sub might delete instead of redelivering it. */
+  const keepIfMayExpire = async (message: Message, verdict: Verdict, place: QueuePlace | undefined, hasQueue: boolean) => {
+    if (!isFailure(verdict) || !mayExpire(message) || isExpiring(message, !isInStream(message))) return verdict;
+    // The nack stays if the stored retry may wait for a tick, or if only Pub/Sub keeps the message in order.
+    const isNacked = isPushed || isInStream(message) || (hasQueue && !place);
+    const acked = await store(message, verdict, isNacked ? undefined : place);
+    return isNacked ? verdict : acked;
+  };
+
+  const placeOf = async (message: Message): Promise<QueuePlace | undefined> => {
+    const queue = queueOf(owner, message.orderingKey);
+    const parts = await open();
+    return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
+  };
+
+  const notStored = (message: Message, error: unknown) =>
+    log.warn(
+      { messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) },
+      'retry not stored, or its wake-up not created; the message is nacked',
+    );
+
+  return {
+    keepCopy: createCopies({ owner, payloads: async () => (await openParts()).payloads, clock: system.clock, log }),
+    /** Wraps the dead-letter route, so that a message which was both stored and nacked does not run again after it is given up. */
+    endingWith: <Route extends DeadLetters>(route: Route): Route => ({
+      ...route,
+      async publish(message, verdict) {
+        await route.publish(message, verdict);
+        const parts = mayExpire(message) && (await open());
+        if (parts) await removeWait(parts, message);
+      },
+    }),
+    /** Runs before the layers. */
+    storing:
+      (layers: VerdictHandler): VerdictHandler =>
+      async (message, given) => {
+        try {
+          const hasQueue = isOrdered() && message.orderingKey !== '' && !isInStream(message);
+          const place = hasQueue && storesQueues ? await placeOf(message) : undefined;
+          // Protection: no delivery overtakes a stored message of its ordering key.
+          if (place?.last) queued.add(message);
+          const verdict = await layers(message, given);
+          if (verdict.kind !== 'nack') return verdict;
+          if (!waitOf(verdict) && !place?.last) return await keepIfMayExpire(message, verdict, place, hasQueue);
+          if (hasQueue && !place) return await warnOfNoDatabase().then(() => verdict);
+          const limited = unlessExpired(verdict, message);
+          return limited === verdict ? await store(message, verdict, place) : limited;
+        } catch (error) {
+          notStored(message, error);
+          // Protection: a message is acked only if its wait is stored.
+          return nack('storeUnavailable', 1_000);
+        }
+      },
+    /** Runs after the layers: a message does not run while an earlier one of its ordering key is stored. */
+    inTurn:
+      (sink: Sink): Sink =>
+      (message, given) =>
+        queued.has(message) ? Promise.resolve(nack('early')) : sink(message, given),
+    /** Schedules a sweep of a stream for when its retry is due. If that fails, the periodic sweep finds the stream. */
+    async wake(stream: string, wait: Wait): Promise<void> {
+      try {
+        const parts = await open();
+        if (parts) await schedulers[0]?.expect((await recordTimer(parts, stream, wait)).dueAtMs);
+      } catch (error) {
+        log.warn({ stream, reason: textOf(error) }, 'stream retry timer not stored; a sweep will run the retry');
+      }
+    },
+    start(given: StoredRetries, schedulerOf: RunnerOf): void {
+      running = { ...given, schedulerOf };
+      if (hasDatabase) void this.open();
+    },
+    /** Like `open`, for a program with Redis that has found its database. A second check could fail, and nothing would repeat it. */
+    useDatabase(): Promise<unknown> {
+      hasDatabase = true;
+      return this.open();
+    },
+    /** Starts to run what is stored, if there is a database. */
+    open: (): Promise<unknown> =>
+      open().catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'stored retries not started')),
+    /** Runs what is due, and waits for it. @returns whether there was anything */
+    settle: async (): Promise<boolean> =>
+      (await Promise.all(schedulers.map((one) => one.settle && unlessPaused(one.settle())))).includes(true),
+    async stop(): Promise<void> {
+      running = undefined;
+      await Promise.all(schedulers.map((one) => one.stop()));
+    },
+  };
+}
+
+const isInStream = ({ attributes }: Message): boolean => attributes[attribute.stream] !== undefined;
+
+/** An emulator in another process does not report that its clock was advanced. */
+const emulatorPollMs = 500;
+
+/** Follows the clock of an emulator, which may jump. */
+export function alarmOf(
+  { emulator, config, system: { clock } }: Pick<Context, 'emulator' | 'config' | 'system'>,
+  unlessPaused: RetryRules['unlessPaused'],
+): Alarm | undefined {
+  if (emulator) return (dueAtMs, run) => emulator.time.at(dueAtMs, () => void emulator.time.track(unlessPaused(run())));
+  return config.emulators.firestore ? (_, run) => clock.after(emulatorPollMs, () => void run()) : undefined;
+}

@@ -1,0 +1,107 @@
+import { textOf } from '../../shared/core/errors.ts';
+import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
+import { readOptions } from '../../shared/core/options.ts';
+import { timed } from '../../shared/core/time.ts';
+import { parseFilter } from '../../shared/fifo/filter.ts';
+import { createMembership, type MembershipParts } from '../../shared/fifo/membership.ts';
+import { fifoOptions, type SubscriptionParts } from '../../shared/fifo/options.ts';
+import type { Context } from '../context/context.ts';
+import { type KnownSubscription, shortName } from '../context/resources.ts';
+import type { ConsumerConfig, FifoConfig } from './layers.ts';
+
+/** Assumed for a subscription that may not be read. */
+const longestRetentionSeconds = 2_678_400;
+
+/**
+ * The store's clock, or 0 if it cannot be read. Read before a subscription is created, it identifies the messages that the subscription will never
+ * receive.
+ */
+export async function storeTimeOf<Transaction>({ config, store, system }: Context<Transaction>): Promise<number> {
+  if (!config.hasDatabase) return 0;
+  const read = async () => timed((await store()).streams, system.clock, fifoOptions.storeTimeoutMs.default).readClock?.();
+  return (await read().catch(() => undefined)) ?? 0;
+}
+
+/** In manual time a default back-off would not end by itself. A test that sets a retry policy advances the time anyway. */
+export const retriesAtOnce = ({ emulator }: Pick<Context, 'emulator'>, known: KnownSubscription | undefined): boolean =>
+  emulator !== undefined && 'advance' in emulator.time && !known?.facts.retryPolicy;
+
+/** A consumer's rules for streams, with those that depend on the subscription that is pulled. @throws INVALID_SETTINGS */
+export async function streamRulesOf<Transaction>(
+  context: Context<Transaction>,
+  name: string,
+  known: KnownSubscription | undefined,
+  { name: consumer, fifo, mode }: ConsumerConfig,
+  isPushed = false,
+): Promise<FifoConfig | undefined> {
+  if (!fifo) return undefined;
+  const { config, resources } = context;
+  return {
+    ...fifo,
+    ...(retriesAtOnce(context, known) && { backOffMs: undefined }),
+    receives: await subscriptionPartsOf(context, name, known, { name: consumer, mode }, fifo, isPushed),
+    /** A subscription that replaces a deleted one, on the same topic and under the same consumer name, takes over what that one parked. */
+    async owns({ stream }, { subscription }) {
+      // Protection: a sweep runs only what its own subscription parked.
+      if (shortName(subscription) === shortName(name)) return true;
+      if (!known) return false;
+      const { state } = await (await context.store()).streams.look(stream, []);
+      const topic = 'counter' in state ? state.counter.topic : undefined;
+      return topic !== undefined && fullTopicName(topic, config.projectId) === known.topic && (await resources.isDeleted(subscription));
+    },
+  };
+}
+
+/** The longest time between two pushes of a message that is not acked. Without a retry policy Pub/Sub backs off for up to a minute. */
+function pushAgainMsOf(known: KnownSubscription | undefined): number {
+  const { retryPolicy = { maximumSeconds: known ? 60 : 600 }, ackDeadlineSeconds = 600 } = known?.facts ?? {};
+  return (retryPolicy.maximumSeconds + ackDeadlineSeconds) * 1_000;
+}
+
+async function subscriptionPartsOf<Transaction>(
+  context: Context<Transaction>,
+  name: string,
+  known: KnownSubscription | undefined,
+  { name: consumer, mode }: Pick<ConsumerConfig, 'name' | 'mode'>,
+  fifo: FifoConfig,
+  isPushed: boolean,
+): Promise<SubscriptionParts> {
+  const { config, resources, system, log } = context;
+  const { storeTimeoutMs } = readOptions(fifoOptions, fifo.options, config.tuning);
+  // With Redis alone, the database is opened only for the first message of a stream.
+  const streams = async () => timed((await context.store()).streams, system.clock, storeTimeoutMs);
+  const store: MembershipParts['store'] = {
+    get: async (key) => (await context.store()).consumers.get(key),
+    put: async (...call) => (await context.store()).consumers.put(...call),
+  };
+  // In a store without these methods, the subscription is older than every stream and no entry is known, so nothing is skipped.
+  const readClock = async () => (await (await streams()).readClock?.()) ?? 0;
+  const history: SubscriptionParts['history'] = async (...call) => (await (await streams()).history?.(...call)) ?? [];
+  const { topic = '', filter = '', absentMs = 0 } = known ?? {};
+  if (!parseFilter(filter))
+    log.warn(
+      { subscription: name },
+      'the filter cannot be evaluated, so a stream stops at a message that it excludes; write it without escapes',
+    );
+  const fullName = fullSubscriptionName(name, config.projectId);
+  const membership = createMembership({
+    ...{ consumer, system, log, storeTimeoutMs, readClock, store, isDeleted: resources.isDeleted },
+    pushAgainMs: isPushed ? pushAgainMsOf(known) : undefined,
+    subscription: { name: fullName, topic, filter, absentMs },
+  });
+  // Otherwise, and after a failure, the first early message registers it.
+  if (config.hasDatabase || mode === 'inbox')
+    await membership
+      .register()
+      .catch((error: unknown) => log.warn({ subscription: name, reason: textOf(error) }, 'subscription not recorded yet'));
+  const retentionMs = (known?.facts.retentionSeconds ?? longestRetentionSeconds) * 1_000;
+  return {
+    // Protection: a new subscription joins existing streams.
+    joins: fifo.startAt === undefined,
+    hasFilter: filter !== '',
+    mayHaveSiblings: !fullName.endsWith(`/${consumer}`),
+    retentionMs,
+    membership,
+    history,
+  };
+}

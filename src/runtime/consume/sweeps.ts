@@ -1,0 +1,70 @@
+import { textOf } from '../../shared/core/errors.ts';
+import type { FifoHandler } from '../../shared/fifo/fifo.ts';
+import type { Sweep } from '../../shared/fifo/sweep.ts';
+import type { SharedPull } from '../../shared/transports/pull.ts';
+import type { Context } from '../context/context.ts';
+
+/** While nothing is parked, a sweep only covers a listener that has stopped responding. */
+const idleSweepMs = 1_800_000;
+
+/** The result of a sweep that did not query the store. */
+export const noSweep: Sweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
+
+/**
+ * Skips the periodic sweeps of a consumer while a listener reports that it has no parked message. The listener is closed at the first one, because
+ * each change would cost a read, and opened again after the next sweep.
+ */
+export function skippingIdleSweeps<Transaction>(
+  { store, system: { clock } }: Pick<Context<Transaction>, 'store' | 'system'>,
+  consumer: string,
+  sweepAll: FifoHandler['sweep'],
+): { readonly sweep: FifoHandler['sweep']; stop(): void } {
+  let stopWatch: (() => void) | undefined;
+  let isIdle = false;
+  let isStopped = false;
+  let nextSweepAtMs = 0;
+
+  const closeWatch = () => {
+    isIdle = false;
+    stopWatch?.();
+    stopWatch = undefined;
+  };
+  const onParked = (isAnyParked: boolean) => {
+    if (isAnyParked) closeWatch();
+    else isIdle = true;
+  };
+
+  return {
+    async sweep(stream, places) {
+      if (stream !== undefined) return sweepAll(stream, places);
+      if (isIdle && clock.monotonicMs() < nextSweepAtMs) return noSweep;
+      nextSweepAtMs = clock.monotonicMs() + idleSweepMs;
+      const found = await sweepAll(stream, places);
+      if (found === noSweep) return found;
+      const { cursors } = await store();
+      if (!isStopped) stopWatch ??= cursors.watchParked?.(consumer, onParked, closeWatch);
+      return found;
+    },
+    stop() {
+      isStopped = true;
+      closeWatch();
+    },
+  };
+}
+
+/**
+ * The sweep of one stream that follows an operator's command. It takes a concurrency slot, so it counts against the concurrency and ends with the pull.
+ * The command does not wait for a slot: its caller may be the handler that holds the last slot.
+ */
+export const sweepingInPull =
+  ({ log }: Pick<Context, 'log'>, { places, hasFreePlace }: SharedPull, sweep: FifoHandler['sweep']) =>
+  async (stream: string): Promise<Sweep> => {
+    const startsAtOnce = hasFreePlace();
+    let found = noSweep;
+    const swept = places.inPlace(async () => {
+      found = await sweep(stream, places);
+    });
+    if (startsAtOnce) await swept;
+    else swept.catch((error: unknown) => log.error({ stream, reason: textOf(error) }, 'stream not swept'));
+    return found;
+  };

@@ -1,0 +1,58 @@
+import { type Context, deadLetter } from '../../shared/core/delivery.ts';
+import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
+import { keyBehind } from '../../shared/core/onward.ts';
+import { is } from '../../shared/core/option-checks.ts';
+import { type Delivered, delivered } from '../context/message.ts';
+import type { Sink } from './layers.ts';
+import { pathsOf } from './schema-paths.ts';
+import type { SchemaResult, StandardSchema } from './standard-schema.ts';
+
+/** Validates the `schema` option. */
+export const schemaRule = is.rule('a Standard Schema, for example from Zod 3.24 or later, Valibot 1 or ArkType 2', (value) => {
+  const { version, validate } = Object(Object(value)['~standard']);
+  return version === 1 && typeof validate === 'function';
+});
+
+/** The schema's output, or the paths at which the value does not fit. */
+export type Validated<Value> = { readonly value: Value } | { readonly paths: string };
+
+/** @throws Error if the schema throws, with only the name of that error: its message may quote the value */
+export async function validated<Value>(schema: StandardSchema<unknown, Value>, value: unknown): Promise<Validated<Value>> {
+  const result = await resultOf(schema, value).catch((error: unknown) => {
+    if (errorCodeOf(error)) throw error;
+    throw new Error(`the schema threw ${error instanceof Error ? error.name : 'a non-Error value'}`, { cause: error });
+  });
+  return result.issues ? { paths: pathsOf(schema, result.issues, value) } : { value: result.value };
+}
+
+type ZodSchema<Value> = {
+  safeParseAsync?(value: unknown): Promise<{ success: true; data: Value } | { success: false; error: SchemaResult<never> }>;
+};
+
+async function resultOf<Value>(schema: StandardSchema<unknown, Value> & ZodSchema<Value>, value: unknown): Promise<SchemaResult<Value>> {
+  const standard = schema['~standard'];
+  if (standard.vendor !== 'zod' || !schema.safeParseAsync) return standard.validate(value);
+  // Zod's `validate` runs an async refinement twice and drops the first promise, whose rejection would end the process.
+  const result = await schema.safeParseAsync(value);
+  return result.success ? { value: result.data } : result.error;
+}
+
+/** Converts each message for a `subscribe` handler. A message that fails the schema becomes a dead letter, and the handler is not called. */
+export function validating<Value>(
+  schema: StandardSchema<unknown, Value> | undefined,
+  handle: (message: Delivered<Value>, context: Context) => unknown,
+): Sink {
+  return async (received, context) => {
+    const message = delivered(received, keyBehind(received, context.idempotencyKey));
+    if (!schema) return handle(message, context);
+    let json: unknown;
+    try {
+      json = message.json();
+    } catch (error) {
+      return deadLetter('malformed', textOf(error));
+    }
+    const result = await validated(schema, json);
+    if ('paths' in result) return deadLetter('malformed', `the message does not fit the schema at ${result.paths}`);
+    return handle({ ...message, value: result.value }, context);
+  };
+}

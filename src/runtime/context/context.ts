@@ -1,0 +1,116 @@
+import { hostname } from 'node:os';
+import { invalid } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import type { RecordStore } from '../../shared/core/ports.ts';
+import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import { storedDuplicates } from '../../shared/dedup/duplicates.ts';
+import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
+import { checkStore } from '../../shared/dedup/store-check.ts';
+import { twoTierRecordStore } from '../../shared/dedup/two-tier.ts';
+import { readRegistry } from '../../shared/services/registry.ts';
+import type { KeyStore } from '../../shared/store/store.ts';
+import type { Config } from '../config/config.ts';
+import { resolveSettings } from '../config/resolve-settings.ts';
+import { createForwarding } from './forwarding.ts';
+import { createOwnWrites } from './own-writes.ts';
+import type { Ports } from './ports.ts';
+import { restoringResources } from './recreate-resources.ts';
+import { createRegistration } from './registration.ts';
+import { createStoreSetup } from './store-setup.ts';
+import { noTracing } from './tracing.ts';
+
+/** A command reads the whole registry, up to this many records. */
+const mostRegistrations = 1_000;
+
+export type Context<Transaction = unknown> = ReturnType<typeof createContext<Transaction>>;
+
+/** What the parts of a runtime share: its configuration, and its ports with each store opened at most once. */
+export function createContext<Transaction>(config: Config, ports: Ports<Transaction>) {
+  const { keyStore, preset } = config;
+  const { system, log, tracing = noTracing } = ports;
+  const { deployment } = config.platform;
+  const processName = `${hostname()} pid ${process.pid}${deployment && ` (Cloud Run ${deployment})`}`;
+  const ownWrites = createOwnWrites();
+  let onStoreOpened = () => {};
+  const store = lazy(async () => {
+    const opened = await ports.store();
+    if (config.mayCreate) await opened.migrate?.();
+    await opened.checkSchema?.();
+    onStoreOpened();
+    return preset.hasTimers ? ownWrites.recording(opened) : opened;
+  });
+  const redis = lazy(async () => {
+    if (!ports.redis) throw invalid(`store "${keyStore}" needs redis: a connected client`);
+    return ports.redis();
+  });
+  /** The durable store of dedup records. With Redis alone there may be no database. */
+  const keys = lazy<KeyStore>(async () => (keyStore === 'redis' ? redis() : ((await ports.lightStore?.()) ?? store())));
+
+  const openRecords = async (): Promise<RecordStore<DedupRecord>> => {
+    if (typeof keyStore === 'object') return keyStore;
+    if (!['database', 'redis', 'two-tier'].includes(keyStore))
+      throw invalid(`store is "${keyStore}"; it must be firestore, postgres, redis, two-tier, or a record store`);
+    const { records } = await keys();
+    const truth = notingLongRuns(records, system.clock, processName);
+    return keyStore === 'two-tier' ? twoTierRecordStore({ fast: (await redis()).done, truth, system, log }) : truth;
+  };
+
+  const storeSetup = createStoreSetup(config, store, system, log);
+
+  /** Registration must not load a client or query a database that the program would not otherwise use. */
+  const registryStore = async () => {
+    if (keyStore !== 'redis' && !preset.hasTimers && !store.current()) return (await keys()).services;
+    const opened = await store.opened();
+    const mayBeAbsent = preset.hasTimers && !config.hasDatabase;
+    return opened && (!mayBeAbsent || (await storeSetup.exists())) ? opened.services : undefined;
+  };
+  const registration = createRegistration(config, { store: registryStore, system, log });
+  onStoreOpened = registration.touch;
+  const registry = async (limit = mostRegistrations) => readRegistry(await store(), limit);
+
+  const records = lazy(async () => {
+    const opened = await openRecords();
+    if (preset.writesProbes) await checkStore(opened, system);
+    return opened;
+  });
+
+  return {
+    config,
+    /** Names this process for an operator who must restart it. */
+    processName,
+    ...restoringResources(config, ports),
+    system,
+    log,
+    emulator: ports.emulator,
+    tracing,
+    forwarding: createForwarding(tracing.withoutReceived),
+    store,
+    readTerraformStore: ports.readTerraformStore,
+    ownWrites,
+    /** Whether this program is known to have `tick` called. Only then may a delayed message wait for a tick. */
+    ticks: { areExpected: config.platform.cpu === 'requests' },
+    redis,
+    /** The dedup records. @throws INVALID_SETTINGS */
+    records,
+    /** The dedup records of one consumer. With transactions they are in the database, whichever store other consumers use. */
+    recordsOf: async (isTransactional: boolean): Promise<RecordStore<DedupRecord>> =>
+      isTransactional && (keyStore === 'redis' || typeof keyStore === 'object') ? (await store()).records : records(),
+    /** Also stores duplicate counts next to the records, for the console. A custom record store does not support this. */
+    meter: storedDuplicates({
+      keep: async (hour) => (typeof keyStore === 'object' ? undefined : (await keys()).duplicates(hour)),
+      system,
+      log,
+      meter: ports.meter,
+    }),
+    storeSetup,
+    registration,
+    /** Reads what running services have registered. @throws STORE_UNAVAILABLE */
+    registry,
+    /** The settings of an operator's tool, with the missing ones filled from the registry as it is now. @throws STORE_UNAVAILABLE */
+    resolvedSettings: async () => resolveSettings(config, await registry()),
+  };
+}
+
+/** Whether a timer or a tick will publish a delayed message that waits in the database. */
+export const releasesWithoutQueue = ({ config, ticks }: Pick<Context, 'config' | 'ticks'>): boolean =>
+  config.delays.releasesByTimer || ticks.areExpected;

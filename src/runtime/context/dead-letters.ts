@@ -1,0 +1,179 @@
+import { logDeadLetter } from '../../shared/core/dead-letter-log.ts';
+import { withKey } from '../../shared/core/delivery.ts';
+import { isPermissionDenied } from '../../shared/core/denials.ts';
+import { ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { fullTopicName, keyOrIdOf, type Message, validSequenceRefOf } from '../../shared/core/message.ts';
+import { readOptions, storeTimeout } from '../../shared/core/options.ts';
+import type { DeadLetters, Log, RecordStore } from '../../shared/core/ports.ts';
+import { timed } from '../../shared/core/time.ts';
+import { copyMarkOf } from '../../shared/dead-letters/copies.ts';
+import { deadLetterIdOf } from '../../shared/dead-letters/decide.ts';
+import type { DeadLetterParts, LetterStoreParts } from '../../shared/dead-letters/parts.ts';
+import { dedupIdOf, recordDeadLetter } from '../../shared/dead-letters/record.ts';
+import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import { markingGivenUp } from '../../shared/dedup/given-up.ts';
+import { readKeyOf } from '../../shared/dedup/senders.ts';
+import { timedPayloads } from '../../shared/delay/payloads.ts';
+import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import { grpcCode } from '../../shared/google/grpc.ts';
+import { deadLetterCopies, rejectedDeadLetters } from '../../shared/transports/dead-letters.ts';
+import type { Context } from './context.ts';
+import { defaultDeadLetterTopic, shortName } from './resources.ts';
+
+export const noTopic = 'no dead-letter topic is configured; pass deadLetterTopic to connect';
+
+/** Its cause marks a missing setting rather than an outage, so that a failed release does not slow down its whole queue. */
+export class NoDeadLetterTopic extends ToolkitError {
+  constructor(message: string) {
+    super('SERVICE_UNAVAILABLE', message, { code: grpcCode.failedPrecondition });
+  }
+}
+
+export type DeadLetterRoute = DeadLetters & {
+  /** The topic, unless it is created with the first dead letter or there is none. */
+  readonly topic?: string | undefined;
+  /** Every dead letter is rejected, so its message stays where it is: on its subscription, parked, or in its task. */
+  readonly refuses?: true;
+};
+
+export type DeadLetterSource = {
+  /** Absent for the release of delayed messages. */
+  readonly consumer?: string;
+  /** The topic of the subscription's dead-letter policy. */
+  readonly policyTopic?: string | undefined;
+  /** How the consumer deduplicates; absent for an operator's command. */
+  readonly mode?: 'lease' | 'inbox' | 'off';
+};
+
+/** The topic set by an option, a variable or a flag. */
+export const namedDeadLetterTopic = (config: Context['config']): string | undefined => config.deadLetterTopic;
+
+export type DeadLetterContext = Pick<
+  Context,
+  'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'records' | 'recordsOf'
+> & {
+  store(): Promise<Pick<Awaited<ReturnType<Context['store']>>, 'deadLetters' | 'payloads' | 'cursors'>>;
+};
+
+/**
+ * Decides where dead letters go. First into the store, if this runtime records them. Then to the configured topic, else to the topic of the
+ * subscription's dead-letter policy, else to a topic that is created with the first dead letter. Without a store and a topic, the preset says whether the
+ * message is dropped or kept.
+ */
+export function deadLettersOf(context: DeadLetterContext, { consumer = '', policyTopic, mode }: DeadLetterSource = {}): DeadLetterRoute {
+  const { config, publisher, log, meter } = context;
+  const { records, keepMs } = config.deadLetters;
+  const topic = config.deadLetterTopic ?? policyTopic;
+  const target = topic ?? (config.mayCreate ? defaultDeadLetterTopic : undefined);
+  // Protection: a dead letter is not dropped for lack of a store and a topic.
+  if (target === undefined && !records && config.preset.withoutDeadLetterTopic !== 'drop')
+    return {
+      refuses: true,
+      async publish(_, { reason, detail }) {
+        throw new NoDeadLetterTopic(`the message can never be handled (${reason}: ${detail}), and ${noTopic}`);
+      },
+    };
+  const ownerOf = (message: Message) => ({ consumer, subscription: consumer === '' ? '' : shortName(message.subscription) });
+  const markOf = (message: Message) => (records ? copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription) : undefined);
+  const kept = { keepMs, topic: target === undefined ? '' : fullTopicName(target, config.projectId) };
+  const onward = target !== undefined ? deadLetterCopies(publisher, target, markOf) : records ? undefined : rejectedDeadLetters(log);
+  // The topic and subscriptions of a dead-letter policy are assumed to exist.
+  const toCreate = config.mayCreate && (target === config.deadLetterTopic || topic === undefined) ? target : undefined;
+  const create = lazy(async () => toCreate !== undefined && createWithSubscription(context, toCreate));
+  const route: DeadLetters = {
+    async publish(message, verdict) {
+      const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
+      // Protection: a dead letter is stored even without a topic.
+      if (records && (await recordDeadLetter(await deadLetterPartsOf(context), ownerOf(message), message, verdict, kept))) count();
+      try {
+        await create();
+        await onward?.publish(message, verdict);
+      } catch (error) {
+        // The user did not ask for a copy in the default topic, so the permission is probably not granted.
+        if (!records || topic !== undefined || !isPermissionDenied(error)) throw error;
+        log.debug({ topic: target }, 'dead letter stored without a copy: this account may not use the topic');
+      }
+      if (!records) count();
+    },
+  };
+  const hasRecords = consumer !== '' && (mode ?? config.settings.DEDUP_MODE) !== 'off';
+  return { ...(hasRecords ? markingRecords(context, consumer, { isTransactional: mode === 'inbox' }, route) : route), topic };
+}
+
+/**
+ * Marks the dedup record of each dead letter, unless a stream's transaction holds the record and marks it itself.
+ * @param hasEnded the delivery is over, so no transaction is open
+ */
+export function markingRecords(
+  context: DeadLetterContext,
+  consumer: string,
+  { isTransactional, hasEnded = false }: { readonly isTransactional: boolean; readonly hasEnded?: boolean },
+  route: DeadLetters,
+): DeadLetters {
+  const { config, system, log } = context;
+  const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  // Records that cannot be opened must not hold up a dead letter.
+  const store: RecordStore<DedupRecord> = {
+    get: async (id) => (await context.recordsOf(isTransactional)).get(id),
+    put: async (...write) => (await context.recordsOf(isTransactional)).put(...write),
+  };
+  const roundOf = async (stream: string) => (await (await context.store()).cursors.get(cursorKeyOf(consumer, stream)))?.record.round ?? 0;
+  return {
+    async publish(message, given) {
+      const named = given.key ?? keyOrIdOf(message);
+      const key = await readKeyOf({ store, system, storeTimeoutMs }, consumer, message, named).catch(() => named);
+      const verdict = key === named ? given : withKey(given, key);
+      const stream = validSequenceRefOf(message)?.stream;
+      if (isTransactional && !hasEnded && stream !== undefined) return route.publish(message, verdict);
+      const idOf = async () => {
+        const round = stream === undefined || !(config.hasDatabase || isTransactional) ? 0 : await roundOf(stream);
+        return dedupIdOf({ consumer, key, round });
+      };
+      return markingGivenUp({ store, system, log }, idOf, () => route.publish(message, verdict));
+    },
+  };
+}
+
+/** A topic without a subscription drops what is published to it. */
+async function createWithSubscription({ resources, log }: Pick<Context, 'resources' | 'log'>, topic: string): Promise<void> {
+  await resources.topic(topic);
+  try {
+    await resources.subscription(shortName(topic), topic);
+  } catch (error) {
+    // The name is taken, or this account may not create it: the topic may well have another subscription.
+    const { code, cause } = error as { readonly code?: unknown; readonly cause?: { readonly code?: unknown } };
+    if (code !== 'INVALID_SETTINGS' && cause?.code !== grpcCode.permissionDenied) throw error;
+    log.warn(
+      { topic, reason: textOf(error) },
+      "no subscription was created for this topic: create one, or Pub/Sub drops the topic's messages",
+    );
+  }
+}
+
+const timeouts = { storeTimeoutMs: storeTimeout('STORE_TIMEOUT_MS') };
+
+/** Opens the store. */
+export async function letterStorePartsOf({ config, store, system, log, meter }: DeadLetterContext): Promise<LetterStoreParts> {
+  const { storeTimeoutMs } = readOptions(timeouts, {}, config.tuning);
+  const { deadLetters, payloads, cursors } = await store();
+  return {
+    store: timed(deadLetters, system.clock, storeTimeoutMs),
+    payloads: timedPayloads(payloads, system, storeTimeoutMs),
+    ...{ cursors, system, storeTimeoutMs, log, meter },
+  };
+}
+
+/** Opens the dedup records too. */
+export const deadLetterPartsOf = async (context: DeadLetterContext): Promise<DeadLetterParts> => ({
+  ...(await letterStorePartsOf(context)),
+  records: await context.records(),
+});
+
+/** Transports log the dead letters that they are given; this logs those of streams and commands in the same way. */
+export const loggingDeadLetters = (deadLetters: DeadLetters, log: Log): DeadLetters => ({
+  async publish(message, verdict) {
+    await deadLetters.publish(message, verdict);
+    logDeadLetter({ log, deadLetters }, message, verdict);
+  },
+});

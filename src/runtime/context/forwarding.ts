@@ -1,0 +1,136 @@
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { attribute, fingerprintOf, fittingKey, hash, type Message, positionOf } from '../../shared/core/message.ts';
+import { bytesOf } from '../../shared/core/message-limits.ts';
+import { onwardAttributes } from '../../shared/core/onward.ts';
+import type { Draft } from '../../shared/core/publishing.ts';
+import { isTraceAttribute } from '../../shared/core/trace-context.ts';
+import { keyUnderSender } from '../../shared/dedup/senders.ts';
+import type { Outgoing } from './message.ts';
+
+type Attributes = Message['attributes'];
+type Received = Pick<Message, 'data' | 'attributes'> & Partial<Pick<Message, 'subscription'>>;
+
+/** The attributes that a publisher may set on purpose. Any other `ptk-*` attribute is a stamp, which only the toolkit sets. */
+const settable: readonly string[] = [attribute.key, attribute.deliverAt, attribute.delayMs, attribute.delayId, attribute.target];
+const isOurs = (name: string): boolean => name.startsWith('ptk-');
+const isStamp = (name: string): boolean => isOurs(name) && !settable.includes(name);
+
+/** A trace context differs from one publish to the next, so it cannot distinguish a copy from an original. */
+const namesIn = (attributes: Attributes): string[] => Object.keys(attributes).filter((name) => !isTraceAttribute(name));
+
+/** A copy of a message's attributes does not say which of several subscriptions of its topic is forwarding it. */
+const callingSubscription = new AsyncLocalStorage<string>();
+
+/** Calls a user's handler so that a stream which it forwards is attributed to its subscription. */
+export function asSubscriptionOf<T>(input: Message | readonly Message[], handle: () => T): T {
+  const inStream = [input].flat().find(({ attributes }) => attribute.stream in attributes);
+  return inStream ? callingSubscription.run(inStream.subscription, handle) : handle();
+}
+
+/** The `attributes` objects that handlers were given, by any connection. */
+const deliveredAttributes = new WeakSet<object>();
+
+/**
+ * Distinguishes the attributes of a received message from those that a publisher has set on purpose, and keeps the toolkit's own out of a new message.
+ * @param withoutReceivedTrace removes the trace context that a handler passes on
+ */
+export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
+  /** The keys of received messages whose `ptk-key` belongs to another sender. */
+  const keysUnderSender = new WeakMap<Attributes, string>();
+  const running = new Set<Received>();
+  /** The subscription of each `attributes` object that this connection has delivered. */
+  const receivedHere = new WeakMap<object, string | undefined>();
+  /** The topics to which the running handler of a message has forwarded in a transaction. */
+  const transactionTopics = new WeakMap<Received, Set<string>>();
+  const runningIn = (stream: string) => [...running].filter(({ attributes }) => attributes[attribute.stream] === stream);
+  /** The topic of each subscription, by full names. */
+  const topics = new Map<string, string>();
+
+  /** The received attributes that a draft has copied, possibly with changes; `undefined` if the publisher set them deliberately. */
+  const sourceOf = ({ data }: Draft, attributes: Attributes, given: Outgoing): Attributes | undefined => {
+    const withKey = [...running].filter((message) => message.attributes[attribute.key] === attributes[attribute.key]);
+    const stamps = Object.keys(attributes).filter(isStamp);
+    if (stamps.length === 0) {
+      if (deliveredAttributes.has(Object(given.attributes))) return attributes;
+      const copied = withKey.find((message) => namesIn(message.attributes).every((name) => name in attributes));
+      return copied && !mayBeRetry({ data: bytesOf(data), attributes }, given, copied) ? copied.attributes : undefined;
+    }
+    // An origin time identifies a message even if the handler has replaced its key.
+    const candidates = attribute.originTime in attributes ? [...withKey, ...running] : withKey;
+    const copied = candidates.find((message) => stamps.every((name) => message.attributes[name] === attributes[name]));
+    return copied?.attributes ?? { [attribute.key]: attributes[attribute.key] ?? '' };
+  };
+
+  return {
+    subscribed: (subscription: string, topic: string): void => void topics.set(subscription, topic),
+    /** Whether a handler is running for the message with this key from this topic. */
+    isHandling: (key: string, topic: string): boolean =>
+      [...running].some(({ attributes, subscription = '' }) => attributes[attribute.key] === key && topics.get(subscription) === topic),
+
+    /** The stream that a message's attributes were copied from, if any, and what this connection's handlers are doing with it. */
+    originOf({ attributes }: Outgoing, topic: string, isInTransaction: boolean) {
+      const source = attributes && positionOf({ attributes }).stream;
+      if (!attributes || !source) return undefined;
+      const handled = runningIn(source);
+      const own = handled.find(({ subscription }) => subscription === callingSubscription.getStore());
+      if (isInTransaction)
+        for (const one of handled) transactionTopics.set(one, (transactionTopics.get(one) ?? new Set<string>()).add(topic));
+      return {
+        source,
+        subscription: receivedHere.get(attributes) ?? (own ?? handled[0])?.subscription,
+        isCounterHeld: !isInTransaction && handled.some((one) => transactionTopics.get(one)?.has(topic)),
+      };
+    },
+
+    /** Runs a handler, and remembers its message meanwhile. */
+    async handling<T>(message: Received, handle: () => T, idempotencyKey?: string): Promise<Awaited<T>> {
+      running.add(message);
+      const { [attribute.sender]: sender, [attribute.key]: key = '' } = message.attributes;
+      if (sender && idempotencyKey === keyUnderSender(sender, key)) keysUnderSender.set(message.attributes, idempotencyKey);
+      deliveredAttributes.add(message.attributes);
+      receivedHere.set(message.attributes, message.subscription);
+      try {
+        return await handle();
+      } finally {
+        running.delete(message);
+        transactionTopics.delete(message);
+      }
+    },
+
+    /**
+     * The draft without the toolkit's attributes of a received message. Without its own key it gets one that is derived from the received key and its
+     * content: the same when the handler runs again, and different for each message that the handler publishes.
+     */
+    cleaned(copy: Draft, topic: string, given: Outgoing): Draft {
+      const attributes = copy.attributes && withoutReceivedTrace(copy.attributes);
+      const draft = attributes ? { ...copy, attributes } : copy;
+      const source = attributes && Object.keys(attributes).some(isOurs) && sourceOf(draft, attributes, given);
+      // Protection: the toolkit's own attributes are not forwarded.
+      if (!source) return draft;
+      const { stream, orderingKey, id, delayMs, deliverAt } = given;
+      const isOwn = (name: string, value: string) => !isOurs(name) || (!isStamp(name) && value !== source[name]);
+      const own = Object.fromEntries(Object.entries(onwardAttributes(attributes)).filter(([name, value]) => isOwn(name, value)));
+      const when = [id, delayMs, deliverAt, own[attribute.delayMs], own[attribute.deliverAt], own[attribute.delayId]];
+      // A message that is delayed again continues its delay count.
+      const count = when.some((one) => one !== undefined) && attributes[attribute.delayCount];
+      const kept = { ...draft, attributes: { ...own, ...(count && { [attribute.delayCount]: count }) } };
+      const received = keysUnderSender.get(source) ?? attributes[attribute.key] ?? positionKeyOf(attributes);
+      if (!received || draft.key !== undefined || attribute.key in own) return kept;
+      const content = fingerprintOf({ data: bytesOf(draft.data), attributes: own });
+      const digest = hash(JSON.stringify([topic, own[attribute.target], stream, orderingKey, when, content]));
+      return { ...kept, key: fittingKey(`${received}/${digest.slice(0, 16)}`) };
+    },
+  };
+}
+
+/** Identifies a stream message whose publisher set no key. */
+function positionKeyOf(attributes: Attributes): string | undefined {
+  const { stream, sequence } = positionOf({ attributes });
+  return stream && `${stream}/${attributes[attribute.epoch] ?? ''}/${sequence}`;
+}
+
+/** A message identical to one being handled may be a retry by its publisher, and must then keep its key. */
+const mayBeRetry = (draft: Received, { stream, id, delayMs, deliverAt }: Outgoing, message: Received): boolean =>
+  [stream, id, delayMs, deliverAt].every((one) => one === undefined) &&
+  namesIn(draft.attributes).length === namesIn(message.attributes).length &&
+  fingerprintOf(draft) === fingerprintOf(message);

@@ -1,0 +1,159 @@
+import { malformed } from '../../shared/core/errors.ts';
+import { keyOrIdOf, type Message, positionOf } from '../../shared/core/message.ts';
+import { bytesOf, checkedAttributes, typeNameOf } from '../../shared/core/message-limits.ts';
+import { nearestName, unsetNames } from '../../shared/core/nearest-name.ts';
+import type { Log } from '../../shared/core/ports.ts';
+import { type Draft, type Json, jsonTextOf } from '../../shared/core/publishing.ts';
+import { warnOnce } from '../../shared/core/warn-once.ts';
+
+/** A message to publish. Set exactly one of `json`, `text` and `data` as its body. */
+export type Outgoing = {
+  /** The deduplication key: messages published with the same key are handled once. Required in a transaction; otherwise generated if absent. */
+  readonly key?: string | undefined;
+  /** Messages with the same stream, such as an account or an order, are handled in order. */
+  readonly stream?: string | undefined;
+  readonly json?: Json | undefined;
+  readonly text?: string | undefined;
+  readonly data?: string | ArrayBufferView | ArrayBufferLike | undefined;
+  readonly attributes?: Readonly<Record<string, string>> | undefined;
+  /** Pub/Sub's ordering key. Messages with the same ordering key reach the topic in call order, unless they are delayed. */
+  readonly orderingKey?: string | undefined;
+  /** Delays delivery: by `delayMs` from now, or until `deliverAt` (a `Date`, an RFC 3339 string, or ms since 1970). */
+  readonly delayMs?: number | undefined;
+  readonly deliverAt?: Date | string | number | undefined;
+  /** Identifies a delayed message for cancelling and rescheduling. A later message with the same id replaces it. */
+  readonly id?: string | undefined;
+};
+
+/** The result of publishing a message. */
+export type Published = {
+  /** The deduplication key, as given or generated. */
+  readonly key: string;
+  /** Pub/Sub's message id. Absent if the message is published later, for example by the relay. */
+  readonly messageId?: string;
+  /** The message's sequence number in its stream. */
+  readonly sequence?: number;
+  /** When a delayed message is due. */
+  readonly dueAt?: Date;
+};
+
+/** JSON that no schema has validated. */
+export type Parsed = ReturnType<JSON['parse']>;
+
+/** A message as a handler receives it. `Value` is the output of the subscription's schema. */
+export type Delivered<Value = Parsed> = Message & {
+  /**
+   * The body as validated by the schema. Without a schema, the body is parsed as JSON on first access, and `{ ...message }` omits this property.
+   * @throws MALFORMED_MESSAGE if there is no schema and the body is not valid JSON
+   */
+  readonly value: Value;
+  /** The deduplication key. */
+  readonly key: string;
+  /** The message's stream, if it has one. */
+  readonly stream: string | undefined;
+  /** The message's sequence number in its stream, if it has one. */
+  readonly sequence: number | undefined;
+  /** Parses the body as JSON. @throws MALFORMED_MESSAGE, which dead-letters the message */
+  json<T = Parsed>(): T;
+  /** Decodes the body as a string. @throws MALFORMED_MESSAGE if the body is not valid UTF-8 */
+  text(): string;
+};
+
+const knownProperties: Readonly<Record<keyof Outgoing, true>> = {
+  key: true,
+  stream: true,
+  json: true,
+  text: true,
+  data: true,
+  attributes: true,
+  orderingKey: true,
+  delayMs: true,
+  deliverAt: true,
+  id: true,
+};
+
+/**
+ * Copies the argument of `publish` into a draft. Unknown properties are errors, because a misspelled `delayMs` would publish the message immediately.
+ * @throws MALFORMED_MESSAGE, which never quotes the message's content
+ */
+export function draftOf(given: Outgoing): Draft {
+  if (typeof given !== 'object' || given === null) throw malformed(`the message is of type ${typeNameOf(given)}; it must be an object`);
+  const unknown = Object.keys(given).find((name) => !Object.hasOwn(knownProperties, name));
+  if (unknown !== undefined) throw malformed(unknownProperty(unknown));
+  const { key, attributes, orderingKey, json, text, data } = given;
+  const bodies = Object.entries({ json, text, data }).flatMap(([name, body]) => (body === undefined ? [] : [name]));
+  if (bodies.length !== 1)
+    throw malformed(
+      bodies.length === 0
+        ? 'the message has no body: set json, text or data'
+        : `${bodies.join(' and ')} are both set; a message has one body`,
+    );
+  const head = {
+    ...(key !== undefined && { key }),
+    ...(attributes && { attributes: checkedAttributes(attributes) }),
+    ...(orderingKey !== undefined && { orderingKey }),
+  };
+  const body = json === undefined ? (text ?? data ?? '') : jsonTextOf(json);
+  return { ...head, data: typeof body === 'string' ? body : bytesOf(body) };
+}
+
+/** Removes the application's own fields from the argument of `send`, with a warning. A probable misspelling is left for `draftOf` to reject. */
+export function withoutExtraFields(given: Outgoing, log: Log): Outgoing {
+  const bodies = ['json', 'text', 'data'];
+  const hasBody = unsetNames(given, bodies).length < bodies.length;
+  const candidates = unsetNames(given, Object.keys(knownProperties)).filter((name) => !(hasBody && bodies.includes(name)));
+  const kept = Object.entries(given).filter(([name, value]) => {
+    if (value === undefined) return false;
+    if (Object.hasOwn(knownProperties, name) || nearestName(name, candidates) !== undefined) return true;
+    warnOnce(log, `send ignores the unknown field ${JSON.stringify(name.slice(0, 40))}; remove it, or move it into json or attributes`);
+    return false;
+  });
+  return Object.fromEntries(kept);
+}
+
+function unknownProperty(name: string): string {
+  const known = Object.keys(knownProperties);
+  const refusal = `unknown message field ${JSON.stringify(name.slice(0, 40))}; the valid fields are ${known.join(', ')}`;
+  if (name === 'transaction') return `${refusal}. Write publish(topic, message, { transaction })`;
+  const nearest = nearestName(name, known);
+  return nearest === undefined ? refusal : `${refusal}. Did you mean ${nearest}?`;
+}
+
+const utf8 = new TextDecoder('utf-8', { fatal: true });
+
+function decodeBody({ data }: Message): string {
+  try {
+    return utf8.decode(data);
+  } catch {
+    throw malformed('the message body is not valid UTF-8');
+  }
+}
+
+function parseBody(message: Message): Parsed {
+  const text = decodeBody(message);
+  try {
+    return JSON.parse(text);
+  } catch {
+    // The error from `JSON.parse` is not passed on, because it quotes the body.
+    throw malformed(text.trim() === '' ? 'the message body is empty, which is not valid JSON' : 'the message body is not valid JSON');
+  }
+}
+
+/** Not enumerable, so that copying or logging a message does not parse a body that may be invalid JSON. */
+const lazyValue: PropertyDescriptor = {
+  configurable: true,
+  get(this: Message) {
+    const value = parseBody(this);
+    Reflect.defineProperty(this, 'value', { value, writable: true });
+    return value;
+  },
+  set(this: Message, value: unknown) {
+    Object.defineProperty(this, 'value', { value, writable: true, enumerable: true });
+  },
+};
+
+/** Adds the properties and methods that `subscribe` handlers use. */
+export function delivered(message: Message, key = keyOrIdOf(message)): Delivered {
+  const eager = { ...message, key, ...positionOf(message), text: () => decodeBody(message), json: () => parseBody(message) };
+  return Object.defineProperty(eager, 'value', lazyValue) as Delivered;
+}

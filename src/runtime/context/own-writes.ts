@@ -1,0 +1,134 @@
+import { type Entry, isAfter } from '../../shared/outbox/decide.ts';
+import type { OwnEntries } from '../../shared/outbox/flush.ts';
+import type { Store } from '../../shared/store/store.ts';
+
+/** How many streams, entries without a stream, and marks are remembered, of each kind. */
+const capacity = 10_000;
+
+/** The latest values, by key. Nothing is removed otherwise: a transaction may commit long after its writes were made. */
+function recent<Value>() {
+  const values = new Map<string, Value>();
+  let hasForgotten = false;
+  return {
+    values,
+    hasForgotten: () => hasForgotten,
+    set(key: string, value: Value) {
+      values.delete(key);
+      values.set(key, value);
+      if (values.size <= capacity) return;
+      hasForgotten = true;
+      // Half at once: finding the oldest key of a Map gets slower with every deletion.
+      for (const old of [...values.keys()].slice(0, capacity / 2)) values.delete(old);
+    },
+  };
+}
+
+export type OwnWrites = ReturnType<typeof createWrites>;
+
+/**
+ * Records the outbox entries and task marks that are left to the background, for a flush. It sees writes and not commits, so some never reach the store.
+ * After it has evicted some, it also claims other processes' writes that could be its own.
+ */
+function createWrites(isOneTransaction: boolean) {
+  const lastOfStream = recent<Pick<Entry, 'epoch' | 'seq'>>();
+  const unordered = recent<true>();
+  const marks = recent<true>();
+  const topics = new Set<string>();
+  let hasCarried = false;
+
+  const recordNumbered = (stream: string, entries: readonly Entry[]) => {
+    for (const { topic } of entries) topics.add(topic);
+    const [last, known] = [entries.at(-1), lastOfStream.values.get(stream)];
+    // Concurrent transactions that start a stream choose different epochs, and either may commit.
+    if (last) lastOfStream.set(stream, known && isAfter(known, last) ? known : { epoch: last.epoch, seq: last.seq });
+  };
+
+  const entries: OwnEntries = {
+    isEmpty: () => lastOfStream.values.size + unordered.values.size === 0,
+    mayHave: (stream) => (stream === '' ? unordered.values.size > 0 : lastOfStream.values.has(stream) || lastOfStream.hasForgotten()),
+    ...(isOneTransaction && {
+      listed: () =>
+        lastOfStream.hasForgotten() || unordered.hasForgotten()
+          ? undefined
+          : { streams: [...lastOfStream.values.keys()], unorderedIds: [...unordered.values.keys()] },
+    }),
+    hasCarried: () => hasCarried,
+    lastOf: (stream) => lastOfStream.values.get(stream),
+    mayBeForgotten: ({ topic }) => lastOfStream.hasForgotten() && topics.has(topic),
+    hasUnordered: ({ id, entry }) => unordered.values.has(id) || (unordered.hasForgotten() && topics.has(entry.topic)),
+  };
+
+  return {
+    entries,
+    /** Records entries that the sequencer has left to a relay. */
+    left(entries: readonly Entry[], mayBeCarried: boolean): void {
+      hasCarried ||= mayBeCarried;
+      for (const entry of entries) recordNumbered(entry.stream, [entry]);
+    },
+    hasStream: (stream: string) => lastOfStream.values.has(stream),
+    hasTopic: (topic: string) => topics.has(topic),
+    hasMarks: () => marks.values.size > 0,
+    hasMark: (id: string) => marks.values.has(id) || marks.hasForgotten(),
+    isEmpty: () => entries.isEmpty() && marks.values.size === 0,
+    addTopic: (topic: string) => void topics.add(topic),
+    addNumbered: recordNumbered,
+    addUnordered(id: string, { topic }: Entry): void {
+      topics.add(topic);
+      unordered.set(id, true);
+    },
+    addMark: (id: string) => marks.set(id, true),
+  };
+}
+
+/** The writes of this process, and those of each of its transactions. */
+export function createOwnWrites() {
+  const all = createWrites(false);
+  const byTransaction = new WeakMap<object, OwnWrites>();
+  const of = (transaction: unknown): OwnWrites => {
+    const writes = byTransaction.get(Object(transaction)) ?? createWrites(true);
+    byTransaction.set(Object(transaction), writes);
+    return writes;
+  };
+  const both = (transaction: unknown) => [all, of(transaction)];
+
+  return {
+    ...all,
+    of,
+    /** Records entries that a transaction has found under its keys. Their publisher may have died before it published them. */
+    found(transaction: unknown, entries: readonly Entry[]): void {
+      if (entries.length > 0) for (const writes of both(transaction)) writes.left(entries, true);
+    },
+    /** The store, with its writes recorded here. */
+    recording<Transaction>(store: Store<Transaction>): Store<Transaction> {
+      const { streams, delayTransactions } = store;
+      return {
+        ...store,
+        streams: {
+          ...streams,
+          append(stream, numbering) {
+            // The sequencer publishes these itself, and reports those that it does not.
+            for (const { topic } of numbering.entries) all.addTopic(topic);
+            return streams.append(stream, numbering);
+          },
+          appendWithin(transaction, stream, numbering) {
+            for (const writes of both(transaction)) writes.addNumbered(stream, numbering.entries);
+            return streams.appendWithin(transaction, stream, numbering);
+          },
+          setWithin(transaction, id, entry) {
+            for (const writes of both(transaction))
+              if (entry.stream === '') writes.addUnordered(id, entry);
+              else writes.addNumbered(entry.stream, [entry]);
+            return streams.setWithin(transaction, id, entry);
+          },
+        },
+        delayTransactions: {
+          ...delayTransactions,
+          setWithin(transaction, record, markId, ...rest) {
+            for (const writes of both(transaction)) writes.addMark(markId);
+            return delayTransactions.setWithin(transaction, record, markId, ...rest);
+          },
+        },
+      };
+    },
+  };
+}

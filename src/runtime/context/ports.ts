@@ -1,0 +1,43 @@
+import type { Log, Meter, System } from '../../shared/core/ports.ts';
+import type { Broker } from '../../shared/google/broker.ts';
+import type { TaskQueues } from '../../shared/google/task-queues.ts';
+import type { RedisStore } from '../../shared/redis/store.ts';
+import type { KeyStore, Store } from '../../shared/store/store.ts';
+import type { Tracing } from './tracing.ts';
+
+/** A runtime's external dependencies. Each store is requested once, on first use. */
+export type Ports<Transaction> = {
+  readonly store: () => Promise<Store<Transaction>>;
+  /** Access to the store's dedup records with a faster startup; `undefined` if unavailable. */
+  readonly lightStore?: () => Promise<KeyStore | undefined>;
+  /** Opens the store in Terraform's default database for one piece of work. */
+  readonly readTerraformStore?: <T>(work: (store: Pick<Store<unknown>, 'releases'>) => Promise<T>) => Promise<T>;
+  readonly redis?: (() => Promise<RedisStore>) | undefined;
+  readonly broker: Broker;
+  readonly tasks: TaskQueues;
+  readonly system: System;
+  readonly log: Log;
+  readonly meter?: Meter | undefined;
+  readonly tracing?: Tracing | undefined;
+  /** An emulator in this process. */
+  readonly emulator?: EmbeddedEmulator | undefined;
+  /** Closes the clients, after the runtime's last call. */
+  readonly close?: () => Promise<void>;
+};
+
+/** Which tasks of an emulator a release server takes. */
+export type ReleaseScope = { readonly queues: readonly string[]; readonly service: string; readonly standby: boolean };
+
+export type EmbeddedEmulator = {
+  /** Manual time has `waitFor`. */
+  readonly time: {
+    nowMs(): number;
+    at(dueAtMs: number, run: () => void): () => void;
+    track<T>(work: Promise<T>): Promise<T>;
+    settled(): Promise<void>;
+    waitFor?(begin: () => (step: 'start' | 'timers' | 'end') => Promise<void>): () => void;
+  };
+  readonly firestore: { usage(): Readonly<Record<string, { readonly writes: number; readonly deletes: number }>> };
+  unfinished(query: { project: string; subscriptions: readonly string[] }): readonly { readonly id: string; readonly what: string }[];
+  readonly tasks: { serveAppEngine(url: string, scope: ReleaseScope): void; leaveAppEngine(url: string): void };
+};

@@ -1,0 +1,143 @@
+import { textOf } from '../../shared/core/errors.ts';
+import { fullTopicName } from '../../shared/core/message.ts';
+import { readOptions } from '../../shared/core/options.ts';
+import type { Log } from '../../shared/core/ports.ts';
+import { within } from '../../shared/core/time.ts';
+import { toolkitVersion } from '../../shared/core/version.ts';
+import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
+import { type FifoParts, fifoOptions } from '../../shared/fifo/options.ts';
+import { registrationKeyOf } from '../../shared/services/decide.ts';
+import { createRenewal, type RenewalParts } from '../../shared/services/renewal.ts';
+import type { KeyPlace, Registration, ServiceFacts } from '../../shared/services/store.ts';
+import type { Config } from '../config/config.ts';
+import { type KnownSubscription, shortName } from './resources.ts';
+
+/** Checking whether a renewal is due costs no request. */
+const checkEveryMs = 60_000;
+/** How long `close`, a tick or `settled` waits for a renewal. */
+const patienceMs = 1_000;
+
+type Handled = {
+  readonly name: string;
+  readonly delivery: 'pull' | 'push';
+  readonly consumer: {
+    readonly name: string;
+    readonly mode: 'lease' | 'inbox' | 'off';
+    readonly fifo?: Partial<Pick<FifoParts, 'startAt' | 'options'>> | undefined;
+  };
+  readonly known: Pick<KnownSubscription, 'topic' | 'deadLetterTopic'> | undefined;
+};
+
+/**
+ * Records in the store what this process does, for commands and the console. No message waits for it, and it never throws. A timer renews the records
+ * only while a subscription is pulled, which keeps the process alive anyway; otherwise requests and calls do.
+ */
+export function createRegistration(config: Config, { store, system, log }: Pick<RenewalParts, 'store' | 'system'> & { readonly log: Log }) {
+  const { clock } = system;
+  const { projectId, keyStore, delays, deadLetterTopic } = config;
+  const renewals = new Map<string, { readonly renew: ReturnType<typeof createRenewal>; readonly isPulled: boolean }>();
+  const running = new Set<Promise<void>>();
+  let cancelTimer: (() => void) | undefined;
+  let isPublisher = false;
+  let hasWarned = false;
+  let isOff = !config.registers;
+
+  const full = (topic: string | undefined) => (topic ? fullTopicName(topic, projectId) : '');
+  const service: ServiceFacts = {
+    ...{ ...config.service, version: toolkitVersion, project: projectId },
+    ...{ queues: delays.namedQueues, deadLetterTopic: full(deadLetterTopic) },
+  };
+
+  /** Timeouts are normal in a process without CPU between requests, so a single failure logs no warning. */
+  const onFailure = (error: unknown, isRepeated: boolean): void => {
+    const level = isRepeated && !hasWarned ? 'warn' : 'debug';
+    hasWarned ||= isRepeated;
+    log[level]({ reason: textOf(error) }, 'service not registered; commands and the console may need flags to find it');
+  };
+
+  const touch = (): void => {
+    if (isOff) return;
+    for (const { renew } of renewals.values()) {
+      const renewal = renew();
+      if (!renewal || running.has(renewal)) continue;
+      running.add(renewal);
+      void renewal.then(() => running.delete(renewal));
+    }
+  };
+
+  const setTimer = (): void => {
+    cancelTimer?.();
+    const isPulling = !isOff && [...renewals.values()].some(({ isPulled }) => isPulled);
+    cancelTimer = isPulling
+      ? clock.after(checkEveryMs, () => {
+          touch();
+          setTimer();
+        })
+      : undefined;
+  };
+
+  /** @returns a function that ends the renewals */
+  const add = (role: Partial<Registration>): (() => void) => {
+    const registration = { service, subscription: null, delays: null, ...role };
+    const key = registrationKeyOf(registration);
+    const own = { renew: createRenewal(registration, { store, system, onFailure }), isPulled: role.subscription?.delivery === 'pull' };
+    renewals.set(key, own);
+    touch();
+    setTimer();
+    return () => {
+      if (renewals.get(key) === own) renewals.delete(key);
+      setTimer();
+    };
+  };
+
+  const ended = async (): Promise<void> => {
+    if (running.size > 0) await within(clock, patienceMs, 'STORE_UNAVAILABLE', 'the registration', Promise.all(running)).catch(() => {});
+  };
+
+  const keyPlaceOf = ({ mode }: Handled['consumer']): KeyPlace =>
+    mode !== 'lease' ? 'database' : typeof keyStore === 'object' ? 'custom' : (keyStore as KeyPlace);
+
+  return {
+    /** A heartbeat: starts the renewals that are due. */
+    touch,
+    /** Like `touch`, but waits briefly for the renewals. For requests that no message depends on. */
+    renewed(): Promise<void> {
+      touch();
+      return ended();
+    },
+    /** @returns a function to call when the subscription is closed */
+    handles({ name, delivery, consumer, known }: Handled): () => void {
+      const { fifo } = consumer;
+      const gapTimeoutMs = fifo ? readOptions(fifoOptions, fifo.options, config.tuning).gapTimeoutMs : null;
+      const subscription = {
+        ...{
+          consumer: consumer.name,
+          name: shortName(name),
+          topic: known?.topic ?? '',
+          delivery,
+          policyTopic: full(known?.deadLetterTopic),
+        },
+        startAt: typeof fifo?.startAt === 'number' ? fifo.startAt : null,
+        ...{ gapTimeoutMs, keys: keyPlaceOf(consumer), storesDeadLetters: config.deadLetters.records },
+      };
+      return add({ subscription });
+    },
+    /** Call it with each publish. */
+    publishes(): void {
+      if (isPublisher) touch();
+      else add({});
+      isPublisher = true;
+    },
+    /** Call it once this process creates or handles tasks. A program that never does has no release target, whatever its defaults are. */
+    delays(target: ReleaseTarget): void {
+      const release = 'url' in target ? { url: target.url, account: target.account } : { service: target.service ?? '' };
+      if (delays.hasQueue) add({ delays: { queues: delays.queues, drainingQueues: delays.drainingQueues, release } });
+    },
+    /** Starts no more renewals. A job that has just published still gets its record written. */
+    close(): Promise<void> {
+      isOff = true;
+      setTimer();
+      return ended();
+    },
+  };
+}

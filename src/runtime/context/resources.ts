@@ -1,0 +1,213 @@
+import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { grantCommand, textWithGrant } from '../../shared/core/grants.ts';
+import { fullTopicName } from '../../shared/core/message.ts';
+import type { TaskEndpoint } from '../../shared/core/ports.ts';
+import type { SubscriptionMetadata } from '../../shared/core/pubsub-client.ts';
+import { schemaSettingsOf } from '../../shared/google/broker.ts';
+import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
+import { attemptLimitOf, pushConfigOf, pushDeadline, safeQueue, safeSubscription } from '../../shared/google/safe-resources.ts';
+import { factsOf, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
+import type { Config } from '../config/config.ts';
+import { topicName } from '../config/settings.ts';
+import type { Ports } from './ports.ts';
+
+/** The settings of a subscription that this account may read. */
+export type KnownSubscription = {
+  readonly facts: SubscriptionFacts;
+  /** The full name of its topic. */
+  readonly topic: string;
+  readonly filter: string;
+  /** What `readClock` returned just before this call created the subscription; 0 if it did not. */
+  readonly absentMs: number;
+  /** Where Pub/Sub itself sends messages that were nacked too often. */
+  readonly deadLetterTopic: string | undefined;
+  readonly push?: PushConfig | undefined;
+};
+
+/** `isAnonymous`: bodies come without wrapper and metadata. */
+export type PushConfig = TaskEndpoint & { readonly isAnonymous: boolean };
+
+function pushConfigIn({ pushConfig }: SubscriptionMetadata): PushConfig | undefined {
+  const { pushEndpoint: url, oidcToken, noWrapper } = pushConfig ?? {};
+  if (!url) return undefined;
+  const account = oidcToken?.serviceAccountEmail;
+  // The default audience is the endpoint.
+  const token = account ? { account, audience: oidcToken.audience || url } : undefined;
+  return { url, token, isAnonymous: Boolean(noWrapper && !noWrapper.writeMetadata) };
+}
+
+/** For a receiver. `create` gives the endpoint of a missing subscription; without it none is created. `isQuiet`: its absence was reported before. */
+type ForPush = { readonly create: (() => Promise<TaskEndpoint>) | undefined; readonly isQuiet: boolean };
+
+/** The last part of a full name. */
+export const shortName = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
+
+/** @throws INVALID_SETTINGS */
+export function checkTopicName(given: string): void {
+  if (typeof given !== 'string' || !topicName.test(given))
+    throw invalid(
+      `the topic is ${JSON.stringify(String(given).slice(0, 100))}; a topic name must have 3 to 255 letters, digits or -._~+%, and start with a letter`,
+    );
+}
+
+/** The topic, and its subscription, that a runtime creates if it may and no other topic is known. */
+export const defaultDeadLetterTopic = 'dead-letters';
+
+/**
+ * Checks topics, subscriptions and queues when they are first named, and creates them if it may. Otherwise a missing resource is an error: a message
+ * that is numbered or scheduled for it would wait forever. An account that may not read them continues without the check.
+ */
+export function createResources(
+  { projectId, mayCreate, isLocal, deadLetterTopic, platform }: Config,
+  { broker, tasks, log, emulator }: Omit<Ports<unknown>, 'store'>,
+) {
+  const deadLetters = fullTopicName(deadLetterTopic ?? defaultDeadLetterTopic, projectId);
+  const settingsFor = (topic: string) => {
+    const { fields, flags } = safeSubscription(fullTopicName(topic, projectId) === deadLetters);
+    const { retryPolicy: _, ...withoutRetries } = fields;
+    // In manual time a back-off would not end by itself.
+    return { fields: emulator && 'advance' in emulator.time ? withoutRetries : fields, flags };
+  };
+  const createdSubscriptions = new Set<string>();
+  let hasWarnedOfViewer = false;
+  const topics = new Map<string, Promise<void>>();
+  const topicsWithSchema = new Set<string>();
+
+  /** The service's response, `missing`, or `denied` if this account lacks the permission. @throws SERVICE_UNAVAILABLE */
+  const read = async <T>(name: string, ask: () => Promise<T>): Promise<T | 'missing' | 'denied'> => {
+    try {
+      return await ask();
+    } catch (error) {
+      if (codeOf(error) === grpcCode.notFound) return 'missing';
+      if (codeOf(error) !== grpcCode.permissionDenied)
+        throw new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be looked up: ${textOf(error)}`, error);
+      log.debug({ name }, 'check skipped: this account may not read the resource');
+      return 'denied';
+    }
+  };
+  const readSubscription = (name: string) => read(`subscription ${name}`, async () => (await broker.subscription(name).getMetadata())[0]);
+  const created = (name: string, creating: Promise<unknown>, role = 'pubsub.editor'): Promise<unknown> =>
+    creating.catch((error: unknown) => {
+      if (codeOf(error) !== grpcCode.alreadyExists)
+        throw new ToolkitError('SERVICE_UNAVAILABLE', `${name} cannot be created: ${textWithGrant(error, role)}`, error);
+    });
+  const missing = (name: string, command: string, orElse = ', and so does connect with create: true') =>
+    new ToolkitError('NOT_FOUND', `${name} does not exist. \`gcloud ${command} --project=${projectId}\` creates it${orElse}`);
+
+  /** Resolves once the topic is known to exist. @throws NOT_FOUND, SERVICE_UNAVAILABLE */
+  const topic = (given: string): Promise<void> => {
+    checkTopicName(given);
+    const name = fullTopicName(given, projectId);
+    const check = async () => {
+      const found = await read(`topic ${given}`, () => broker.getTopic(name));
+      if (schemaSettingsOf(found)) topicsWithSchema.add(name);
+      if (found !== 'missing') return;
+      if (!mayCreate) throw missing(`topic ${given}`, `pubsub topics create ${shortName(name)}`);
+      await created(`topic ${given}`, broker.createTopic(name));
+    };
+    const checking = topics.get(name) ?? check();
+    topics.set(name, checking);
+    checking.catch(() => topics.delete(name));
+    return checking;
+  };
+
+  return {
+    topic,
+
+    /** Whether a topic had a schema when it was looked up. */
+    hasSchema: (fullName: string): boolean => topicsWithSchema.has(fullName),
+
+    /** Whether this runtime found the subscription missing, and created it. */
+    hasCreated: (subscription: string): boolean => createdSubscriptions.has(subscription),
+
+    /** The topic of a subscription's dead-letter policy, if it has one and may be read. Creates nothing. @throws SERVICE_UNAVAILABLE */
+    async deadLetterPolicyTopic(name: string): Promise<string | undefined> {
+      const found = await readSubscription(name);
+      return typeof found === 'string' ? undefined : found.deadLetterPolicy?.deadLetterTopic || undefined;
+    },
+
+    /** Whether a subscription is known not to exist. @throws SERVICE_UNAVAILABLE */
+    isDeleted: async (name: string): Promise<boolean> => (await readSubscription(name)) === 'missing',
+
+    /** @throws SERVICE_UNAVAILABLE */
+    async pushConfig(name: string): Promise<PushConfig | undefined> {
+      const found = await readSubscription(name);
+      return typeof found === 'string' ? undefined : pushConfigIn(found);
+    },
+
+    /** @param of the topic that it must belong to @throws NOT_FOUND, INVALID_SETTINGS */
+    async subscription(
+      name: string,
+      of: string | undefined,
+      readClock?: () => Promise<number>,
+      forPush?: ForPush,
+    ): Promise<KnownSubscription | undefined> {
+      let absentMs = 0;
+      let found = await readSubscription(name);
+      if (found === 'missing') {
+        const wanted = of ?? shortName(name);
+        const { fields, flags } = settingsFor(wanted);
+        const command = `pubsub subscriptions create ${shortName(name)} --topic=${of === undefined ? 'TOPIC' : shortName(of)} ${flags}`;
+        if (forPush && !(mayCreate && forPush.create)) {
+          const flags = `${pushDeadline.flags} --push-endpoint=URL --push-auth-service-account=ACCOUNT --project=${projectId}`;
+          const fix = isLocal ? 'the topic option of receive' : `\`gcloud ${command} ${flags}\``;
+          // A function's trigger has a subscription under a generated name.
+          log[platform.isFunction || forPush.isQuiet ? 'debug' : 'warn'](
+            { subscription: name },
+            `the subscription does not exist, so it is not checked, and keys are kept for 31 days; unless an Eventarc trigger delivers the messages, ${fix} creates it`,
+          );
+          return undefined;
+        }
+        if (!mayCreate) throw missing(`subscription ${name}`, command);
+        const push = forPush?.create && { ...pushDeadline.fields, pushConfig: pushConfigOf(await forPush.create()) };
+        await topic(wanted);
+        const beforeMs = (await readClock?.()) ?? 0;
+        const creating = broker.createSubscription(fullTopicName(wanted, projectId), name, { ...fields, ...push }).then(() => true);
+        if (await created(`subscription ${name}`, creating)) absentMs = beforeMs;
+        createdSubscriptions.add(name);
+        found = await readSubscription(name);
+      }
+      if (found === 'denied' && !hasWarnedOfViewer) {
+        hasWarnedOfViewer = true;
+        const fix = `\`${grantCommand('pubsub.viewer', projectId)}\` grants the permission`;
+        log.warn(
+          { subscription: name },
+          `this account may not read the subscription, so it is not checked, and keys are kept for 31 days; ${fix}`,
+        );
+      }
+      if (typeof found === 'string') return undefined;
+      if (of !== undefined && found.topic !== fullTopicName(of, projectId))
+        throw invalid(`subscription ${name} belongs to ${found.topic}, not to topic ${of}`);
+      const push = pushConfigIn(found);
+      if (push && !forPush)
+        throw invalid(
+          `subscription ${name} pushes to ${new URL(push.url).origin}; subscribe pulls, so use ptk.receive, which takes the same handler`,
+        );
+      return {
+        push,
+        facts: factsOf(found),
+        topic: found.topic ?? '',
+        filter: found.filter ?? '',
+        absentMs,
+        deadLetterTopic: found.deadLetterPolicy?.deadLetterTopic || undefined,
+      };
+    },
+
+    /** @throws NOT_FOUND, INVALID_SETTINGS */
+    async queue(name: string): Promise<void> {
+      const [, parent = '', location = '', id = ''] = /^(projects\/[^/]+\/locations\/([^/]+))\/queues\/([^/]+)$/.exec(name) ?? [];
+      if (id === '') throw invalid(`the queue is ${JSON.stringify(name)}; it must be a full name, projects/P/locations/L/queues/Q`);
+      // An account that may only create tasks cannot read the queue.
+      const found = await tasks.getQueue(name).catch(codeOf);
+      const options = `${id} --location=${location} ${safeQueue.flags}`;
+      const maxAttempts = attemptLimitOf(found);
+      if (maxAttempts !== undefined && !isLocal) {
+        const fix = `\`gcloud tasks queues update ${options} --project=${projectId}\` removes the limit`;
+        log.warn({ queue: name, maxAttempts }, `the queue drops a delayed message once its attempts are used up; ${fix}`);
+      }
+      if (found !== grpcCode.notFound) return;
+      if (!mayCreate) throw missing(`queue ${name}`, `tasks queues create ${options}`, '');
+      await created(`queue ${name}`, tasks.createQueue(parent, name), 'cloudtasks.queueAdmin');
+    },
+  };
+}

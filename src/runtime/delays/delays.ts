@@ -1,0 +1,211 @@
+import { calendar } from '../../shared/calendar.ts';
+import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { hash } from '../../shared/core/message.ts';
+import { readOptions } from '../../shared/core/options.ts';
+import type { Scheduler } from '../../shared/core/ports.ts';
+import { timed } from '../../shared/core/time.ts';
+import { createDelays } from '../../shared/delay/client.ts';
+import type { ReleaseParts } from '../../shared/delay/dispatch.ts';
+import { createMissingTasks } from '../../shared/delay/missing-tasks.ts';
+import { delayOptions } from '../../shared/delay/options.ts';
+import { timedPayloads } from '../../shared/delay/payloads.ts';
+import { createRelease } from '../../shared/delay/release.ts';
+import { createLateness } from '../../shared/delay/status.ts';
+import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
+import { createDelaysWithin } from '../../shared/delay/transactional.ts';
+import { oidcVerifier } from '../../shared/google/oidc.ts';
+import { createStoredTasks, isStoredQueue, storedQueueOf } from '../../shared/retries/stored-tasks.ts';
+import { createPushPlaces } from '../../shared/transports/push-places.ts';
+import type { Config } from '../config/config.ts';
+import { alarmOf } from '../consume/retries.ts';
+import { type Context, releasesWithoutQueue } from '../context/context.ts';
+import { deadLettersOf } from '../context/dead-letters.ts';
+import { type HttpHandler, httpHandlerOf } from '../context/http.ts';
+import { createDelayCommands } from './delay-commands.ts';
+import { checkReleaseDatabase } from './release-database.ts';
+import { type ReleaseServer, serveReleases } from './release-server.ts';
+import { createTaskCalls, type TaskCallsParts } from './task-calls.ts';
+
+const releasesAtOnce = 20;
+
+export type DelayParts<Transaction> = ReturnType<typeof createDelayParts<Transaction>>;
+export type DelayCommands = Awaited<ReturnType<DelayParts<unknown>['commands']>>;
+
+/** Everything about delayed messages: scheduling, changing and releasing them. */
+export function createDelayParts<Transaction>(context: Context<Transaction>, wake: TaskCallsParts['wake']) {
+  const { config, publisher, tasks, resources, registration, system, log, meter } = context;
+  const { drainingQueues, finalTopic, targets, storesTasks, releasesByTimer } = config.delays;
+  const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
+  const releasedQueues = [...queues, ...drainingQueues];
+
+  const storedTasks = lazy(async () => {
+    const { storeTimeoutMs } = readOptions(delayOptions, {}, config.tuning);
+    const { retries, payloads } = await context.store();
+    const stores = { store: timed(retries, system.clock, storeTimeoutMs), payloads: timedPayloads(payloads, system, storeTimeoutMs) };
+    return createStoredTasks({ ...stores, system, storeTimeoutMs, log });
+  });
+
+  const schedulerOf = (release: ReleaseTarget, location: string): Scheduler => {
+    const cloudTasks = tasks.schedulerFor(release);
+    const of = async (queue: string) => (isStoredQueue(queue) ? (await storedTasks()).scheduler : cloudTasks);
+    return {
+      ledgerLocation: `${config.projectId}/${location}`,
+      schedule: async (task) => (await of(task.queue)).schedule(task),
+      remove: async (name) => (await of(name.queue)).remove(name),
+      exists: async (name) => (await of(name.queue)).exists(name),
+      stateOf: async (queue) => (await of(queue)).stateOf(queue),
+    };
+  };
+
+  /** The dependencies shared by the parts of the delay feature. @throws INVALID_SETTINGS */
+  const services = lazy(async () => {
+    const options = readOptions(delayOptions, {}, config.tuning);
+    const { delays: ledger, payloads, lateness, location } = await context.store();
+    const release = releaseTargetOf(config, location);
+    const scheduler = schedulerOf(release, location);
+    return { publisher, finalTopic, targets, queues, scheduler, release, ledger, payloads, lateness, calendar, options, system, log };
+  });
+
+  /** Handles the requests of due tasks. */
+  const taskCalls = async (more?: Pick<ReleaseParts, 'onPublished'>): Promise<TaskCallsParts> => {
+    const [parts, store] = await Promise.all([services(), context.records()]);
+    const release = createRelease({ ...parts, ...more, store, meter, deadLetters: deadLettersOf(context) });
+    const touching: typeof release = (task) => {
+      registration.touch();
+      return release(task);
+    };
+    return { release: touching, wake, queues: releasedQueues, verify: verifierOf(config), log, meter };
+  };
+
+  /** Counts how late this process has published messages, for `delay status`. */
+  const lateness = lazy(async () => createLateness({ store: (await services()).lateness, system, log }, 'debug'));
+  // The probes of `doctor --live` must leave nothing behind.
+  const countsLateness = config.registers || config.service.program === 'relay';
+  const ownCalls = lazy(async () => taskCalls(countsLateness ? { onPublished: (await lateness()).add } : {}));
+
+  /** On an emulator this process stands in for App Engine. Tasks for a URL go to where the program has mounted `release`. */
+  const serve = async (standby: boolean): Promise<ReleaseServer | undefined> => {
+    const { release: target } = await services();
+    return 'url' in target
+      ? undefined
+      : serveReleases(context, release, { queues: releasedQueues, service: target.service ?? '', standby });
+  };
+
+  /** Works from the marks alone, so it checks no queue and loads no client until a task is missing. */
+  const missingTasks = lazy(async () => {
+    const { delays: ledger, delayTransactions: transactions, location } = await context.store();
+    return createMissingTasks({
+      ...{ ledger, transactions, publisher, queues: releasedQueues, system, log, own: context.ownWrites },
+      release: releaseTargetOf(config, location),
+      schedulerFor: (release, queue) => (config.delays.mayCreateTasks || isStoredQueue(queue) ? schedulerOf(release, location) : undefined),
+      storeTimeoutMs: readOptions(delayOptions, {}, config.tuning).storeTimeoutMs,
+    });
+  });
+
+  /** For a program that delays messages itself. After a failure the next call tries again: a missing queue may exist by then. */
+  const open = lazy(async () => {
+    if (!config.delays.hasQueue && !releasesWithoutQueue(context))
+      throw invalid(
+        config.isLocal
+          ? 'Pub/Sub is an emulator and Cloud Tasks is not, so nothing can be delayed: set CLOUD_TASKS_EMULATOR_HOST'
+          : "a delayed message needs a Cloud Tasks queue: pass queues to connect, or set TASK_QUEUES (`terraform output task_queues`); or schedule ptk.tick, and pass cpu: 'requests' to connect",
+      );
+    if (storesTasks && (!releasesByTimer || config.platform.isThrottled))
+      log.warn(
+        {},
+        'without a queue, a delayed message is published at the first tick after it is due: have a schedule call ptk.work, or set TASK_QUEUES',
+      );
+    // A client that cannot be loaded must fail the publish, and not leave its message without a task.
+    const [parts] = await Promise.all([services(), storesTasks || tasks.load()]);
+    if (!storesTasks) await Promise.all(queues.map(resources.queue));
+    const transactional = createDelaysWithin({
+      ...parts,
+      transactions: (await context.store()).delayTransactions,
+      storeTimeoutMs: parts.options.storeTimeoutMs,
+    });
+    const answer = createTaskCalls(await ownCalls());
+    const server = config.isLocal && !storesTasks ? await serve(false) : undefined;
+    registration.delays(parts.release);
+    return { transactional, answer, server, client: createDelays(parts) };
+  });
+  const checkRelease = lazy(async () => (storesTasks ? undefined : checkReleaseDatabase(context)));
+  let isClosed = false;
+  const release: HttpHandler = httpHandlerOf(
+    async (call) => {
+      if (isClosed) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
+      return (await open()).answer(call);
+    },
+    { log, logText: 'not released', answerText: 'the release service is not available; see its log' },
+  );
+
+  let standby: Promise<ReleaseServer | undefined> | undefined;
+  return {
+    services,
+    taskCalls,
+    release,
+    missingTasks,
+    /** Publishes the due messages that wait in the database, even if a queue has since been configured. @returns how many @throws STORE_UNAVAILABLE */
+    async releaseStored(): Promise<number> {
+      const stored = await storedTasks();
+      const places = createPushPlaces(releasesAtOnce, system.clock);
+      return places.inRequest((scope) => stored.dispatchDue(scope, async (task) => (await ownCalls()).release(task)));
+    },
+    /** Releases the messages that wait in the database when they are due, until it is stopped. */
+    async startReleasing() {
+      if (!releasesByTimer) return undefined;
+      const alarm = alarmOf(context, (work) => work);
+      return (await storedTasks()).start({ atOnce: releasesAtOnce, alarm }, async (task) => (await ownCalls()).release(task));
+    },
+    nextStoredAtMs: async () => (storesTasks ? (await storedTasks()).nextDueAtMs() : undefined),
+    /** Operator commands, based on the current registry. Unlike `client`, this checks no queue and starts nothing. */
+    async commands() {
+      const parts = await services();
+      const [resolved, { location }] = await Promise.all([context.resolvedSettings(), context.store()]);
+      return createDelayCommands(parts, resolved, (release) =>
+        release === config.delays.release ? parts.scheduler : schedulerOf(release, location),
+      );
+    },
+    /** For reading and cancelling, which need no queue and no release service. Opening it sends no request. */
+    entries: async () => createDelays(await services()),
+    client: async () => (await open()).client,
+    /** Call it before a message is delayed. @throws INVALID_SETTINGS if the release service would not find the message */
+    checkRelease,
+    async transactional() {
+      await checkRelease();
+      return (await open()).transactional;
+    },
+    /** On an emulator any process releases the delayed messages of publishers that have ended. No call waits for that. */
+    standBy(): void {
+      if (!config.isLocal || !config.delays.hasQueue || isClosed) return;
+      standby ??= serve(true).catch((error: unknown) => {
+        log.warn({ reason: textOf(error) }, 'this process does not release the delayed messages of other processes');
+        return undefined;
+      });
+    },
+    async close(): Promise<void> {
+      isClosed = true;
+      await (await standby)?.close();
+      await (await open.opened())?.server?.close();
+      await lateness.current()?.close();
+    },
+  };
+}
+
+/**
+ * On an emulator, programs with different ledgers share a queue by default. So each ledger but the default one gets an App Engine service of its own: a
+ * release service that does not have a task's entry would make the task a dead letter.
+ */
+function releaseTargetOf({ delays: { release }, isLocal }: Config, location: string): ReleaseTarget {
+  if (!isLocal || 'url' in release || release.service || location === '(default)/') return release;
+  return { service: `ptk-${hash(location).slice(0, 12)}` };
+}
+
+/** Authenticates callers of the release service: by token at a URL, and by task headers on App Engine or its emulator. */
+function verifierOf({ delays: { release, isOnAppEngine, certsUrl }, isLocal }: Config): TaskCallsParts['verify'] {
+  if ('url' in release) return oidcVerifier({ audience: release.url, account: release.account, certsUrl });
+  if (isLocal || isOnAppEngine) return undefined;
+  return async () => {
+    throw new Error('outside App Engine, the release service must authenticate its callers: pass release: { url, account } to connect');
+  };
+}

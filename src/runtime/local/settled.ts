@@ -1,0 +1,164 @@
+import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { fullSubscriptionName } from '../../shared/core/message.ts';
+import { checkedOptions, is } from '../../shared/core/option-checks.ts';
+import type { Sink } from '../consume/layers.ts';
+import type { Context } from '../context/context.ts';
+import { type Busy, createSettlingGroup, type Member, type SettlingGroup } from './connection-group.ts';
+
+/** The interface that `settled` needs from a running subscription. */
+export type SubscriptionWork = {
+  /** Whether nothing runs, and nothing waits for a free slot outside a pause. */
+  isIdle(): boolean;
+  isPaused(): boolean;
+  /** Starts what is due in the store: parked messages and retries. Resolves once that has ended, or once `isIdle` shows it. */
+  runDue(): Promise<unknown>;
+  /** Hands over a batch that is not full, and parks the early messages of streams. Called once no more messages arrive. */
+  flush?(): unknown;
+};
+
+type Parts = {
+  readonly subscriptions: ReadonlySet<{ readonly name: string; readonly consumer: string; readonly work?: SubscriptionWork }>;
+  /** The calls in flight, such as a publish that was not awaited. */
+  readonly calls: ReadonlySet<object>;
+  /** Does the background work that is due. @returns whether some is left */
+  runDue(flushes: boolean): Promise<boolean>;
+};
+
+const defaultTimeoutMs = 60_000;
+const askTimeoutMs = 30_000;
+/** Longer than any back-off. */
+const horizonMs = 400 * 86_400_000;
+const instead = 'wait for the effect of the handler instead';
+
+/** The connections of this process, by the address of their Pub/Sub emulator: what one publishes, another may handle. */
+const groups = new Map<string, SettlingGroup>();
+
+/** A connection's part in `settled` and in the advance of manual time. It does nothing without an emulator. */
+export function createSettling<Transaction>(
+  {
+    config,
+    emulator,
+    log,
+    registration,
+    store,
+    system,
+  }: Pick<Context<Transaction>, 'config' | 'emulator' | 'log' | 'registration' | 'store' | 'system'>,
+  { subscriptions, calls, runDue }: Parts,
+) {
+  const { projectId, emulators } = config;
+  const host = emulators.pubsub;
+  const fullName = (name: string) => fullSubscriptionName(name, projectId);
+  const handlers = new Set<Busy>();
+  let runs = 0;
+  let group: SettlingGroup | undefined;
+  let stopWaiting: (() => void) | undefined;
+
+  const active = () => [...subscriptions].flatMap(({ name, work }) => (work && !work.isPaused() ? [{ name: fullName(name), work }] : []));
+  const member: Member = {
+    log,
+    runs: () => runs,
+    busy: () => [
+      ...handlers,
+      ...[...subscriptions].flatMap(({ name, work }) =>
+        work?.isIdle() === false ? [{ id: `work ${name}`, what: `messages in process on ${name}` }] : [],
+      ),
+      ...(calls.size > 0 ? [{ id: `calls ${projectId} ${calls.size}`, what: 'a call such as publish' }] : []),
+    ],
+    async unfinished() {
+      const query = { project: projectId, subscriptions: active().map(({ name }) => name) };
+      return emulator ? emulator.unfinished(query) : askEmulator(host, query);
+    },
+    jobs: (isCaller) => [
+      { owner: member, what: 'the outbox', run: () => runDue(isCaller) },
+      ...active().map(({ name, work }) => ({
+        owner: work,
+        isPaused: work.isPaused,
+        what: `parked messages and retries of ${name}`,
+        run: () => work.runDue().then(() => false),
+      })),
+    ],
+    flush() {
+      for (const { work } of subscriptions) work?.flush?.();
+    },
+    writes: () =>
+      Object.entries(emulator?.firestore.usage() ?? {}).reduce(
+        (sum, [name, { writes, deletes }]) => sum + (/ptk-(dedup|lateness|services)$/.test(name) ? 0 : writes + deletes),
+        store.current()?.writeCount?.() ?? 0,
+      ),
+    async hasWaiting() {
+      const opened = store.current();
+      if (!opened) return false;
+      const untilMs = system.clock.nowMs() + horizonMs;
+      const lists = [
+        opened.streams.dueStreams(untilMs),
+        ...[...subscriptions].map(({ consumer }) => opened.cursors.due(consumer, untilMs)),
+      ];
+      for (const list of lists) for await (const _ of list) return true;
+      return false;
+    },
+    runTimers: async () => (emulator?.time.waitFor ? emulator.time.settled() : undefined),
+  };
+
+  return {
+    join(): void {
+      if (host === undefined) return;
+      group = groups.get(host) ?? createSettlingGroup();
+      groups.set(host, group);
+      group.add(member);
+      const beginAdvance = group.advanceWaits(member);
+      stopWaiting = emulator?.time.waitFor?.(() => {
+        const waitAt = beginAdvance();
+        // Its timer runs in real time, and a service must not look stopped after an advance.
+        return (step) => (step === 'end' ? registration.renewed().then(() => waitAt(step)) : waitAt(step));
+      });
+    },
+    /** Resolves once the outbox work that a wait has started is over. */
+    async leave(): Promise<void> {
+      const left = group;
+      group = undefined;
+      stopWaiting?.();
+      const ended = left?.remove(member);
+      if (left?.isEmpty()) groups.delete(String(host));
+      await ended;
+    },
+    /** The handler, with its runs recorded. */
+    watching(subscription: string, sink: Sink): Sink {
+      if (!group) return sink;
+      return async (message, context) => {
+        const name = fullName(subscription);
+        const run = { id: `handler ${name} ${message.messageId}`, what: `a handler of ${name}`, isHandler: true };
+        handlers.add(run);
+        try {
+          return await sink(message, context);
+        } finally {
+          handlers.delete(run);
+          runs += 1;
+        }
+      };
+    },
+    /** @throws INVALID_SETTINGS without the toolkit's emulator; SERVICE_UNAVAILABLE after the timeout, or once closed */
+    async settled(options?: { readonly timeoutMs?: number | undefined }): Promise<void> {
+      const { timeoutMs = defaultTimeoutMs } = checkedOptions('settled', options, { timeoutMs: is.integer(1, 3_600_000) });
+      if (host === undefined)
+        throw invalid(
+          `settled works only on the toolkit's emulator, because Google Cloud does not report what is due: connect with emulator: true, or ${instead}`,
+        );
+      if (!group) throw new ToolkitError('SERVICE_UNAVAILABLE', 'this connection is closed');
+      await Promise.all([group.settled(member, timeoutMs), registration.renewed()]);
+    },
+  };
+}
+
+/** Asks an emulator in another process. @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE */
+async function askEmulator(host: string | undefined, query: object): Promise<readonly Busy[]> {
+  const request = { method: 'POST', body: JSON.stringify(query), signal: AbortSignal.timeout(askTimeoutMs) };
+  const response = await fetch(`http://${host}/unfinished`, request).catch((error: unknown) => {
+    const reason = `settled got no response from the emulator at ${host}, which must be started with "pubsub-toolkit emulator": ${textOf(error)}`;
+    throw new ToolkitError('SERVICE_UNAVAILABLE', reason, error);
+  });
+  const unfinished: unknown = Object(await response.json().catch(() => undefined)).unfinished;
+  if (Array.isArray(unfinished)) return unfinished;
+  throw invalid(
+    `settled needs the emulator of this version of the toolkit, and ${host} responded with ${response.status}: run "pubsub-toolkit emulator", or ${instead}`,
+  );
+}

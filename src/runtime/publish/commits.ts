@@ -1,0 +1,105 @@
+import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { within } from '../../shared/core/time.ts';
+import type { Standby } from '../../shared/outbox/standby.ts';
+import type { Context } from '../context/context.ts';
+import type { OwnWrites } from '../context/own-writes.ts';
+
+type CommitParts = {
+  /** Publishes outbox entries, and creates the tasks of delayed messages. It gives up after `stallMs` without progress. */
+  finish(writes: OwnWrites, stallMs: number): Promise<void>;
+  /** Whether the process may have no CPU for its relay after a commit; `certain` if it is known to work within requests. */
+  mayLoseCpu(): 'certain' | 'possible' | false;
+  /** Schedules a wake-up to look for unfinished work soon if there is a receiver to wake. It never rejects. */
+  check(): Promise<void>;
+  readonly standby?: Standby | undefined;
+};
+
+/** Longer than the lease of a relay that has died. */
+const transactionStallMs = 45_000;
+/** The longest that a Pub/Sub outage can delay a transaction that the user runs. */
+const afterCommitMs = 5_000;
+
+/** Publishes the messages of a transaction directly after its commit if the process may lose its CPU or its relay is on standby. */
+export function createCommits<Transaction>(context: Context<Transaction>, { finish, mayLoseCpu, check, standby }: CommitParts) {
+  const { ownWrites, system, log } = context;
+  const handled = new WeakSet<object>();
+  const transactions = new Set<Promise<unknown>>();
+  const running = new Set<Promise<void>>();
+
+  const warnOfNoHook = lazy(async () =>
+    log.warn(
+      {},
+      'the commit of this transaction cannot be observed, so its messages wait for the next tick: use ptk.transaction, or await ptk.flush() after the commit',
+    ),
+  );
+
+  const publishAfterCommit = (transaction: Transaction): Promise<void> => {
+    const finishing = finish(ownWrites.of(transaction), afterCommitMs);
+    const publishing = within(system.clock, afterCommitMs, 'SERVICE_UNAVAILABLE', 'the outbox', finishing)
+      .catch((error: unknown) => {
+        log.warn({ reason: textOf(error) }, 'the messages of a transaction are not published yet; a relay publishes them');
+        // Protection: a commit with unpublished messages schedules a wake-up.
+        return check();
+      })
+      .finally(() => running.delete(publishing));
+    running.add(publishing);
+    return publishing;
+  };
+
+  /** @throws the error of `work` or of the database's client; SERVICE_UNAVAILABLE or REFUSED with `committed: true` */
+  const run = async <T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T> => {
+    const store = await context.store();
+    let writes: OwnWrites | undefined;
+    const attempt = async (transaction: Transaction) => {
+      handled.add(Object(transaction));
+      writes = ownWrites.of(transaction);
+      const result = await work(transaction);
+      // Before the commit: no redelivery follows if the process dies directly after it.
+      // Protection: a transaction schedules a wake-up before it commits.
+      if (!writes.isEmpty()) await check();
+      return result;
+    };
+    const result = await store.transaction(attempt, { isUsers: true });
+    try {
+      // Protection: a transaction publishes its messages before it resolves.
+      if (writes) await finish(writes, transactionStallMs);
+      return result;
+    } catch (error) {
+      await check();
+      const isRefused = errorCodeOf(error) === 'REFUSED';
+      const state = isRefused ? 'a message was rejected' : 'its messages are not published yet, and a relay will publish them';
+      const text = `the transaction is committed, so do not run it again; ${state}: ${textOf(error)}`;
+      throw Object.assign(new ToolkitError(isRefused ? 'REFUSED' : 'SERVICE_UNAVAILABLE', text, error), { committed: true, result });
+    }
+  };
+
+  return {
+    /** Call this after each write of messages into a transaction. */
+    written(transaction: Transaction): void {
+      const store = context.store.current();
+      const risk = mayLoseCpu();
+      if (handled.has(Object(transaction)) || !(risk || (standby && store?.billsReads))) return;
+      handled.add(Object(transaction));
+      const afterCommit = async () => {
+        if (risk) await publishAfterCommit(transaction);
+        else if (standby?.isLikely()) void publishAfterCommit(transaction);
+      };
+      if (store?.afterCommit?.(transaction, afterCommit)) return;
+      standby?.needed();
+      if (risk === 'certain') void warnOfNoHook();
+    },
+    /** Waits for the publishing that has begun so far. */
+    ended: async (): Promise<void> => void (await Promise.all(running)),
+    transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T> {
+      const open: Promise<T> = run(work).finally(() => transactions.delete(open));
+      transactions.add(open);
+      return open;
+    },
+    /** Waits for the transactions that are open now, for a limited time. */
+    async transactionsEnded(timeoutMs: number): Promise<void> {
+      if (transactions.size > 0)
+        await within(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'a transaction', Promise.allSettled(transactions)).catch(() => {});
+    },
+  };
+}

@@ -1,0 +1,88 @@
+import { lazy } from '../../shared/core/lazy.ts';
+import { timed, within } from '../../shared/core/time.ts';
+import { type Entry, orderedEntry, orderingStreamOf, type Unnumbered } from '../../shared/outbox/decide.ts';
+import { createStreamFlush } from '../../shared/outbox/flush.ts';
+import { outboxOptions } from '../../shared/outbox/options.ts';
+import { isHopeless } from '../../shared/outbox/publishing.ts';
+import type { Context } from '../context/context.ts';
+import type { Prepared } from '../context/prepare.ts';
+
+/** Longer than the lease of a relay that has died. */
+const flushMs = 45_000;
+
+export type OrderingKeys = ReturnType<typeof createOrderingKeys>;
+
+/** Keeps the order of Pub/Sub's ordering keys for messages that wait in the outbox (protocol 3.10). */
+export function createOrderingKeys<Transaction>(context: Context<Transaction>) {
+  const { publisher, ownWrites, system, log } = context;
+  const warned = new Set<string>();
+  let last = { epoch: 0, seq: 0 };
+
+  const streamFlush = lazy(async () => {
+    const { streams, relayLeases: leases } = await context.store();
+    return createStreamFlush({ streams, leases, publisher, system, log }, ownWrites.entries);
+  });
+  const flush = async (stream: string): Promise<void> => {
+    const ended = new AbortController();
+    const work = streamFlush().then((flushStream) => flushStream(stream, ended.signal));
+    try {
+      await within(system.clock, flushMs, 'SERVICE_UNAVAILABLE', 'the earlier messages of an ordering key', work);
+    } catch (error) {
+      // An earlier message that was permanently rejected does not block later messages.
+      if (!isHopeless(error)) throw error;
+    } finally {
+      ended.abort();
+    }
+  };
+
+  /** Calls share a flush only if it has not started, because a running flush may have missed their transaction. */
+  const flushes = new Map<string, { readonly done: Promise<void>; hasBegun: boolean }>();
+  const sharedFlush = (stream: string): Promise<void> => {
+    const before = flushes.get(stream);
+    if (before && !before.hasBegun) return before.done;
+    const begin = () => {
+      next.hasBegun = true;
+      return flush(stream).finally(() => flushes.get(stream) === next && flushes.delete(stream));
+    };
+    const next: NonNullable<typeof before> = { done: Promise.resolve(before?.done).then(begin, begin), hasBegun: false };
+    flushes.set(stream, next);
+    return next.done;
+  };
+
+  return {
+    /** Warns once for each topic where an ordering key cannot keep its order. */
+    check({ unnumbered: { topic, stream, message }, delay, isForwarded }: Prepared, isInTransaction: boolean): void {
+      if (message.orderingKey === undefined || message.orderingKey === stream || isForwarded) return;
+      const which = delay ? 'delayed messages' : isInTransaction && stream !== '' && 'messages of different streams in a transaction';
+      if (!which || warned.has(`${topic} ${which}`)) return;
+      warned.add(`${topic} ${which}`);
+      log.warn({ topic }, `orderingKey does not order ${which}; give the messages that must stay in order the same stream`);
+    },
+
+    /**
+     * Creates outbox entries for messages with an ordering key and no stream. They sort after all entries committed, or created by this process,
+     * earlier.
+     */
+    async entriesOf(group: readonly Unnumbered[]): Promise<Map<Unnumbered, Entry>> {
+      const ordered = group.filter(({ stream, message }) => stream === '' && message.orderingKey !== undefined);
+      if (ordered.length === 0) return new Map();
+      const { streams } = await context.store();
+      const nowMs = await timed(streams, system.clock, outboxOptions.storeTimeoutMs.default).readClock?.();
+      if (nowMs === undefined) return new Map();
+      return new Map(
+        ordered.map((one) => {
+          const entry = orderedEntry(one, last, nowMs);
+          last = { epoch: entry.epoch, seq: entry.seq };
+          return [one, entry];
+        }),
+      );
+    },
+
+    /** Publishes what this process has committed under the ordering keys of these messages. @throws SERVICE_UNAVAILABLE, STORE_UNAVAILABLE */
+    async publishEarlier(group: readonly Prepared[]): Promise<void> {
+      if (last.seq === 0) return;
+      const streams = new Set(group.flatMap(({ unnumbered }) => orderingStreamOf(unnumbered) ?? []));
+      await Promise.all([...streams].filter(ownWrites.entries.lastOf).map(sharedFlush));
+    },
+  };
+}

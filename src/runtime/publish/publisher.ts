@@ -1,0 +1,221 @@
+import { errorCodeOf, ToolkitError } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { halvesOf } from '../../shared/core/lists.ts';
+import { fullTopicName, keyHashOf } from '../../shared/core/message.ts';
+import { within } from '../../shared/core/time.ts';
+import type { DelaysWithin, LookedUp } from '../../shared/delay/transactional.ts';
+import { createBatches } from '../../shared/outbox/batches.ts';
+import { createCallOrder, type Run } from '../../shared/outbox/call-order.ts';
+import { createLimiter } from '../../shared/outbox/limiter.ts';
+import { isHopeless } from '../../shared/outbox/publishing.ts';
+import { createRuntimeSequencer, type SequencerParts } from '../../shared/outbox/sequencer.ts';
+import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
+import type { Context } from '../context/context.ts';
+import type { Outgoing, Published } from '../context/message.ts';
+import { type Prepared, prepared, refuseSameId } from '../context/prepare.ts';
+import { checkTopicName } from '../context/resources.ts';
+import { keyedByData } from './decide-forwarding.ts';
+import { createOrderingKeys } from './ordering-keys.ts';
+import { createSchemaCheck } from './schemas.ts';
+import { createStartOrder } from './start-order.ts';
+import { type Route, stepsOf } from './steps.ts';
+import { createTransactionWriter } from './transaction-writer.ts';
+
+/** How long the toolkit's own transaction may take. */
+const transactionMs = 15_000;
+const transactionsAtOnce = 50;
+
+/**
+ * Routes each message: straight to its topic, through its stream's sequencer, through the delay ledger, or into the user's transaction.
+ * @param startRelay starts the relay, which publishes what a transaction or a failed publish leaves in the outbox
+ * @param delays called at the first delayed message
+ * @param onWritten called after each write into a transaction of the user or of a handler
+ */
+export function createPublishing<Transaction>(
+  context: Context<Transaction>,
+  startRelay: () => Promise<void>,
+  delays: () => Promise<DelaysWithin<Transaction>>,
+  onWritten: (transaction: Transaction) => void,
+) {
+  const {
+    config: { numbering: mode, projectId },
+    publisher,
+    resources,
+    system,
+    log,
+    tracing,
+  } = context;
+  const { clock } = system;
+  const publishAtOnce = createBatches(publisher, clock);
+  let leftCount = 0;
+  const outbox = lazy(async () => {
+    const store = await context.store();
+    await startRelay();
+    const onLeft: SequencerParts['onLeft'] = (entries) => {
+      leftCount += 1;
+      context.ownWrites.left(entries, mode === 'compact');
+    };
+    return {
+      store,
+      sequencer: createRuntimeSequencer({
+        streams: store.streams,
+        leases: store.relayLeases,
+        publisher: sharedPublisher(publisher, clock),
+        system,
+        log,
+        mode,
+        onLeft,
+      }),
+    };
+  });
+  const orderingKeys = createOrderingKeys(context);
+  const checkSchema = createSchemaCheck(context);
+  const writer = createTransactionWriter(context, { startRelay: outbox, delays, onWritten, orderingKeys, checkSchema });
+  const inOrder = createCallOrder();
+  const inStartOrder = createStartOrder();
+  const limited = createLimiter(clock, transactionsAtOnce, transactionMs);
+
+  /** Writes delayed messages in a transaction of the toolkit's own. After its commit they are delivered even if this process dies. */
+  const commitDelayed = async (group: readonly Prepared[], calledAtMs: number): Promise<Published[]> => {
+    const { store } = await outbox();
+    const later = await delays();
+    const untilMs = clock.monotonicMs() + transactionMs;
+    const work = store.transaction(async (transaction) => {
+      // A frozen process retries too. By then another process may have published the message, and moved or cancelled it.
+      if (clock.monotonicMs() >= untilMs) throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
+      return writer.writeOwn(transaction, group, (entries) => refuseOvertaken(entries, clock.monotonicMs() - calledAtMs));
+    });
+    const { published, written } = await within(clock, transactionMs, 'STORE_UNAVAILABLE', store.name, work);
+    const haveTasks = await Promise.all(written.map((entry) => later.makeTask(entry)));
+    if (haveTasks.includes(false)) leftCount += 1;
+    return published;
+  };
+
+  /** A transaction that is rejected permanently is bisected, so that only the message at fault fails. */
+  const publishLater = async (group: readonly Prepared[], calledAtMs: number): Promise<Outcome[]> => {
+    try {
+      return (await limited(() => commitDelayed(group, calledAtMs))).map((value) => ({ status: 'fulfilled', value }));
+    } catch (reason) {
+      if (!isHopeless(reason) || group.length === 1) return group.map(() => ({ status: 'rejected', reason }));
+      const [first = [], second = []] = halvesOf(group);
+      const outcomes = await publishLater(first, calledAtMs);
+      const failure = outcomes.find(isRetryable);
+      return [...outcomes, ...(failure ? second.map(() => failure) : await publishLater(second, calledAtMs))];
+    }
+  };
+
+  /** A message without a stream blocks no other message, and the schema may change before it is due. So it is accepted, with a warning. */
+  const refusalsOfDelayed = async (group: readonly Prepared[]) => {
+    const refusals = [...(await checkSchema(group.map(({ unnumbered }) => unnumbered)))];
+    for (const [{ topic, key, stream }] of refusals)
+      if (stream === '')
+        log.warn(
+          { topic, keyHash: keyHashOf(key) },
+          'a delayed message does not fit the schema of its topic; unless that changes, it becomes a dead letter when it is due',
+        );
+    return new Map(refusals.filter(([{ stream }]) => stream !== ''));
+  };
+
+  /** Opens what a route needs. */
+  const routes: Record<Route, (group: readonly Prepared[], calledAtMs: number) => Promise<Run<Published>>> = {
+    async atOnce(group) {
+      await orderingKeys.publishEarlier(group);
+      return () => group.map(({ unnumbered }) => publishAtOnce(unnumbered));
+    },
+    async numbered(group) {
+      const { sequencer } = await outbox();
+      await orderingKeys.publishEarlier(group);
+      const publishOne = async ({ unnumbered, isForwarded }: Prepared): Promise<Published> => {
+        const { epoch: _, ...published } = await sequencer.enqueue(unnumbered).catch((error: unknown) => {
+          if (!isForwarded || errorCodeOf(error) !== 'KEY_CONFLICT') throw error;
+          return sequencer.enqueue(keyedByData(unnumbered));
+        });
+        return { ...published, key: unnumbered.key };
+      };
+      return () => group.map(publishOne);
+    },
+    async later(group, calledAtMs) {
+      const refusals = await refusalsOfDelayed(group);
+      const rest = group.filter(({ unnumbered }) => !refusals.has(unnumbered));
+      return () => {
+        const outcomes = rest.length === 0 ? [] : publishLater(rest, calledAtMs);
+        return group.map(async (one) => {
+          if (refusals.has(one.unnumbered)) throw refusals.get(one.unnumbered);
+          return publishedOf((await outcomes)[rest.indexOf(one)]);
+        });
+      };
+    },
+  };
+
+  const publishOutside = async (topic: string, messages: readonly Prepared[]): Promise<Published[]> => {
+    refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
+    for (const one of messages) orderingKeys.check(one, false);
+    const calledAtMs = clock.monotonicMs();
+    const checked = resources.topic(topic);
+    const outcomes = new Map<Prepared, Outcome | undefined>();
+    // Before the first await: each step is queued behind the steps of earlier calls.
+    const steps = stepsOf(messages).map(async ({ route, group, ...place }) => {
+      const ready = checked.then(() => routes[route](group, calledAtMs));
+      const settled = await inOrder(ready, place).catch((reason: unknown) => group.map((): Outcome => ({ status: 'rejected', reason })));
+      group.forEach((one, index) => void outcomes.set(one, settled[index]));
+    });
+    await Promise.all([checked, ...steps]);
+    const inList = messages.map((one) => outcomes.get(one));
+    // A retryable error takes precedence: after any other error, the caller may assume that the rest was published.
+    const failure = inList.find(isRetryable);
+    return (failure ? [failure] : inList).map(publishedOf);
+  };
+
+  let hasWarnedOfCopy = false;
+  const warnIfOwnCopy = (one: Prepared): Prepared => {
+    const { key, topic } = one.unnumbered;
+    if (!one.delay || hasWarnedOfCopy || !context.forwarding.isHandling(key, topic)) return one;
+    hasWarnedOfCopy = true;
+    const fix = 'to run it again later, return retry({ delayMs }) from the handler';
+    context.log.warn(
+      { key, topic },
+      `a message that is being handled was delayed again under its key, so the copy will be a duplicate; ${fix}`,
+    );
+    return one;
+  };
+
+  /** @param given a promise while the messages are being validated; the call keeps its place among the others meanwhile */
+  const publish = async (
+    topic: string,
+    given: readonly Outgoing[] | Promise<readonly Outgoing[]>,
+    transaction: Transaction | undefined,
+  ): Promise<Published[]> => {
+    checkTopicName(topic);
+    const prepare = (list: readonly Outgoing[]) => list.map((one) => warnIfOwnCopy(prepared(context, topic, one, Boolean(transaction))));
+    // Before the first await: the caller may reuse its buffers and objects as soon as the call returns.
+    // Protection: publish copies its messages before it returns.
+    const messages = given instanceof Promise ? given.then(prepare) : prepare(given);
+    if (transaction) return writer.publish(transaction, topic, messages);
+    return inStartOrder(fullTopicName(topic, projectId), messages, (group) =>
+      tracing.sending(group, (traced) => publishOutside(topic, traced)),
+    );
+  };
+  return {
+    publish,
+    send: writer.send,
+    /** How often a call has left outbox entries or missing tasks to a relay. */
+    leftCount: () => leftCount,
+    flush: async () => (await outbox.opened())?.sequencer.recorded(),
+    close: async () => (await outbox.opened())?.sequencer.close(),
+  };
+}
+
+type Outcome = PromiseSettledResult<Published>;
+
+const isRetryable = (outcome: Outcome | undefined): boolean => outcome?.status === 'rejected' && !isHopeless(outcome.reason);
+
+function publishedOf(outcome: Outcome | undefined): Published {
+  if (outcome?.status !== 'fulfilled') throw outcome?.reason;
+  return outcome.value;
+}
+
+/** The caller of a publish that stalled before its transaction may have retried elsewhere, and then moved or cancelled the message. */
+function refuseOvertaken(entries: readonly LookedUp[], elapsedMs: number): void {
+  if (elapsedMs >= transactionMs && entries.some(({ nowMs, stored }) => stored && nowMs - stored.writtenAtMs < elapsedMs))
+    throw new ToolkitError('STORE_UNAVAILABLE', 'the publish took too long, and its delayed message was changed meanwhile');
+}

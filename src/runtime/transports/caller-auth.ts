@@ -1,0 +1,60 @@
+import { invalid, textOf } from '../../shared/core/errors.ts';
+import type { CallerToken } from '../../shared/core/ports.ts';
+import { oidcVerifier } from '../../shared/google/oidc.ts';
+import type { Context } from '../context/context.ts';
+import { bearerTokenOf, type HttpAnswer, type HttpCall } from '../context/http.ts';
+
+/** Who may call an HTTP handler: the bearer of an OIDC token, or (`'platform'`) any caller that the platform admits. */
+export type Callers = CallerToken | 'platform';
+
+/** Resolves to an error response if the caller is rejected, and to `undefined` otherwise. */
+export type CallerCheck = (call: Pick<HttpCall, 'headers'>) => Promise<HttpAnswer | undefined>;
+
+const fix =
+  "pass token: { audience, account } to receive, or set PUSH_AUDIENCE and PUSH_ACCOUNT; if the platform lets only authenticated callers through, use token: 'platform'";
+
+/** Verifies the callers of receivers and of `work`. */
+export function createCallers({ config, log }: Pick<Context, 'config' | 'log'>) {
+  const { token: ofEnvironment, certsUrl } = config.push;
+  const verifiers = new Map<string, (token: string) => Promise<void>>();
+  let trustsPlatform = false;
+
+  const verifierOf = ({ audience, account }: CallerToken) => {
+    const key = `${account} ${audience}`;
+    const verify = verifiers.get(key) ?? oidcVerifier({ audience, account, certsUrl });
+    verifiers.set(key, verify);
+    return verify;
+  };
+  const { release } = config.delays;
+  if ('url' in release) verifierOf({ audience: release.url, account: release.account });
+  if (ofEnvironment) verifierOf(ofEnvironment);
+
+  const check = async (call: Pick<HttpCall, 'headers'>, any: readonly ((token: string) => Promise<void>)[]) => {
+    const token = bearerTokenOf(call);
+    const reason = token
+      ? await Promise.any(any.map((verify) => verify(token))).catch((error: AggregateError) => textOf(error.errors[0]))
+      : 'it has no bearer token';
+    if (reason === undefined) return undefined;
+    log.warn({ reason }, 'request rejected: the caller could not be verified');
+    return { status: token ? 403 : 401, text: 'a valid OIDC token is required' };
+  };
+
+  return {
+    /** @throws INVALID_SETTINGS outside an emulator, if no allowed caller is configured */
+    ofReceiver(given: Callers | undefined): { readonly token: CallerToken | undefined; readonly check: CallerCheck } {
+      const callers = given ?? ofEnvironment;
+      if (!callers && !config.isLocal) throw invalid(`receive does not know who may push messages to it: ${fix}`);
+      trustsPlatform ||= callers === 'platform';
+      if (typeof callers !== 'object') return { token: undefined, check: async () => undefined };
+      const verify = verifierOf(callers);
+      return { token: callers, check: (call) => check(call, [verify]) };
+    },
+    /** `work` runs only what is due anyway, so it accepts every caller that the release service or a receiver accepts. */
+    async checkWork(call: Pick<HttpCall, 'headers'>): Promise<HttpAnswer | undefined> {
+      if (trustsPlatform || config.isLocal) return undefined;
+      if (verifiers.size > 0) return check(call, [...verifiers.values()]);
+      log.error({}, 'work does not know who may call it: set PUSH_AUDIENCE and PUSH_ACCOUNT, or call ptk.tick() from your own handler');
+      return { status: 403, text: 'no allowed caller is configured; see the log for how to set one' };
+    },
+  };
+}

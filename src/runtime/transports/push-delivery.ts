@@ -1,0 +1,73 @@
+import { lazyContext, nack, type VerdictHandler } from '../../shared/core/delivery.ts';
+import { isPermissionDenied } from '../../shared/core/denials.ts';
+import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
+import type { Message } from '../../shared/core/message.ts';
+import { answerPush } from '../../shared/transports/push.ts';
+import type { PushPlaces } from '../../shared/transports/push-places.ts';
+import { needsCheck } from '../../shared/wake/decide.ts';
+import { createRequestPasses, type SharedWork } from '../background/request-passes.ts';
+import type { Wakes } from '../background/wake-ups.ts';
+import type { createControls } from '../consume/controls.ts';
+import { defaultPolicyOf } from '../consume/retries.ts';
+import { type ConsumingParts, openConsuming, type SubscriptionConfig } from '../consume/subscription.ts';
+import type { Context } from '../context/context.ts';
+import type { KnownSubscription } from '../context/resources.ts';
+
+export type ReceivingParts<Transaction> = ConsumingParts<Transaction> & {
+  readonly shared: SharedWork;
+  readonly controls: ReturnType<typeof createControls>;
+  readonly places: PushPlaces;
+  readonly wakes: Wakes;
+};
+
+export type Receiving = Awaited<ReturnType<typeof openReceiving>>;
+
+/** The layers of a receiver, based on its subscription's known settings. @throws INVALID_SETTINGS, NOT_FOUND */
+export async function openReceiving<Transaction>(
+  context: Context<Transaction>,
+  config: SubscriptionConfig,
+  parts: ReceivingParts<Transaction>,
+  known: KnownSubscription | undefined,
+) {
+  const { log, storeSetup } = context;
+  const { name, consumer } = config;
+  const { controls, places, wakes, shared } = parts;
+  // A request that waits for an earlier message costs money, and that message may be at another instance.
+  const fifo = consumer.fifo && { ...consumer.fifo, options: { holdMs: 0, ...consumer.fifo.options } };
+  const consuming = await openConsuming(context, { ...config, consumer: { ...consumer, fifo } }, parts, {
+    ...{ known, controls, isPushed: true },
+    // Pub/Sub pushes one message of an ordering key at a time.
+    isOrdered: () => known?.facts.ordering ?? true,
+    // Without a queue, Pub/Sub's own back-off is more punctual than a stored retry.
+    defaultPolicy: context.config.delays.hasQueue ? defaultPolicyOf(context, known) : undefined,
+  });
+  const { deliver, deadLetters } = consuming;
+
+  /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
+  const handle: VerdictHandler = async (message, given) => {
+    const verdict = await deliver(message, given);
+    if (!needsCheck(verdict) || !(context.config.hasDatabase || (await storeSetup.exists()))) return verdict;
+    try {
+      await wakes.check();
+      return verdict;
+    } catch (error) {
+      // After a rejection every redelivery would end the same way.
+      const mayPass = errorCodeOf(error) !== 'REFUSED' && errorCodeOf(error) !== 'NOT_FOUND' && !isPermissionDenied(error);
+      const instead = mayPass ? 'the message is nacked' : 'the next tick finishes what is left';
+      log.error({ subscription: name, reason: textOf(error) }, `wake-up not created; ${instead}`);
+      return mayPass ? nack('storeUnavailable') : verdict;
+    }
+  };
+
+  return {
+    ...consuming,
+    known,
+    passes: createRequestPasses(context, { consuming, places, wakes, shared }),
+    answer: (message: Message, signal: AbortSignal) =>
+      answerPush(
+        { handle, deadLetters, log },
+        message,
+        lazyContext(() => signal),
+      ),
+  };
+}

@@ -1,0 +1,181 @@
+import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { lazy } from '../../shared/core/lazy.ts';
+import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
+import { pullOptions } from '../../shared/transports/pull.ts';
+import { messageOfEvent } from '../../shared/transports/push.ts';
+import { createPushPlaces } from '../../shared/transports/push-places.ts';
+import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
+import type { SharedWork } from '../background/request-passes.ts';
+import { startWakeTimers } from '../background/wake-timers.ts';
+import { createWakes } from '../background/wake-ups.ts';
+import { createControls } from '../consume/controls.ts';
+import type { ConsumingParts, RunningSubscription, SubscriptionConfig } from '../consume/subscription.ts';
+import { noSweep } from '../consume/sweeps.ts';
+import type { Context } from '../context/context.ts';
+import { type HttpAnswer, type HttpCall, type HttpHandler, httpHandlerOf } from '../context/http.ts';
+import { shortName } from '../context/resources.ts';
+import type { DelayParts } from '../delays/delays.ts';
+import type { Callers, createCallers } from './caller-auth.ts';
+import { readPush } from './push-calls.ts';
+import { openReceiving } from './push-delivery.ts';
+import { openPushSubscription } from './push-subscription.ts';
+
+export type ReceiverConfig = SubscriptionConfig & { readonly token?: Callers | undefined; readonly endpoint?: string | undefined };
+
+export type ReceiverParts<Transaction> = ConsumingParts<Transaction> & {
+  readonly callers: ReturnType<typeof createCallers>;
+  readonly delays: DelayParts<Transaction>;
+  readonly shared: SharedWork;
+  /** Waits for the work that handlers have left to the background. It never rejects. */
+  readonly beforeAnswer: () => Promise<void>;
+};
+
+export type RunningReceiver = RunningSubscription & {
+  readonly listener: HttpHandler;
+  event(event: unknown, context?: unknown): Promise<void>;
+  wake(wakeUp: WakeUp): Promise<HttpAnswer>;
+  /** Schedules a pass to look for unfinished work soon. */
+  check(): Promise<void>;
+};
+
+const notNow: HttpAnswer = { status: 429, text: 'the receiver is busy, paused or closing' };
+
+/**
+ * Handles the pushed messages of a subscription. All work happens within requests, and later work is scheduled as a separate request.
+ * @throws INVALID_SETTINGS, SERVICE_UNAVAILABLE
+ */
+export async function receive<Transaction>(
+  context: Context<Transaction>,
+  config: ReceiverConfig,
+  parts: ReceiverParts<Transaction>,
+): Promise<RunningReceiver> {
+  const { name, topic, endpoint, batch, controls = createControls(context, name, undefined) } = config;
+  const { concurrency = pullOptions.concurrency.default, closeTimeoutMs = pullOptions.closeTimeoutMs.default } = config.pull;
+  const { log, system } = context;
+  const { token, check: checkCaller } = parts.callers.ofReceiver(config.token);
+  const ownName = fullSubscriptionName(name, context.config.projectId);
+  // The server of an emulator's subscription listens before the layers are open.
+  const opened = Promise.withResolvers<(call: HttpCall) => Promise<HttpAnswer>>();
+  const failing = { log, logText: 'push not handled', answerText: 'the message was not handled; see the log' };
+  const answer = async (call: HttpCall) => (await opened.promise)(call);
+  const subscription = await openPushSubscription(context, { name, topic, endpoint, token }, httpHandlerOf(answer, failing));
+
+  // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
+  const places = createPushPlaces(concurrency, system.clock, batch ? undefined : controls.pace);
+  const timers = context.config.platform.cpu === 'always' ? startWakeTimers(context, () => wake(undefined)) : undefined;
+  const wakes = createWakes(context, { subscription: shortName(name), endpoint: subscription.endpoint, delays: parts.delays, timers });
+  const receivingParts = { ...parts, controls, places, wakes };
+  const first = await openReceiving(context, config, receivingParts, subscription.known).catch(async (error: unknown) => {
+    timers?.stop();
+    await subscription.close();
+    throw error;
+  });
+  let current = first;
+
+  /** A subscription that is created after the service may have a filter, ordering and a longer retention. */
+  const reopen = lazy(async () => {
+    current = await openReceiving(context, config, receivingParts, await subscription.appeared());
+  });
+  const refresh = async (isNamed: boolean) => {
+    if (!current.known && (await subscription.appeared(isNamed))) await reopen();
+  };
+
+  const take = (pushed: Message): Promise<HttpAnswer> =>
+    places.inRequest(async ({ inPlace, signal }) => {
+      context.registration.touch();
+      if (pushed.subscription !== '' && shortName(pushed.subscription) !== shortName(name)) current.forgetRetention();
+      // Parked messages and dead letters belong to the name that `receive` was given, whatever Eventarc calls its subscription.
+      const message = { ...pushed, subscription: ownName };
+      let result = notNow;
+      await inPlace(async () => {
+        result = await current.answer(message, signal);
+      });
+      await parts.beforeAnswer();
+      return result;
+    });
+
+  const wake = async (wakeUp: WakeUp | undefined): Promise<HttpAnswer> => {
+    // Protection: a closing receiver leaves a wake-up to another instance.
+    if (places.isPaused() || places.isClosing()) return notNow;
+    context.registration.touch();
+    await refresh(false);
+    await current.passes.wake(wakeUp).finally(parts.beforeAnswer);
+    return { status: 204 };
+  };
+
+  const refused = (reason: string): HttpAnswer => {
+    log.error({ subscription: name, reason }, 'push request rejected');
+    return { status: 400, text: reason };
+  };
+
+  opened.resolve(async (call) => {
+    const read = await readPush(call).catch((error: unknown) =>
+      errorCodeOf(error) === 'MALFORMED_MESSAGE' ? refused(textOf(error)) : Promise.reject(error),
+    );
+    if ('status' in read) return read;
+    if ('wakeUp' in read) return wake(read.wakeUp);
+    const from = shortName(read.message.subscription);
+    await refresh(from === shortName(name));
+    // The handler of the other subscription would never see a message that is acked here.
+    if (current.known?.push && from !== '' && from !== shortName(name))
+      return refused(`this endpoint receives ${shortName(name)}; give each subscription its own path and its own receive call`);
+    return take(read.message);
+  });
+
+  let closing: Promise<void> | undefined;
+  const shutDown = async (timeoutMs: number) => {
+    controls.close();
+    timers?.stop();
+    const ending = [...new Set([first, current])].flatMap(({ batches, waits }) => [batches?.close(), waits.stop()]);
+    const [left] = await Promise.all([places.close(timeoutMs), ...ending]);
+    if (left > 0) log.error({ subscription: name, requests: left }, 'handler abandoned: it did not stop');
+    await subscription.close();
+  };
+  const close = (atMostMs = closeTimeoutMs) => (closing ??= shutDown(Math.min(atMostMs, closeTimeoutMs)));
+  if (parts.closing.aborted) await close();
+  timers?.begin();
+
+  const pause = () => {
+    places.pause();
+    if (current.known?.deadLetterTopic !== undefined)
+      log.warn(
+        { subscription: name },
+        'each push during a pause is a delivery attempt, so the dead-letter policy may take messages that never ran',
+      );
+  };
+  const transport = { pause, resume: places.resume, fault: () => undefined };
+  const batches = { setPaused: (isPaused: boolean) => current.batches?.setPaused(isPaused) };
+  return {
+    ...first.described,
+    listener: httpHandlerOf(async (call) => (await checkCaller(call)) ?? answer(call), failing),
+    wake,
+    check: wakes.check,
+    async event(event, eventContext) {
+      // The Functions Framework passes the body of a request that is not a CloudEvent.
+      const wakeUp = Object(event).ptkWake === undefined ? undefined : wakeUpOf(JSON.stringify(event));
+      const { status, text = 'see the log' } = await (wakeUp ? wake(wakeUp) : take(messageOfEvent(event, eventContext)));
+      // Protection: an event that is not handled is rejected.
+      if (status !== 204)
+        throw new ToolkitError('SERVICE_UNAVAILABLE', `the message is not handled yet, and must be retried (${status}): ${text}`);
+    },
+    ...(first.sweep && {
+      async sweep(stream) {
+        // The caller may be the handler that holds the last concurrency slot.
+        const found = places.hasFreePlace() && (await places.inRequest(async (scope) => current.sweep?.(stream, scope)));
+        await wakes.orNextTick(wakes.check());
+        return found || noSweep;
+      },
+    }),
+    controls: controls.of(transport, undefined, () => current.shadowCounts(), batches),
+    // Protection: a receiver schedules a wake-up when it is offered a retry.
+    offerRetry: () => wakes.orNextTick(wakes.at(0)),
+    wakeNow: wakes.now,
+    checkRetries: () => wakes.orNextTick(wakes.check()),
+    async tick() {
+      await refresh(false);
+      return current.passes.tick().finally(parts.beforeAnswer);
+    },
+    work: { isIdle: places.isIdle, isPaused: places.isPaused, flush: () => current.flush(), runDue: () => current.passes.runDue() },
+    close,
+  };
+}
