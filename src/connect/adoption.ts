@@ -4,7 +4,6 @@ import { invalid } from '../shared/core/errors.ts';
 import type { Message } from '../shared/core/message.ts';
 import { checkValue, type Hints, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
-import { asPublished } from '../shared/dead-letters/retries.ts';
 import type { Reconcile } from '../shared/dedup/run.ts';
 import { fingerprintSuiting, keyRulesOf } from '../shared/keys/key-rules.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
@@ -123,10 +122,9 @@ export const idleInShadow = ({ shadow, onOutage, effects, transaction }: Given):
 export function adoptionOf({ key, fingerprint, shadow, onOutage, effects, reconcile }: Given): Pick<ConsumerConfig, 'keys' | 'lease'> {
   const lease = { ...(shadow && { shadow }), ...(onOutage && { onOutage }), ...(effects && { effects }), ...(reconcile && { reconcile }) };
   if (!key && !fingerprint) return { lease };
-  // The layers get a retried dead letter without its sequence number, which a rule may read.
   const keys = keyRulesOf({
-    key: key && ((message: Message) => key(delivered(asPublished(message)))),
-    fingerprint: fingerprint && ((message: Message) => fingerprint(delivered(asPublished(message)))),
+    key: key && ((message: Message) => key(delivered(message))),
+    fingerprint: fingerprint && ((message: Message) => fingerprint(delivered(message))),
     defaultFingerprint: fingerprintSuiting(key),
   });
   return { keys, lease };

@@ -1,4 +1,13 @@
-import { ack, deadLetter, type Context as Given, nack, type Verdict, type VerdictHandler, waitOf } from '../../shared/core/delivery.ts';
+import {
+  ack,
+  deadLetter,
+  extendContext,
+  type DeliveryContext as Given,
+  nack,
+  type Verdict,
+  type VerdictHandler,
+  waitOf,
+} from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { attribute, type Message, traceIdOf } from '../../shared/core/message.ts';
@@ -82,8 +91,6 @@ export function createRetries<Transaction>(
   { owner, isOrdered, unlessPaused, hasAttemptLimit, isTransactional, isPushed, isExpiring, mayExpire, dedup }: RetryRules,
 ) {
   const { config, system, log, meter, storeSetup } = context;
-  /** Messages that go through the layers only to find out whether they are duplicates. */
-  const queued = new WeakSet<Message>();
   let hasDatabase = config.hasDatabase || isTransactional;
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend on the database for that, unless it asks for retries.
   const storesQueues = hasDatabase || hasAttemptLimit;
@@ -98,14 +105,9 @@ export function createRetries<Transaction>(
     const parts = await openParts();
     if (running && schedulers.length === 0) {
       const { handle, replaces, schedulerOf, ...rest } = running;
-      const run = async (message: Message, given: Given, agedFromMs: number) =>
-        unlessExpired(await handle(message, given), message, agedFromMs);
-      const check = (message: Message, given: Given) => {
-        queued.add(message);
-        return handle(message, given);
-      };
+      const run = async (message: Message, given: Given) => unlessExpired(await handle(message, given), message, given.agedFromMs);
       for (const subscription of [owner.subscription, ...replaces])
-        schedulers.push(schedulerOf({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run, check }));
+        schedulers.push(schedulerOf({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run }));
     }
     return parts;
   };
@@ -176,8 +178,8 @@ export function createRetries<Transaction>(
           const hasQueue = isOrdered() && message.orderingKey !== '' && !isInStream(message);
           const place = hasQueue && storesQueues ? await placeOf(message) : undefined;
           // Protection: no delivery overtakes a stored message of its ordering key.
-          if (place?.last) queued.add(message);
-          const verdict = await layers(message, given);
+          const checkOnly = place?.last !== undefined;
+          const verdict = await layers(message, checkOnly ? extendContext(given, { checkOnly }) : given);
           if (verdict.kind !== 'nack') return verdict;
           if (!waitOf(verdict) && !place?.last) return await keepIfMayExpire(message, verdict, place, hasQueue);
           if (hasQueue && !place) return await warnOfNoDatabase().then(() => verdict);
@@ -193,7 +195,7 @@ export function createRetries<Transaction>(
     inTurn:
       (sink: Sink): Sink =>
       (message, given) =>
-        queued.has(message) ? Promise.resolve(nack('early')) : sink(message, given),
+        (given as Given).checkOnly ? Promise.resolve(nack('early')) : sink(message, given),
     /** Schedules a sweep of a stream for when its retry is due. If that fails, the periodic sweep finds the stream. */
     async wake(stream: string, wait: Wait): Promise<void> {
       try {

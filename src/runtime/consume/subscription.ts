@@ -1,10 +1,9 @@
-import { failedDeadLetter, nack, type VerdictHandler } from '../../shared/core/delivery.ts';
+import { type DeliveryContext, failedDeadLetter, nack, type VerdictHandler } from '../../shared/core/delivery.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, type Message, traceIdOf } from '../../shared/core/message.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { SweepPlaces } from '../../shared/core/ports.ts';
 import { isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
-import { asPublished } from '../../shared/dead-letters/retries.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/sweep.ts';
@@ -129,7 +128,11 @@ export async function openConsuming<Transaction>(
   const onHolds = (end: () => void) => void holdEnds.push(end);
   const fifo = rules && { ...rules, wake: waits.wake, onHolds, isExpiring: (message: Message) => isExpiring(message, true) };
   const { clock } = context.system;
-  const ownSink = honouringWaits((message, own) => sink(copyOf(asPublished(message)), own), retry !== undefined, context.log);
+  const ownSink = honouringWaits(
+    (message, own) => sink(copyOf((own as DeliveryContext).original ?? message), own),
+    retry !== undefined,
+    context.log,
+  );
   const dueSink = waits.inTurn(deliverEarly ? ownSink : refusingEarly(clock, ownSink));
   const around = (call: Sink) =>
     honouringWaits(keepingDetails(context, consumer, ignoringForeignCodes(call)), retry !== undefined, context.log);

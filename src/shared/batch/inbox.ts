@@ -1,3 +1,4 @@
+import type { DeliveryContext } from '../core/delivery.ts';
 import {
   ack,
   type Context,
@@ -171,7 +172,9 @@ export function createBatchInboxFifo<Transaction>(
     const outcomeParts = { consumer, telemetry: telemetry(parts), maxResultBytes };
     const once = parts.shadow ? deliverOne : createJoining(outcomeParts, system, maxRunMs, deliverOne);
     const withoutStream: VerdictHandler = neverThrowing(log, async (message, context) =>
-      isTombstone(message) ? ack('tombstone') : once(await deliveryOf(message, context, claimedBy(message, parts))),
+      isTombstone(message)
+        ? ack('tombstone')
+        : once(await deliveryOf(message, context, claimedBy(message, parts, (context as DeliveryContext).original))),
     );
     return fifoWith(parts)((layer) => createLineRun(layer, collector.size, (group) => commit(layer, steps, group)), withoutStream, {
       rules: parts,

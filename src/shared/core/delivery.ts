@@ -171,7 +171,17 @@ export const neverThrowing =
     }
   };
 
-type Known = { readonly [Name in Exclude<keyof Context, 'signal'>]?: Context[Name] | undefined };
+/** What the source of a delivery tells the layers. Handlers do not see these fields. */
+export type DeliveryContext = Context & {
+  /** Only find out whether the message is a duplicate. A message that would run is nacked. */
+  readonly checkOnly?: boolean;
+  /** Set for a stored retry: the time from which its age counts against the subscription's retention. */
+  readonly agedFromMs?: number;
+  /** Set for the retry of a dead letter: the message for the handler. The layers get it without its sequence number. */
+  readonly original?: Message;
+};
+
+type Known = { readonly [Name in Exclude<keyof DeliveryContext, 'signal'>]?: DeliveryContext[Name] | undefined };
 
 /**
  * A context that creates its signal on first access, because signals are expensive and most handlers never read them. `signal` is an own
@@ -191,30 +201,24 @@ class LazyContext implements Context {
     },
   };
   declare readonly signal: AbortSignal;
-  readonly idempotencyKey?: string;
-  readonly fence?: number;
-  readonly places?: number;
-  declare readonly aside?: () => Aside;
-  readonly round?: number;
-  declare readonly attempt?: number;
-  declare readonly failures?: number;
   readonly #makeSignal: () => AbortSignal;
   #signal: AbortSignal | undefined;
 
-  constructor(makeSignal: () => AbortSignal, { idempotencyKey, fence, places, aside, round, attempt, failures }: Known) {
+  constructor(makeSignal: () => AbortSignal, known: Known) {
     this.#makeSignal = makeSignal;
-    if (idempotencyKey !== undefined) this.idempotencyKey = idempotencyKey;
-    if (fence !== undefined) this.fence = fence;
-    if (places !== undefined) this.places = places;
-    if (aside !== undefined) this.aside = aside;
-    if (round !== undefined) this.round = round;
-    if (attempt !== undefined) this.attempt = attempt;
-    if (failures !== undefined) this.failures = failures;
+    Object.assign(this, known);
     Object.defineProperty(this, 'signal', LazyContext.#signalProperty);
   }
 }
 
-export const lazyContext = (makeSignal: () => AbortSignal, known: Known = {}): Context => new LazyContext(makeSignal, known);
+export const lazyContext = (makeSignal: () => AbortSignal, known: Known = {}): DeliveryContext => new LazyContext(makeSignal, known);
+
+/** `{ ...context, ...more }`, without creating the signal. */
+export function extendContext(context: Context, more: Known): DeliveryContext {
+  const known: Record<string, unknown> = {};
+  for (const name of Object.keys(context)) if (name !== 'signal') known[name] = Reflect.get(context, name);
+  return lazyContext(() => context.signal, Object.assign(known, more));
+}
 
 const { aborted, reason } = Object.getOwnPropertyDescriptors(AbortSignal.prototype);
 const { throwIfAborted } = AbortSignal.prototype;

@@ -12,7 +12,7 @@ import {
 import { startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
-import { attribute, type Message, traceIdOf } from '../core/message.ts';
+import { attribute, traceIdOf } from '../core/message.ts';
 import type { RecordStore, SweepPlaces } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { markingGivenUp } from '../dedup/given-up.ts';
@@ -46,11 +46,6 @@ export type RunningRetries = {
 const pageSize = 50;
 /** The store reports each change, so this only covers a report that was lost. */
 const pollMs = 3_600_000;
-
-const originals = new WeakMap<Message, Message>();
-
-/** The layers get a retried message without its sequence number, which its stream has passed. The handler gets it as it was published. */
-export const asPublished = (message: Message): Message => originals.get(message) ?? message;
 
 /** Runs the requested dead-letter retries of one consumer and subscription, each under a lease and in a concurrency slot. */
 export function startRetries(parts: RetryParts): RunningRetries {
@@ -183,11 +178,10 @@ async function verdictOfRetry(parts: RetryParts, record: DeadLetterRecord, signa
   const message = asOriginal(record, loaded.message);
   if (record.stream !== '' && message.attributes[attribute.tombstone] !== undefined) return ack('tombstone');
   const unnumbered = { ...message, attributes: withoutSequence(message).attributes };
-  originals.set(unnumbered, message);
   // Protection: a retried dead letter gets a new attempt.
   const attempt = async (key = record.key) =>
     (await freeKey(parts, { ...record, key })) ??
-    parts.handle(unnumbered, lazyContext(signal, record.round > 0 ? { round: record.round } : {}));
+    parts.handle(unnumbered, lazyContext(signal, { original: message, ...(record.round > 0 && { round: record.round }) }));
   const verdict = await attempt();
   // A stream stores a dead letter before it commits the last attempt, so that commit may land after the reset. An imported dead letter
   // lacks the key that its consumer derives.

@@ -1,4 +1,4 @@
-import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
+import type { Context, DeliveryContext, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
 import { ack, anySignal, lazyContext, nack, neverThrowing, telemetry, verdictOf, verdictOfError, waitOf } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, keptFailureOf, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
@@ -173,6 +173,7 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
       const hasCalledStore = !delivery.standIn || attribute.sender in message.attributes;
       if (isCountedOutside(context) && hasCalledStore && hasLostLease(context.signal))
         return { value: nack('inProgress'), state: 'released', result: null };
+      const { checkOnly, original }: DeliveryContext = context;
       const signal = () => (held ? anySignal(context.signal, held.signal()) : context.signal);
       const attempt = attemptOf(context, held?.record().attempts ?? 1);
       const noted = async (end: WorkEnd<Verdict>): Promise<WorkEnd<Verdict>> => {
@@ -182,7 +183,13 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
       try {
         const returned = await handle(
           message,
-          lazyContext(signal, { idempotencyKey: effectKey, fence: held ? held.fence : context.fence, attempt }),
+          lazyContext(signal, {
+            ...(checkOnly && { checkOnly }),
+            ...(original && { original }),
+            idempotencyKey: effectKey,
+            fence: held ? held.fence : context.fence,
+            attempt,
+          }),
         );
         const value = verdictOf(returned);
         if (value.kind !== 'ack') return await noted({ value, state: 'released', result: null, wait: ownWaitOf(value, context) });
@@ -231,7 +238,7 @@ export function createDedupLayer(parts: DedupParts): (handle: Handler) => { hand
       if (turn && turn.busyMs > 0) return Promise.resolve(nack('inProgress', turn.busyMs));
       let work: KeyedWork;
       try {
-        work = claimedBy(message, parts);
+        work = claimedBy(message, parts, (context as DeliveryContext).original);
       } catch (error) {
         return deliverWithoutKey(handle, message, context, error);
       }
@@ -283,11 +290,15 @@ export const limitedBy = (policy: RetryPolicy | undefined, claim: Claim, context
  * What a delivery claims. It is computed before the handler runs, which may change its message.
  * @throws KEY_MISSING, MALFORMED_MESSAGE
  */
-export function claimedBy(message: Message, { keyOf, fingerprintOf: own, formerFingerprintsOf = ofFirstVersion }: KeyRules): KeyedWork {
+export function claimedBy(
+  message: Message,
+  { keyOf, fingerprintOf: own, formerFingerprintsOf = ofFirstVersion }: KeyRules,
+  original = message,
+): KeyedWork {
   return {
-    key: dedupKeyOf(message, keyOf),
+    key: dedupKeyOf(original, keyOf),
     // Protection: a publisher retry with different attributes is a duplicate.
-    fingerprint: own ? digestOf(callUserFunction('fingerprintOf', own, message)) : dataFingerprintOf(message),
+    fingerprint: own ? digestOf(callUserFunction('fingerprintOf', own, original)) : dataFingerprintOf(message),
     formerFingerprints: () => callUserFunction('formerFingerprintsOf', formerFingerprintsOf, message).map(digestOf),
     seqRef: sequenceRefOf(message) ?? null,
     messageId: message.messageId,

@@ -1,4 +1,4 @@
-import type { Context, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
+import type { Context, DeliveryContext, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
 import { ack, nack, neverThrowing, telemetry, verdictOf, verdictOfError, waitOf } from '../core/delivery.ts';
 import { errorCodeOf, failureOf, isHandlerFailure, keptFailureOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
@@ -253,7 +253,7 @@ export function createInbox<Transaction>(parts: InboxParts<Transaction>): (handl
         const claimed = claimOf(keyed, context.round);
         return joining({ message, context, ...claimed, claim: limitedBy(parts.retry, claimed.claim, context) });
       };
-      const work = claimedBy(message, parts);
+      const work = claimedBy(message, parts, (context as DeliveryContext).original);
       return senderOf(message, work.key) === undefined ? begin(work) : senders.resolve(message, work).then(begin);
     });
   };

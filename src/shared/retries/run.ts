@@ -1,5 +1,5 @@
 import { logDeadLetter } from '../core/dead-letter-log.ts';
-import { anySignal, type Context, deadLetter, lazyContext, nack, type Verdict } from '../core/delivery.ts';
+import { anySignal, type DeliveryContext, deadLetter, lazyContext, nack, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { type Message, traceIdOf } from '../core/message.ts';
@@ -11,10 +11,8 @@ import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
 export type RunParts = WaitParts & {
-  /** The consumer's layers. @param agedFromMs see `RetryRecord` */
-  readonly handle: (message: Message, context: Context, agedFromMs: number) => Promise<Verdict>;
-  /** The same without the handler: it nacks a message that would run. */
-  readonly check: (message: Message, context: Context) => Promise<Verdict>;
+  /** The consumer's layers. */
+  readonly handle: (message: Message, context: DeliveryContext) => Promise<Verdict>;
   /** Runs the parked messages of a stream. */
   readonly sweep: (stream: string) => Promise<unknown>;
   readonly deadLetters: DeadLetters;
@@ -96,7 +94,7 @@ async function postponed(
 
 async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Promise<RunEnd> {
   const record = lease.record();
-  const verdict = await verdictOfRun(parts, lease, (message, context) => parts.handle(message, context, record.agedFromMs));
+  const verdict = await verdictOfRun(parts, lease, false);
   if (verdict.kind !== 'nack' || (record.isCopy && verdict.reason !== 'storeUnavailable')) return finish(parts, id, lease);
   const nowMs = parts.store.nowMs();
   const schedule = rescheduled(record, verdict, nowMs, parts.system.random());
@@ -105,7 +103,7 @@ async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Prom
 
 /** Deletes a waiting message if it has become a duplicate. */
 async function check(parts: RunParts, id: string, lease: Lease<RetryRecord>, dueAtMs: number): Promise<RunEnd> {
-  const verdict = await verdictOfRun(parts, lease, parts.check);
+  const verdict = await verdictOfRun(parts, lease, true);
   if (verdict.kind !== 'nack') return finish(parts, id, lease);
   const freed = await free(parts, lease, dueAtMs, nextCheckMs(parts, lease.record(), verdict));
   // Its turn may have come during the check.
@@ -142,13 +140,13 @@ async function finish(parts: RunParts, id: string, lease: Lease<RetryRecord>): P
 }
 
 /** A dead letter has been written when this resolves. */
-async function verdictOfRun(parts: RunParts, lease: Lease<RetryRecord>, handle: RunParts['check']): Promise<Verdict> {
+async function verdictOfRun(parts: RunParts, lease: Lease<RetryRecord>, checkOnly: boolean): Promise<Verdict> {
   const record = lease.record();
   const signal = () => anySignal(parts.signal, lease.signal());
   if (!record.message) throw new Error('the retry has no message');
   const { message, isWhole } = await loadMessage(parts.payloads, record.message);
   const verdict = isWhole
-    ? await handle(message, lazyContext(signal, { failures: record.failures }))
+    ? await parts.handle(message, lazyContext(signal, { failures: record.failures, agedFromMs: record.agedFromMs, checkOnly }))
     : deadLetter('payloadMissing', 'its body is no longer stored');
   // Only the original becomes a dead letter, which also takes it off its subscription.
   if (verdict.kind !== 'deadLetter' || record.isCopy) return verdict;

@@ -54,7 +54,8 @@ export function createStoredTasks(given: StoredTasksParts) {
 
   /** A task that fails backs off. */
   const dispatching = (release: Release) => {
-    const handle = async ({ messageId: id, data }: Message, { failures = 0 }): Promise<Verdict> => {
+    const handle = async ({ messageId: id, data }: Message, { failures = 0, checkOnly = false }): Promise<Verdict> => {
+      if (checkOnly) return nack('early');
       try {
         const { kind } = await release({ id, queue: 'ptk-tick', body: Buffer.from(data).toString(), attempt: failures + 1 });
         return kind === 'busy' ? nack('inProgress') : ack('processed');
@@ -66,7 +67,7 @@ export function createStoredTasks(given: StoredTasksParts) {
     const nothing = async () => {};
     // A task names a large message by its ledger entry, so its own body is never missing.
     const deadLetters = { publish: () => Promise.reject(new Error('the body of the task is missing')) };
-    return { ...parts, handle, check: async () => nack('early'), sweep: nothing, wake: nothing, deadLetters, leaseMs, maxRunMs: leaseMs };
+    return { ...parts, handle, sweep: nothing, wake: nothing, deadLetters, leaseMs, maxRunMs: leaseMs };
   };
 
   return {
