@@ -29,8 +29,8 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a stored retry runs only in its own subscription', bug: rewrite('JSON.stringify($_)', "''") },
   { name: 'a message waits for the one before it in its ordering key', bug: rewrite('$late ?? $_', '$late') },
   { name: 'no message overtakes a nacked one of its ordering key', bug: rewrite('$_ && $next && $isOpen', '$next && $isOpen') },
-  { name: 'no late delivery overtakes a nacked one of its ordering key', bug: setValue('false') },
-  { name: 'no delivery overtakes a stored message of its ordering key', bug: remove },
+  { name: 'no late delivery overtakes a nacked one of its ordering key', bug: remove },
+  { name: 'no delivery overtakes a stored message of its ordering key', bug: setValue('false') },
   { name: 'the stored messages of an ordering key run in order', bug: setValue('undefined') },
   {
     name: 'a batch never exceeds its size',
