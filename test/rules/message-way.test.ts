@@ -9,7 +9,7 @@ const ways: Readonly<Record<string, readonly string[]>> = JSON.parse(
 
 test.each([
   ['dedup', 10],
-  ['fifo(dedup)', 16],
+  ['fifo(dedup)', 17],
 ])('one new message runs through few files: %s, at most %i', (way, most) => {
   expect(ways[way]).toContain('src/shared/transports/push.ts');
   expect(ways[way]?.length).toBeLessThanOrEqual(most);

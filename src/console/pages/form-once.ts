@@ -1,3 +1,4 @@
+import { BoundedCache } from '../../shared/core/bounded-cache.ts';
 import { isAsking } from '../view/confirm.ts';
 import type { Action, Outcome } from '../view/view.ts';
 
@@ -7,7 +8,7 @@ const mostKept = 1_000;
  * Runs an action once for each nonce in the field `form`: a second click or a reload gets the first outcome. A form without a nonce runs every time.
  */
 export function oncePerForm(act: Action): Action {
-  const outcomes = new Map<string, Promise<Outcome>>();
+  const outcomes = new BoundedCache<string, Promise<Outcome>>(mostKept);
   return async (view, form) => {
     const id = form.get('form') ?? '';
     if (id === '' || isAsking(form)) return act(view, form);
@@ -15,8 +16,6 @@ export function oncePerForm(act: Action): Action {
     if (before !== undefined) return { ...(await before), kind: 'nothing' };
     const acting = act(view, form);
     outcomes.set(id, acting);
-    const [oldest = ''] = outcomes.keys();
-    if (outcomes.size > mostKept) outcomes.delete(oldest);
     const outcome = await acting.catch((error: unknown) => {
       outcomes.delete(id);
       throw error;

@@ -1,3 +1,4 @@
+import { BoundedCache } from '../../shared/core/bounded-cache.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { hash } from '../../shared/core/message.ts';
@@ -25,7 +26,7 @@ type WakeParts = {
 export function createWakes<Transaction>(context: Context<Transaction>, { subscription, endpoint, delays, timers }: WakeParts) {
   const { config, resources, log } = context;
   const { queues, release, hasQueue } = config.delays;
-  const created = new Map<number, Promise<boolean>>();
+  const created = new BoundedCache<number, Promise<boolean>>(1_000);
   // On an emulator this process stands in for App Engine, once it has opened its delays.
   const open = lazy<unknown>(() => (config.isLocal ? delays.client() : Promise.all(queues.map(resources.queue))));
 
@@ -63,7 +64,6 @@ export function createWakes<Transaction>(context: Context<Transaction>, { subscr
     timers?.at(atMs, nowMs);
     if (!hasQueue) return false;
     if (isNameUsed) return create(atMs, context.system.randomId());
-    if (created.size > 1_000) created.clear();
     const creating = created.get(atMs) ?? create(atMs);
     created.set(atMs, creating);
     // Protection: a wake-up that could not be created is tried again.

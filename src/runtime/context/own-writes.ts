@@ -1,27 +1,10 @@
+import { BoundedCache } from '../../shared/core/bounded-cache.ts';
 import { type Entry, isAfter } from '../../shared/outbox/decide.ts';
 import type { OwnEntries } from '../../shared/outbox/flush.ts';
 import type { Store } from '../../shared/store/store.ts';
 
-/** How many streams, entries without a stream, and marks are remembered, of each kind. */
+/** How many streams, entries without a stream, and marks are remembered, of each kind. None expires: a transaction may commit long after its writes. */
 const capacity = 10_000;
-
-/** The latest values, by key. Nothing is removed otherwise: a transaction may commit long after its writes were made. */
-function recent<Value>() {
-  const values = new Map<string, Value>();
-  let hasForgotten = false;
-  return {
-    values,
-    hasForgotten: () => hasForgotten,
-    set(key: string, value: Value) {
-      values.delete(key);
-      values.set(key, value);
-      if (values.size <= capacity) return;
-      hasForgotten = true;
-      // Half at once: finding the oldest key of a Map gets slower with every deletion.
-      for (const old of [...values.keys()].slice(0, capacity / 2)) values.delete(old);
-    },
-  };
-}
 
 export type OwnWrites = ReturnType<typeof createWrites>;
 
@@ -30,32 +13,32 @@ export type OwnWrites = ReturnType<typeof createWrites>;
  * After it has evicted some, it also claims other processes' writes that could be its own.
  */
 function createWrites(isOneTransaction: boolean) {
-  const lastOfStream = recent<Pick<Entry, 'epoch' | 'seq'>>();
-  const unordered = recent<true>();
-  const marks = recent<true>();
+  const lastOfStream = new BoundedCache<string, Pick<Entry, 'epoch' | 'seq'>>(capacity);
+  const unordered = new BoundedCache<string, true>(capacity);
+  const marks = new BoundedCache<string, true>(capacity);
   const topics = new Set<string>();
   let hasCarried = false;
 
   const recordNumbered = (stream: string, entries: readonly Entry[]) => {
     for (const { topic } of entries) topics.add(topic);
-    const [last, known] = [entries.at(-1), lastOfStream.values.get(stream)];
+    const [last, known] = [entries.at(-1), lastOfStream.get(stream)];
     // Concurrent transactions that start a stream choose different epochs, and either may commit.
     if (last) lastOfStream.set(stream, known && isAfter(known, last) ? known : { epoch: last.epoch, seq: last.seq });
   };
 
   const entries: OwnEntries = {
-    isEmpty: () => lastOfStream.values.size + unordered.values.size === 0,
-    mayHave: (stream) => (stream === '' ? unordered.values.size > 0 : lastOfStream.values.has(stream) || lastOfStream.hasForgotten()),
+    isEmpty: () => lastOfStream.size + unordered.size === 0,
+    mayHave: (stream) => (stream === '' ? unordered.size > 0 : lastOfStream.has(stream) || lastOfStream.hasEvicted),
     ...(isOneTransaction && {
       listed: () =>
-        lastOfStream.hasForgotten() || unordered.hasForgotten()
+        lastOfStream.hasEvicted || unordered.hasEvicted
           ? undefined
-          : { streams: [...lastOfStream.values.keys()], unorderedIds: [...unordered.values.keys()] },
+          : { streams: [...lastOfStream.keys()], unorderedIds: [...unordered.keys()] },
     }),
     hasCarried: () => hasCarried,
-    lastOf: (stream) => lastOfStream.values.get(stream),
-    mayBeForgotten: ({ topic }) => lastOfStream.hasForgotten() && topics.has(topic),
-    hasUnordered: ({ id, entry }) => unordered.values.has(id) || (unordered.hasForgotten() && topics.has(entry.topic)),
+    lastOf: (stream) => lastOfStream.get(stream),
+    mayBeForgotten: ({ topic }) => lastOfStream.hasEvicted && topics.has(topic),
+    hasUnordered: ({ id, entry }) => unordered.has(id) || (unordered.hasEvicted && topics.has(entry.topic)),
   };
 
   return {
@@ -65,18 +48,18 @@ function createWrites(isOneTransaction: boolean) {
       hasCarried ||= mayBeCarried;
       for (const entry of entries) recordNumbered(entry.stream, [entry]);
     },
-    hasStream: (stream: string) => lastOfStream.values.has(stream),
+    hasStream: (stream: string) => lastOfStream.has(stream),
     hasTopic: (topic: string) => topics.has(topic),
-    hasMarks: () => marks.values.size > 0,
-    hasMark: (id: string) => marks.values.has(id) || marks.hasForgotten(),
-    isEmpty: () => entries.isEmpty() && marks.values.size === 0,
+    hasMarks: () => marks.size > 0,
+    hasMark: (id: string) => marks.has(id) || marks.hasEvicted,
+    isEmpty: () => entries.isEmpty() && marks.size === 0,
     addTopic: (topic: string) => void topics.add(topic),
     addNumbered: recordNumbered,
     addUnordered(id: string, { topic }: Entry): void {
       topics.add(topic);
       unordered.set(id, true);
     },
-    addMark: (id: string) => marks.set(id, true),
+    addMark: (id: string) => void marks.set(id, true),
   };
 }
 

@@ -1,6 +1,6 @@
+import { bisect } from '../../shared/core/bisect.ts';
 import { errorCodeOf, ToolkitError } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { halvesOf } from '../../shared/core/lists.ts';
 import { fullTopicName, keyHashOf } from '../../shared/core/message.ts';
 import { within } from '../../shared/core/time.ts';
 import type { DelaysWithin, LookedUp } from '../../shared/delay/transactional.ts';
@@ -93,15 +93,21 @@ export function createPublishing<Transaction>(
 
   /** A transaction that is rejected permanently is bisected, so that only the message at fault fails. */
   const publishLater = async (group: readonly Prepared[], calledAtMs: number): Promise<Outcome[]> => {
-    try {
-      return (await limited(() => commitDelayed(group, calledAtMs))).map((value) => ({ status: 'fulfilled', value }));
-    } catch (reason) {
-      if (!isHopeless(reason) || group.length === 1) return group.map(() => ({ status: 'rejected', reason }));
-      const [first = [], second = []] = halvesOf(group);
-      const outcomes = await publishLater(first, calledAtMs);
-      const failure = outcomes.find(isRetryable);
-      return [...outcomes, ...(failure ? second.map(() => failure) : await publishLater(second, calledAtMs))];
-    }
+    const outcomes: Outcome[] = [];
+    await bisect(group, async (part) => {
+      try {
+        for (const value of await limited(() => commitDelayed(part, calledAtMs))) outcomes.push({ status: 'fulfilled', value });
+      } catch (reason) {
+        if (!isHopeless(reason)) {
+          while (outcomes.length < group.length) outcomes.push({ status: 'rejected', reason });
+          return 'stop';
+        }
+        if (part.length > 1) return 'split';
+        outcomes.push({ status: 'rejected', reason });
+      }
+      return 'done';
+    });
+    return outcomes;
   };
 
   /** A message without a stream blocks no other message, and the schema may change before it is due. So it is accepted, with a warning. */

@@ -1,6 +1,7 @@
 import { instantOf } from '../../shared/core/due.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { attribute, fittingKey, type Message } from '../../shared/core/message.ts';
+import { warnOnce } from '../../shared/core/warn-once.ts';
 import { senderNameOf, sentKeyOf } from '../../shared/dedup/senders.ts';
 import { type Counter, withSender } from '../../shared/outbox/decide.ts';
 import { type Context, releasesWithoutQueue } from '../context/context.ts';
@@ -20,12 +21,6 @@ export type SendSource = { readonly message: Message; readonly idempotencyKey: s
 
 /** @returns a function that validates and copies a handler's message, as `prepared` does for `publish`. It also accepts the drafts of the low-level inbox. */
 export function createSentMessages(context: Pick<Context, 'config' | 'system' | 'log' | 'forwarding' | 'ticks'>) {
-  const warned = new Set<string>();
-  const warnOnce = (consumer: string, text: string) => {
-    if (!warned.has(text)) context.log.warn({ consumer }, text);
-    warned.add(text);
-  };
-
   const prepare = (given: SentMessage, derivedKey: string, consumer: string): Prepared => {
     if (typeof given !== 'object' || given === null) throw malformed('send takes one object: the message with its topic');
     const { topic, deliverAtMs, delayMs, ...rest } = given;
@@ -51,8 +46,9 @@ export function createSentMessages(context: Pick<Context, 'config' | 'system' | 
       if (context.config.delays.queues.length > 0 || releasesWithoutQueue(context))
         return rest.key === undefined ? { ...one, delay: { ...delay, id: fittingKey(`${consumer}/${delay.id}`) } } : one;
       warnOnce(
-        consumer,
+        context.log,
         'without queues, send publishes a delayed message at once with ptk-deliver-at, for a delay function; pass queues to connect',
+        { consumer },
       );
     }
     const now = prepared(context, topic, { ...message, attributes: one.draft.attributes, deliverAt: undefined, delayMs: undefined }, true);

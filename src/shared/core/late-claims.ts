@@ -1,3 +1,5 @@
+import { exponentialBackOff } from './back-off.ts';
+import { BoundedCache } from './bounded-cache.ts';
 import { textOf } from './errors.ts';
 import type { Leased } from './lease.ts';
 import type { Log, Version } from './ports.ts';
@@ -25,7 +27,7 @@ export type FreeClaim<R> = (record: R, writeId: string) => { readonly record: R;
  */
 export function createLateClaims<R extends Leased>(parts: StoreParts<R>, log: Log, free: FreeClaim<R>) {
   const { clock } = parts.system;
-  const forsaken = new Map<string, Forsaken>();
+  const forsaken = new BoundedCache<string, Forsaken>(mostKeys);
 
   /** Returns false once no further check is needed. */
   const look = async (key: string, { claims }: Forsaken): Promise<boolean> => {
@@ -38,7 +40,8 @@ export function createLateClaims<R extends Leased>(parts: StoreParts<R>, log: Lo
 
   const watch = async (key: string, given: Forsaken): Promise<void> => {
     const latestMs = given.untilMs + longestOutageMs;
-    for (let pauseMs = firstPauseMs; clock.monotonicMs() < given.untilMs; pauseMs = Math.min(pauseMs * 2, longestPauseMs)) {
+    for (let waits = 0; clock.monotonicMs() < given.untilMs; waits++) {
+      const pauseMs = exponentialBackOff(waits, firstPauseMs, longestPauseMs);
       // Check once more at the deadline, because the claim may have been applied just before it.
       await pause(clock, Math.min(jittered(parts.system, pauseMs), given.untilMs - clock.monotonicMs()));
       try {
@@ -60,10 +63,7 @@ export function createLateClaims<R extends Leased>(parts: StoreParts<R>, log: Lo
       given.claims.set(runId, expected);
       given.untilMs = nowMs + leaseMs;
       if (isWatched) return;
-      forsaken.delete(key);
       forsaken.set(key, given);
-      const [oldest] = forsaken.keys();
-      if (forsaken.size > mostKeys && oldest !== undefined) forsaken.delete(oldest);
       void watch(key, given);
     },
     has: (key: string, runId: string): boolean => forsaken.get(key)?.claims.has(runId) ?? false,

@@ -1,3 +1,4 @@
+import { exponentialBackOff } from './back-off.ts';
 import { errorCodeOf, ToolkitError } from './errors.ts';
 import type { Meter, RecordStore, Revised, Stored, System, Version } from './ports.ts';
 import { jittered, pause, within } from './time.ts';
@@ -119,7 +120,7 @@ function recoveryOf(store: object): Recovery {
 /** Coordinates retries after a store failure. One caller, the leader, probes with exponential back-off; a response wakes the others. */
 function createRecovery() {
   let back = Promise.withResolvers<void>();
-  let pauseMs = firstPauseMs;
+  let waits = 0;
   let isLed = false;
   return {
     /** Resolves when the caller may retry. @param leads whether the caller is the leader @returns whether it is the leader from now on */
@@ -130,14 +131,13 @@ function createRecovery() {
         return false;
       }
       isLed = true;
-      const thisMs = pauseMs;
-      pauseMs = Math.min(pauseMs * 2, longestPauseMs);
-      await pause(system.clock, Math.min(jittered(system, thisMs), leftMs));
+      const pauseMs = exponentialBackOff(waits++, firstPauseMs, longestPauseMs);
+      await pause(system.clock, Math.min(jittered(system, pauseMs), leftMs));
       return true;
     },
     answered() {
       isLed = false;
-      pauseMs = firstPauseMs;
+      waits = 0;
       back.resolve();
       back = Promise.withResolvers();
     },

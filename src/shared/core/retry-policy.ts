@@ -1,3 +1,4 @@
+import { exponentialBackOff } from './back-off.ts';
 import { failedDeadLetter, failureBehind, type Verdict, waitOf, withWait } from './delivery.ts';
 import { waitFor } from './wait.ts';
 
@@ -20,7 +21,7 @@ const jitter = 1.25;
 export function backOffAfter({ minMs, maxMs }: RetryPolicy, failures: number, random: number): number {
   // A policy that starts at 0 still grows.
   // Protection: the back-off doubles.
-  const doubledMs = failures === 1 ? minMs : Math.max(minMs, 1) * 2 ** (failures - 1);
+  const doubledMs = failures === 1 ? minMs : exponentialBackOff(failures - 1, Math.max(minMs, 1));
   const mostMs = Math.min(doubledMs * jitter, maxMs);
   const leastMs = Math.max(minMs, mostMs / jitter);
   return leastMs + (mostMs - leastMs) * random;

@@ -1,4 +1,4 @@
-import { halvesOf } from './lists.ts';
+import { type BisectStep, bisect } from './bisect.ts';
 import type { Clock } from './ports.ts';
 
 /** The result of one request of a shared call. `alone`: it was not applied, and is to be sent in a call of its own. */
@@ -35,8 +35,11 @@ export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Re
   const callAlone = async ({ request }: Waiting) => parts.sendAlone(request);
   const sendAlone = (waiting: Waiting): void => void callAlone(waiting).then(waiting.resolve, waiting.reject);
 
-  const send = async (call: readonly Waiting[]): Promise<void> => {
-    if (call.length < 2) return call.forEach(sendAlone);
+  const send = async (call: readonly Waiting[]): Promise<BisectStep> => {
+    if (call.length < 2) {
+      call.forEach(sendAlone);
+      return 'done';
+    }
     const ended = Promise.withResolvers<void>();
     let state = 'sent' as 'sent' | 'resent' | 'ended';
     const resend = () => {
@@ -61,21 +64,22 @@ export function shareCalls<Request, Response>(parts: SharedCallParts<Request, Re
         else waiting.reject(result.error);
       });
     } catch (error) {
-      if (state === 'resent') return;
-      if (parts.isDueToOne(error)) for (const half of halvesOf(call)) void send(half);
-      else for (const { reject } of call) reject(error);
+      if (state === 'resent') return 'done';
+      if (parts.isDueToOne(error)) return 'split';
+      for (const { reject } of call) reject(error);
     } finally {
       state = 'ended';
       ended.resolve();
       cancel?.();
     }
+    return 'done';
   };
 
   const flush = () => {
     const all = gathered;
     gathered = [];
     const calls = all.length === 1 ? [all] : callsOf(all, ({ request }) => parts.sizeOf(request), parts.limits);
-    for (const call of calls) void send(call);
+    for (const call of calls) void (call.length > 1 ? bisect(call, send, 'concurrent') : send(call));
   };
 
   return (request) => {

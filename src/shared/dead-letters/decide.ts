@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import type { DeadLetter, Verdict } from '../core/delivery.ts';
 import type { Failure } from '../core/errors.ts';
 import { attribute, fingerprintOf, hash, keyOrIdOf, type Message } from '../core/message.ts';
@@ -135,7 +136,7 @@ export function afterRetry(record: DeadLetterRecord, verdict: Verdict, failure: 
   if (verdict.reason === 'failed') return deadAgain(failed, { reason: 'attempts', detail: 'its retry failed' }, nowMs);
   // A wait that the handler requests does not count as a failed start.
   if (verdict.wait) return { ...released(record), starts: 0, dueAtMs: Math.ceil(endOfWait(verdict.wait, nowMs)) };
-  const backOffMs = Math.max(verdict.retryAfterMs ?? 0, firstBackOffMs * 4 ** (record.starts - 1));
+  const backOffMs = Math.max(verdict.retryAfterMs ?? 0, exponentialBackOff(record.starts - 1, firstBackOffMs, Number.POSITIVE_INFINITY, 4));
   return { ...released(record), dueAtMs: Math.ceil(nowMs + backOffMs) };
 }
 

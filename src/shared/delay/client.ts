@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import { standardCron } from '../core/cron.ts';
 import { instantOf, type When } from '../core/due.ts';
 import { errorCodeOf, type Failure, malformed, ToolkitError, textOf } from '../core/errors.ts';
@@ -147,11 +148,12 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
   };
 
   /** Cancels an entry whose generated id the caller never received. On failure, retries in the background for about a minute. */
-  const abandon = async (id: string, pauseMs = 500): Promise<void> => {
+  const abandon = async (id: string, waits = 0): Promise<void> => {
     try {
       await cancel(id, decideAbandon);
     } catch (error) {
-      if (pauseMs < 60_000) void pause(system.clock, pauseMs).then(() => abandon(id, pauseMs * 2));
+      const pauseMs = exponentialBackOff(waits, 500);
+      if (pauseMs < 60_000) void pause(system.clock, pauseMs).then(() => abandon(id, waits + 1));
       else log.warn({ delayId: id, reason: textOf(error) }, 'could not undo a failed schedule call; the message may still be published');
     }
   };

@@ -1,3 +1,4 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
 import { instantOf } from '../core/due.ts';
 import type { Log } from '../core/ports.ts';
 import { type CheckedDelays, type Delayed, type DelayedDraft, recurrenceOf, type Schedule } from './client.ts';
@@ -8,7 +9,7 @@ const rememberedIds = 10_000;
 
 /** @returns a function that schedules a message with a key and no id, so that neither a restart adds a copy nor a second recurrence ends the first */
 export function createKeyedSchedules(log: Log) {
-  const declared = new Map<string, string>();
+  const declared = new BoundedCache<string, string>(rememberedIds);
   const lastCalls = new Map<string, Promise<Delayed>>();
 
   const schedule = async (delays: CheckedDelays, defaultId: string, draft: DelayedDraft, when: Schedule): Promise<Delayed> => {
@@ -33,8 +34,6 @@ export function createKeyedSchedules(log: Log) {
     if (decision.replaces)
       log.warn({ delayId: id }, 'a schedule replaced another with the same topic and key; to keep both, give each an id');
     declared.set(defaultId, times);
-    const [oldest = ''] = declared.keys();
-    if (declared.size > rememberedIds) declared.delete(oldest);
     return scheduled;
   };
 

@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import { createDenials, deniedMs, isPermissionDenied } from '../core/denials.ts';
 import { type RunningWork, startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
@@ -52,7 +53,7 @@ export function createMissingTasks(parts: MissingTasksParts) {
     return 'failed';
   };
 
-  const claim = (mark: TaskMark) => transactions.claim(mark, clock.nowMs() + Math.min(claimMs * 2 ** mark.attempts, longestClaimMs));
+  const claim = (mark: TaskMark) => transactions.claim(mark, clock.nowMs() + exponentialBackOff(mark.attempts, claimMs, longestClaimMs));
 
   /** The entry of a mark; `undefined` if there is none or a later version wrote it. A mark without an entry is removed. */
   const entryOf = async (mark: TaskMark): Promise<DelayRecord | undefined> => {

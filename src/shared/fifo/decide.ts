@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import { attribute, keyHashOf, type Message, type SequenceRef } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { restOfWait } from '../core/wait.ts';
@@ -85,7 +86,7 @@ export function isRedrivenForOther(cursor: Cursor, { attributes, subscription }:
 export const isUsedUp = (attempts: number, maxAttempts: number): boolean => maxAttempts > 0 && attempts >= maxAttempts;
 
 /** 1 s, doubled after each failure, 10 min at most: ten attempts take 511 s. */
-export const retryBackOffMs: BackOff = (attempts) => Math.min(1_000 * 2 ** (attempts - 1), 600_000);
+export const retryBackOffMs: BackOff = (attempts) => exponentialBackOff(attempts - 1, 1_000, 600_000);
 
 /** The rest of the head's back-off, by the store's clock. It counts from the write that freed the stream; after a crash the lease is the back-off. */
 function backOffLeftMs(current: Stored<Cursor> | undefined, backOffMs: BackOff | undefined): number {
@@ -262,7 +263,7 @@ type GapTimes = { readonly gapTimeoutMs: number; readonly sweepAfterMs: number }
 /** The latest of the instants `first`, 2 × `first`, 4 × `first`, … that a gap has reached. */
 function doubledMs(waitingMs: number, { gapTimeoutMs, sweepAfterMs }: GapTimes): number {
   const firstMs = Math.max(gapTimeoutMs, sweepAfterMs);
-  return firstMs * 2 ** Math.floor(Math.log2(Math.max(waitingMs, 1) / firstMs));
+  return exponentialBackOff(Math.floor(Math.log2(Math.max(waitingMs, 1) / firstMs)), firstMs);
 }
 
 /**

@@ -1,3 +1,4 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
 import { textOf } from '../core/errors.ts';
 import type { Stored } from '../core/ports.ts';
 import { settledPut } from '../core/records.ts';
@@ -22,7 +23,10 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
   const { consumer, store, clock, deliveries, gapTimeoutMs } = layer;
   const { log } = layer.telemetry;
   const { membership, history, hasFilter } = subscription;
-  const lookUps = new Map<string, { readonly head: string; readonly atMs: number; readonly outcome: ReturnType<PassOver['attempt']> }>();
+  const lookUps = new BoundedCache<
+    string,
+    { readonly head: string; readonly atMs: number; readonly outcome: ReturnType<PassOver['attempt']> }
+  >(rememberedStreams);
 
   /** False, without a read, for a stream that began after the subscription or has moved beyond that, and where an operator has placed the cursor. */
   const mayJoin = ({ epoch, last, round, commanded = 0, recent }: Cursor, existedMs: number): boolean =>
@@ -128,9 +132,7 @@ export function createPassOver(layer: Omit<FifoLayer, 'passOver'>, subscription:
         log.warn({ stream, seq: cursor.last + 1, reason: textOf(error) }, 'could not look up a missing sequence number');
         return 'expected' as const;
       });
-      lookUps.delete(stream);
-      const [oldest = ''] = lookUps.set(stream, { head, atMs: clock.monotonicMs(), outcome }).keys();
-      if (lookUps.size > rememberedStreams) lookUps.delete(oldest);
+      lookUps.set(stream, { head, atMs: clock.monotonicMs(), outcome });
       // A cursor that is deleted later looks the same as before, so a change is not remembered.
       if ((await outcome) === 'changed' && lookUps.get(stream)?.outcome === outcome) lookUps.delete(stream);
       return await outcome;

@@ -1,3 +1,4 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
 import { type Aside, type Context, nack, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
@@ -82,8 +83,8 @@ const rememberedCursors = 2_000;
 export function createLocalDeliveries(clock: Clock) {
   const streams = new Map<string, Stream>();
   const watchers = new Map<string, Set<() => void>>();
-  const parkedHere = new Set<string>();
-  const lastCursors = new Map<string, Stored<Cursor>>();
+  const parkedHere = new BoundedCache<string, true>(rememberedParked);
+  const lastCursors = new BoundedCache<string, Stored<Cursor>>(rememberedCursors);
   let waiting = 0;
   const streamOf = (name: string): Stream => {
     const known = streams.get(name) ?? { deliveries: new Set<Entered>(), bySeq: new Map(), runs: 0, aheadBytes: 0, movedAtMs: 0 };
@@ -236,15 +237,12 @@ export function createLocalDeliveries(clock: Clock) {
     },
     /** Called before this process parks a message. */
     parks({ stream, seq }: Place): void {
-      const [oldest = ''] = parkedHere.add(`${seq} ${stream}`);
-      if (parkedHere.size > rememberedParked) parkedHere.delete(oldest);
+      parkedHere.set(`${seq} ${stream}`, true);
     },
     mayHaveParked: ({ stream, seq }: Place): boolean => parkedHere.has(`${seq} ${stream}`),
     /** Remembers the cursor that this process has read after its run of a stream. */
     rests(stream: string, cursor: Stored<Cursor>): void {
-      lastCursors.delete(stream);
-      const [oldest = ''] = lastCursors.set(stream, cursor).keys();
-      if (lastCursors.size > rememberedCursors) lastCursors.delete(oldest);
+      lastCursors.set(stream, cursor);
     },
     /** Takes the cached cursor, if the message at this position can claim the stream with it and needs no new read. */
     lastCursorFor(place: Place): Stored<Cursor> | undefined {

@@ -1,18 +1,17 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
+
 /** A stream counts as uncontended again after this many commits without a conflict. */
 const calmCommits = 20;
 const mostStreams = 10_000;
 
 /** Remembers the streams whose counter others write or lock too. Their commits would make a shared commit fail or wait. */
 export function createContention() {
-  const commitsLeft = new Map<string, number>();
+  const commitsLeft = new BoundedCache<string, number>(mostStreams);
   return {
     isLikely: (stream: string): boolean => commitsLeft.has(stream),
     /** After a conflict, a slow commit, or a read in a transaction. */
     seen(stream: string): void {
-      commitsLeft.delete(stream);
       commitsLeft.set(stream, calmCommits);
-      const [oldest] = commitsLeft.keys();
-      if (commitsLeft.size > mostStreams && oldest !== undefined) commitsLeft.delete(oldest);
     },
     /** After a commit without a conflict. */
     eased(stream: string): void {

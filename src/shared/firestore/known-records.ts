@@ -1,4 +1,4 @@
-import { createLatest } from '../core/latest.ts';
+import { BoundedCache } from '../core/bounded-cache.ts';
 import type { Version } from '../core/ports.ts';
 
 export type KnownRecords<R> = ReturnType<typeof createKnownRecords<R>>;
@@ -11,7 +11,7 @@ type Known<R> = { readonly record: R; readonly version: Version };
  * @param isUpdatedSoon which records are worth remembering; they must be small
  */
 export function createKnownRecords<R>(isUpdatedSoon: (record: R) => boolean) {
-  const known = createLatest<Known<R>>(1_000);
+  const known = new BoundedCache<string, Known<R>>(2_000);
   return {
     remember(key: string, { record, version }: Known<R>): void {
       if (isUpdatedSoon(record)) known.set(key, { record, version });

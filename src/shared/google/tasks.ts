@@ -1,4 +1,5 @@
 import type * as grpc from '@grpc/grpc-js';
+import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { textWithGrant } from '../core/grants.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
@@ -86,7 +87,7 @@ export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
           }
           if (!mayPass.has(code) || attempt === tries)
             throw unavailable(error, /actAs/.test(textOf(error)) ? 'iam.serviceAccountUser' : 'cloudtasks.enqueuer');
-          await pause(system.clock, jittered(system, retryPauseMs * 2 ** attempt));
+          await pause(system.clock, jittered(system, exponentialBackOff(attempt, retryPauseMs)));
         }
       }
     },

@@ -1,4 +1,4 @@
-import { halvesOf } from '../core/lists.ts';
+import { bisect } from '../core/bisect.ts';
 import type { Publisher } from '../core/ports.ts';
 import type { SharingClock } from '../core/shared-calls.ts';
 import type { Unnumbered } from './decide.ts';
@@ -26,20 +26,22 @@ export function createBatches(publisher: Publisher, clock: SharingClock): (messa
 
   /** Empties the queue, which may grow meanwhile. */
   const publishOrdered = async (place: string, queue: Queued[]): Promise<void> => {
-    const halves: Queued[][] = [];
-    while (halves.length > 0 || queue.length > 0) {
+    while (queue.length > 0) {
       const count = fitting(queue, ({ entry }) => entry.message);
-      const request = halves.shift() ?? queue.splice(0, count);
-      try {
-        await send(request);
-      } catch (error) {
-        if (isHopeless(error) && request.length > 1) {
-          halves.unshift(...halvesOf(request));
-          continue;
+      const request = queue.splice(0, count);
+      await bisect(request, async (part) => {
+        try {
+          await send(part);
+        } catch (error) {
+          if (!isHopeless(error)) {
+            for (const { reject } of [...request, ...queue.splice(0)]) reject(error);
+            return 'stop';
+          }
+          if (part.length > 1) return 'split';
+          part[0]?.reject(error);
         }
-        const behind = isHopeless(error) ? [] : [...halves.splice(0).flat(), ...queue.splice(0)];
-        for (const { reject } of [...request, ...behind]) reject(error);
-      }
+        return 'done';
+      });
     }
     queues.delete(place);
   };

@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError } from '../core/errors.ts';
 import { attribute, fittingKey, hash, type OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
@@ -295,7 +296,7 @@ export const recentVain = (vainAtMs: readonly number[], nowMs: number): number[]
   vainAtMs.filter((atMs) => nowMs - atMs < standbyRules.vainWithinMs).slice(-standbyRules.vainCount);
 
 /** 1 s, doubled each time, 5 min at most. */
-export const relayBackoffMs = (attempts: number): number => Math.min(1_000 * 2 ** (attempts - 1), 300_000);
+export const relayBackoffMs = (attempts: number): number => exponentialBackOff(attempts - 1, 1_000, 300_000);
 
 /** The error for a repeated key if the topic permanently rejected its message, or a later version wrote its entry. */
 export function refusalOf(entry: Entry | undefined): ToolkitError | undefined {

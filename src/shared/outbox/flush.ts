@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError } from '../core/errors.ts';
 import { readOptions } from '../core/options.ts';
 import { atOnce, inTimeOf, pause, timed } from '../core/time.ts';
@@ -53,7 +54,7 @@ function createFlushes(given: RelayParts, own: OwnEntries) {
   const parts = { ...given, streams, system, publisher: patientPublisher(given.publisher, system) };
   const relayStream = createStreamRelay(parts, mark, true);
   const publishClaimed = createUnorderedPublisher(parts, mark);
-  const backOff = (waits: number) => pause(clock, Math.min(20 * 2 ** waits, 500));
+  const backOff = (waits: number) => pause(clock, exponentialBackOff(waits, 20, 500));
 
   /** The last entry of a stream that must be published, given its lowest pending one. */
   const targetOf = async (stream: string, lowest: Entry) => {

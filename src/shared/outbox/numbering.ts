@@ -1,3 +1,4 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
 import { malformed, ToolkitError } from '../core/errors.ts';
 import type { System } from '../core/ports.ts';
 import { inTimeOf, jittered, pause, timed } from '../core/time.ts';
@@ -72,13 +73,8 @@ export function createNumbering(parts: NumberingParts): Numberer {
   const system = inTimeOf(parts.streams, parts.system);
   const { clock } = system;
   const streams = timed(parts.streams, clock, storeTimeoutMs);
-  const counters = new Map<string, CounterState>();
-  const remember = (stream: string, state: CounterState) => {
-    counters.delete(stream);
-    counters.set(stream, withoutBodies(state));
-    const [oldest] = counters.keys();
-    if (counters.size > rememberedCounters && oldest !== undefined) counters.delete(oldest);
-  };
+  const counters = new BoundedCache<string, CounterState>(rememberedCounters);
+  const remember = (stream: string, state: CounterState) => void counters.set(stream, withoutBodies(state));
 
   const look = async (stream: string, group: readonly Unnumbered[]) => {
     const seen = await streams.look(stream, isDirect ? [] : group);

@@ -1,5 +1,5 @@
+import { type BisectStep, bisect } from '../core/bisect.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
-import { halvesOf } from '../core/lists.ts';
 import type { Log, Publisher, System } from '../core/ports.ts';
 import { within } from '../core/time.ts';
 import type { Entry } from './decide.ts';
@@ -21,21 +21,18 @@ export async function publishInOrder(
 ): Promise<ReadonlyMap<string, string | ToolkitError>> {
   const { publisher, system, log, timeoutMs, isDirect } = parts;
   const outcomes = new Map<string, string | ToolkitError>();
-  const requests = requestsOf(entries.map((entry) => ({ entry })));
-  for (let request = requests.shift(); request?.[0]; request = requests.shift()) {
+  const publish = async (request: readonly { readonly entry: Entry }[]): Promise<BisectStep> => {
+    const first = request[0]?.entry;
+    if (!first) return 'done';
     try {
       const messageIds = await within(system.clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'publish', publishRequest(publisher, request));
       request.forEach(({ entry }, index) => void outcomes.set(entry.key, messageIds[index] ?? ''));
     } catch (error) {
-      const [{ entry: first }] = request;
       if (!isDirect && !isHopeless(error)) {
         log.warn({ stream: first.stream, from: first.seq, reason: textOf(error) }, 'left to the relay');
-        return outcomes;
+        return 'stop';
       }
-      if (isHopeless(error) && request.length > 1) {
-        requests.unshift(...halvesOf(request));
-        continue;
-      }
+      if (isHopeless(error) && request.length > 1) return 'split';
       const code = errorCodeOf(error) ?? 'SERVICE_UNAVAILABLE';
       for (const { entry } of request) {
         const why = `sequence number ${entry.seq} of stream ${entry.stream} (epoch ${entry.epoch}) is not published: ${textOf(error)}`;
@@ -46,7 +43,9 @@ export async function publishInOrder(
           log.error({ stream: first.stream, seq: first.seq, reason: textOf(reason) }, 'a number was not given back to its stream');
         });
     }
-  }
+    return 'done';
+  };
+  for (const request of requestsOf(entries.map((entry) => ({ entry })))) if ((await bisect(request, publish)) === 'stop') break;
   return outcomes;
 }
 

@@ -1,7 +1,7 @@
+import { type BisectStep, bisect } from '../core/bisect.ts';
 import { type Denials, isPermissionDenied } from '../core/denials.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
-import { halvesOf } from '../core/lists.ts';
 import { encodeName, hash } from '../core/message.ts';
 import { checkedMessage, checkedText } from '../core/message-limits.ts';
 import { type Options, readOptions } from '../core/options.ts';
@@ -94,34 +94,34 @@ export function createStreamRelay(
    */
   const drain = async (stream: string, turn: RelayTurn, isHeld: () => Promise<boolean>, signal?: AbortSignal): Promise<number> => {
     const untilMs = clock.monotonicMs() + turnMs;
+    let restMs = 0;
+    const attempt = async (entries: readonly PendingEntry[], invalid: unknown): Promise<BisectStep> => {
+      const [lowest] = entries;
+      if (!lowest || signal?.aborted || isDenied(lowest) || !(await isHeld())) return 'stop';
+      try {
+        if (invalid) throw invalid;
+        await publish(entries);
+        turn.published += entries.length;
+        return 'done';
+      } catch (error) {
+        // Protection: a relay that is denied a topic leaves the entry to others.
+        if (isPermissionDenied(error)) {
+          noteDenial(parts, lowest, error, turn);
+          return 'stop';
+        }
+        if (isHopeless(error) && entries.length > 1) return 'split';
+        // A failed entry blocks the entries behind it; a dead entry does not.
+        restMs = await noteFailure(parts, lowest, error, turn);
+        return restMs > 0 ? 'stop' : 'done';
+      }
+    };
     while (!turn.isLeft) {
       const pending = await streams.pending(stream, entriesAtOnce);
       const entries = pending.map(({ entry }) => entry);
       const plan = planRelay(entries, isAsked ? Number.POSITIVE_INFINITY : clock.nowMs());
       if (plan.kind === 'wait') return plan.restMs;
-      const requests = relayRequestsOf(pending);
-      for (let request = requests.shift(); request; request = requests.shift()) {
-        if (signal?.aborted || isDenied(request.entries[0]) || !(await isHeld())) return 0;
-        try {
-          if (request.error) throw request.error;
-          await publish(request.entries);
-          turn.published += request.entries.length;
-        } catch (error) {
-          const [lowest] = request.entries;
-          // Protection: a relay that is denied a topic leaves the entry to others.
-          if (lowest && isPermissionDenied(error)) {
-            noteDenial(parts, lowest, error, turn);
-            return 0;
-          }
-          if (isHopeless(error) && request.entries.length > 1) {
-            requests.unshift(...halvesOf(request.entries).map((half) => ({ entries: half })));
-            continue;
-          }
-          // A failed entry blocks the entries behind it; a dead entry does not.
-          const restMs = lowest ? await noteFailure(parts, lowest, error, turn) : 0;
-          if (restMs > 0) return restMs;
-        }
-      }
+      for (const { entries, error } of relayRequestsOf(pending))
+        if ((await bisect(entries, (part) => attempt(part, error))) === 'stop') return restMs;
       if (pending.length < entriesAtOnce) return 0;
       turn.isLeft = clock.monotonicMs() >= untilMs;
     }
@@ -154,7 +154,11 @@ export function createStreamRelay(
 export function createUnorderedPublisher(parts: TurnParts, mark: Marker) {
   const { streams, publisher } = parts;
 
-  const publish = async ({ entries, error: unsound }: RelayRequest, turn: RelayTurn, before: readonly PendingEntry[]): Promise<void> => {
+  const publish = async (
+    { entries, error: unsound }: RelayRequest,
+    turn: RelayTurn,
+    before: readonly PendingEntry[],
+  ): Promise<BisectStep> => {
     let messageIds: readonly string[];
     try {
       if (unsound) throw unsound;
@@ -168,21 +172,24 @@ export function createUnorderedPublisher(parts: TurnParts, mark: Marker) {
           const { attempts, nextAttemptAtMs } = (unclaimed.get(pending.id) ?? pending).entry;
           return streams.note(pending, { attempts, nextAttemptAtMs });
         };
-        return void (await Promise.all(entries.map(restore)));
+        await Promise.all(entries.map(restore));
+        return 'done';
       }
-      const isOneRefused = isHopeless(error) && entries.length > 1;
-      if (isOneRefused) await Promise.all(halvesOf(entries).map((half) => publish({ entries: half }, turn, before)));
-      else await Promise.all(entries.map((pending) => noteFailure(parts, pending, error, turn)));
-      return;
+      if (isHopeless(error) && entries.length > 1) return 'split';
+      await Promise.all(entries.map((pending) => noteFailure(parts, pending, error, turn)));
+      return 'done';
     }
     // The mark is conditional on the version: an entry that was added again meanwhile still has to be published.
     await mark(entries.map(({ id, entry, version }, index) => ({ id, entry, version, messageId: messageIds[index] ?? '' })));
     turn.published += entries.length;
+    return 'done';
   };
 
   return async (claimed: readonly PendingEntry[], before: readonly PendingEntry[], turn: RelayTurn): Promise<void> => {
     const places = [...Map.groupBy(claimed, ({ entry }) => placeOf(entry)).values()];
-    await Promise.all(places.flatMap(relayRequestsOf).map((request) => publish(request, turn, before)));
+    const send = ({ entries, error }: RelayRequest) =>
+      bisect(entries, (part) => publish({ entries: part, error }, turn, before), 'concurrent');
+    await Promise.all(places.flatMap(relayRequestsOf).map(send));
   };
 }
 

@@ -1,4 +1,5 @@
 import type { Pool } from 'pg';
+import { exponentialBackOff } from '../core/back-off.ts';
 import { textOf } from '../core/errors.ts';
 import type { Clock, Log } from '../core/ports.ts';
 
@@ -14,7 +15,7 @@ export function startListener(
 ) {
   let isStopped = false;
   let interrupt = () => {};
-  let pauseMs = firstPauseMs;
+  let waits = 0;
 
   /** Resolves when it is stopped. @throws when the connection is lost */
   const listen = async (): Promise<void> => {
@@ -25,7 +26,7 @@ export function startListener(
         if (isStopped) return resolve();
         client.on('error', reject).on('notification', ({ payload }) => onPayload(payload));
         client.query(`LISTEN "${channel}"`).then(() => {
-          pauseMs = firstPauseMs;
+          waits = 0;
           onPayload(undefined);
         }, reject);
       });
@@ -37,14 +38,13 @@ export function startListener(
   const run = async () => {
     while (!isStopped) {
       await listen().catch((error: unknown) => {
-        if (pauseMs === firstPauseMs) log.warn({ reason: textOf(error) }, 'LISTEN has failed; polling finds new work until it is back');
+        if (waits === 0) log.warn({ reason: textOf(error) }, 'LISTEN has failed; polling finds new work until it is back');
       });
       if (isStopped) break;
       await new Promise<void>((resolve) => {
-        const cancel = clock.after(pauseMs, resolve);
+        const cancel = clock.after(exponentialBackOff(waits++, firstPauseMs, longestPauseMs), resolve);
         interrupt = () => resolve(cancel());
       });
-      pauseMs = Math.min(pauseMs * 2, longestPauseMs);
     }
     await pool.end();
   };

@@ -1,4 +1,5 @@
 import type { BatchTransactions, BatchWrites } from '../batch/store.ts';
+import { exponentialBackOff } from '../core/back-off.ts';
 import { jittered, pause } from '../core/time.ts';
 import type { InboxStore } from '../dedup/inbox.ts';
 import type { FifoTransactions, Step } from '../fifo/store.ts';
@@ -47,7 +48,7 @@ export const postgresTransaction =
       const { error, state } = outcome;
       if (!isContention(state) && (isUsers || state !== sqlState.lockNotAvailable)) throw error;
       if (tries === transactionTries) throw isUsers ? error : storeError(error);
-      await pause(server.system.clock, jittered(server.system, Math.min(5 * 2 ** tries, longestPauseMs)));
+      await pause(server.system.clock, jittered(server.system, exponentialBackOff(tries, 5, longestPauseMs)));
     }
   };
 

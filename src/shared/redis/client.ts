@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { nameOf } from '../core/guards.ts';
 import type { Clock } from '../core/ports.ts';
@@ -49,7 +50,7 @@ type WaitsFor<Own> = { readonly pingInterval: number } & Own & {
   };
 
 /** Uses the same back-off as the client's default strategy, which never reconnects after a socket timeout. */
-const reconnectStrategy = (retries: number): number => Math.min(2 ** retries * 50, 2_000) + Math.floor(system.random() * 200);
+const reconnectStrategy = (retries: number): number => exponentialBackOff(retries, 50, 2_000) + Math.floor(system.random() * 200);
 
 /** The members of an `ioredis` `Redis` or `Cluster` that the toolkit uses, independent of its version. */
 export type IoredisClient = {

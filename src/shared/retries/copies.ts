@@ -1,3 +1,4 @@
+import { BoundedCache } from '../core/bounded-cache.ts';
 import { textOf } from '../core/errors.ts';
 import { type Message, traceIdOf } from '../core/message.ts';
 import type { Clock, Log, PayloadRef, PayloadStore } from '../core/ports.ts';
@@ -34,7 +35,7 @@ type CopyParts = { readonly owner: RetryOwner; payloads(): Promise<PayloadStore>
 
 /** @returns a function that stores a copy of a message, unless this process recently did so. It never rejects */
 export function createCopies({ owner, payloads, clock, log }: CopyParts): (message: Message) => Promise<PayloadRef | undefined> {
-  const written = new Map<string, { readonly ref: PayloadRef; readonly atMs: number }>();
+  const written = new BoundedCache<string, { readonly ref: PayloadRef; readonly atMs: number }>(mostRemembered);
   return async (message) => {
     const [{ messageId }, atMs] = [message, clock.nowMs()];
     const earlier = written.get(messageId);
@@ -43,7 +44,6 @@ export function createCopies({ owner, payloads, clock, log }: CopyParts): (messa
       const bytes = encode(message);
       const ref = payloadRef(`copy-${copyIdOf(owner, message)}`, bytes);
       await (await payloads()).put(ref, bytes, copyKeepMs);
-      if (written.size >= mostRemembered) written.clear();
       written.set(messageId, { ref, atMs });
       return ref;
     } catch (error) {

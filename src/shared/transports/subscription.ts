@@ -1,3 +1,4 @@
+import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { type Options, readOptions } from '../core/options.ts';
@@ -73,7 +74,7 @@ export function checkSubscription(
 function attemptsMs(attempts: number, retryPolicy: SubscriptionFacts['retryPolicy']): number {
   const { minimumSeconds, maximumSeconds } = retryPolicy ?? { minimumSeconds: 0, maximumSeconds: 0 };
   let seconds = 0;
-  for (let wait = 0; wait < attempts - 1; wait++) seconds += Math.min(minimumSeconds * 2 ** wait, maximumSeconds);
+  for (let wait = 0; wait < attempts - 1; wait++) seconds += exponentialBackOff(wait, minimumSeconds, maximumSeconds);
   return seconds * 1_000;
 }
 

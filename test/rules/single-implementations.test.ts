@@ -1,0 +1,11 @@
+import { expect, test } from 'vitest';
+import { ourFiles, textOf } from './source.ts';
+
+const library = ['src/shared', 'src/runtime', 'src/connect'].flatMap((folder) => ourFiles(folder));
+
+test.each([
+  ['back-off.ts', 'computes an exponential back-off', /\w \*\*\s+[a-z(]|Math\.pow/],
+  ['bounded-cache.ts', 'evicts from a cache', /\.delete\(oldest|\.size >.*\s+\w+\.(clear|delete)\(/],
+])('only core/%s %s', (file, _, pattern) => {
+  expect(library.filter((path) => pattern.test(textOf(path)))).toEqual([`src/shared/core/${file}`]);
+});
