@@ -21,7 +21,7 @@ export type App = Process & {
 const lingerMs = 20_000;
 
 function optionsOf({ leaseMs, storeTimeoutMs, maxAttempts, stores }: Setup, { service, topic, consumer, onPoison }: Subscriber) {
-  // Without a place for dead letters, a message that dedup has given up stays on its subscription for good.
+  // Version 0.3.0 stores no dead letter with Redis, so a message that dedup has given up would stay on its subscription for good.
   const dedupAttempts = stores[service] === 'redis' ? 0 : maxAttempts;
   return {
     ...{ topic, consumer },

@@ -10,11 +10,10 @@ import type { World } from './world.ts';
 
 /** Each minute one operator works off the stored dead letters of both services, and another one lets blocked streams go on. */
 export function startOperators(world: World): void {
-  const { all, plan } = world;
+  const { all } = world;
   const hasLetters = () => all<DeadLetterRecord>('ptk-dead-letters').some(({ state }) => state === 'dead');
   const hasBlocked = () => all<Cursor>('ptk-cursors').some(({ blocked }) => blocked);
-  const storing = () => world.openApps().filter(({ service }) => plan.setup.stores[service] !== 'redis');
-  void eachMinute(world, 'operator of dead letters', () => (hasLetters() ? storing() : []), workOffLetters);
+  void eachMinute(world, 'operator of dead letters', () => (hasLetters() ? world.openApps() : []), workOffLetters);
   void eachMinute(world, 'operator of streams', () => (hasBlocked() ? world.openApps() : []), unblockStreams);
 }
 
@@ -43,7 +42,7 @@ const workOffLetters: Work = async ({ seen, items, sinceMs, tell }, { deadLetter
   }
 };
 
-/** Where a skip is refused, because its message would have no place, the stream is resumed. */
+/** If a skip is refused, the stream is resumed. */
 const unblockStreams: Work = async ({ plan, seen, sinceMs, tell }, { streams }, dice) => {
   for (const { subscription, stream, state, last } of await streams.blocked()) {
     const subscriber = plan.setup.subscribers.find(({ name }) => name === subscription);

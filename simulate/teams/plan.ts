@@ -61,7 +61,7 @@ export type Subscriber = {
 };
 
 export type Setup = {
-  /** Where each service keeps its keys. With Redis alone it has no place for dead letters: no service names a topic for them. */
+  /** Where each service keeps its keys. */
   readonly stores: Readonly<Record<ServiceName, 'firestore' | 'redis' | 'two-tier'>>;
   /** The service of each process that runs at a time. */
   readonly places: readonly ServiceName[];
@@ -163,7 +163,7 @@ function publishingsOf(
     const candidates = subscribers.filter((one) => one.topic === topic);
     const subscriber = candidates[below(candidates.length)];
     if (!subscriber || !isBelow(0.2)) return {};
-    // An operator discards a message that never stops failing, which takes a stored dead letter.
+    // An operator discards a message that never stops failing, and version 0.3.0 stores no dead letter with Redis.
     const most = stores[subscriber.service] === 'redis' ? maxAttempts : Number.POSITIVE_INFINITY;
     const runs = pick(1, maxAttempts - 1, maxAttempts, maxAttempts + 1, most);
     return { flaw: { subscription: subscriber.name, runs, how: pick('throws', 'throws', 'publishes') } };

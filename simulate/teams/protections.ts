@@ -18,7 +18,6 @@ export const teamsProtections: readonly Protection[] = [
   { name: 'send delays its message', bug: force(false) },
   { name: "the toolkit's own attributes are not forwarded", bug: force(true) },
   { name: 'a dead letter is stored even without a topic', bug: force(false) },
-  { name: 'a dead letter is not dropped for lack of a store and a topic', bug: force(false) },
   { name: 'reusing a key of a stream with different data is rejected', bug: force(true) },
   { name: 'a sweep runs only what its own subscription parked', bug: force(true) },
   { name: 'a new subscription joins existing streams', bug: setValue('false') },

@@ -82,12 +82,4 @@ export const situations: Readonly<Record<string, (outcome: Outcome) => number>> 
   'a diagnosis advises skipping a message that will never come': ({ looks }) =>
     count(looks, ({ diagnosis }) => diagnosis.state === 'missing' && diagnosis.action),
   'a message without a stream is retried now': ({ retriesNow }) => retriesNow.length,
-  'a skip is refused, with neither a store nor a topic for dead letters': ({ unblockings, plan: { setup } }) =>
-    count(
-      unblockings,
-      ({ kind, answer, consumer }) =>
-        kind === 'skip' &&
-        answer === 'refused' &&
-        setup.subscribers.some((one) => one.consumer === consumer && setup.stores[one.service] === 'redis'),
-    ),
 };

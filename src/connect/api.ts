@@ -77,8 +77,7 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = {
    */
   readonly trace?: boolean | undefined;
   /**
-   * A topic that receives a copy of each dead letter. If keys are stored only in Redis, dead letters are not stored in the database, and
-   * without a topic they stay on their subscription.
+   * A topic that receives a copy of each dead letter. With neither a database nor a topic, dead letters stay on their subscription.
    * @default `DEAD_LETTER_TOPIC`, or the topic of the subscription's dead-letter policy
    */
   readonly deadLetterTopic?: string | undefined;
@@ -390,7 +389,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
     blocked(): Promise<NamedStream[]>;
     /** Returns a stream's position, and why it is waiting. */
     status(subscription: string, stream: string): Promise<NamedStream>;
-    /** Skips the next sequence number; its message becomes a dead letter. If keys are stored only in Redis, this needs a dead-letter topic. */
+    /** Skips the next sequence number; its message becomes a dead letter. */
     skip(subscription: string, stream: string, sequence: number, how?: Forced): Promise<CommandOutcome>;
     /** Resumes a stream at the sequence number where it stopped. */
     resume(subscription: string, stream: string, how?: Forced): Promise<CommandOutcome>;
@@ -405,7 +404,7 @@ export type Toolkit<Transaction = FirestoreTransaction> = {
   };
   /**
    * Manages the dead letters of all consumers that use this database (`docs/dead-letters.md`).
-   * @throws INVALID_SETTINGS if a filter is invalid, or keys are stored only in Redis; STORE_UNAVAILABLE, after which the call is safe to
+   * @throws INVALID_SETTINGS if a filter is invalid, or there is no database; STORE_UNAVAILABLE, after which the call is safe to
    * repeat
    */
   readonly deadLetters: {

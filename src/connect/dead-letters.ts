@@ -1,15 +1,21 @@
 import { delivered } from '../runtime/context/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
-import { invalid } from '../shared/core/errors.ts';
+import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
 import { type DeadLetterFilter, explicitSelectionOf, selectionOf } from '../shared/dead-letters/filter.ts';
 import type { Toolkit } from './api.ts';
 
+const unavailable = (error: unknown) => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', textOf(error), error));
+
 /** Each argument is checked and copied before the store opens. */
-export function deadLetterCallsOf<Transaction>({ config, deadLetterCommands, whileOpen }: Runtime<Transaction>): Toolkit['deadLetters'] {
+export function deadLetterCallsOf<Transaction>({
+  storesDeadLetters,
+  deadLetterCommands,
+  whileOpen,
+}: Runtime<Transaction>): Toolkit['deadLetters'] {
   const open = async () => {
-    if (config.deadLetters.records) return deadLetterCommands();
+    if (await storesDeadLetters().catch(unavailable)) return deadLetterCommands();
     throw invalid(
-      "dead letters are stored only if the keys are in the database: pass store: 'two-tier' to connect, or use deadLetterTopic",
+      'dead letters are not stored without a database: create a Firestore database and grant access to it, or use deadLetterTopic',
     );
   };
   const changing = (name: 'retry' | 'discard') => async (idOrFilter: string | DeadLetterFilter) => {

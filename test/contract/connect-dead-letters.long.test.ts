@@ -169,14 +169,24 @@ describe('a dead letter', () => {
     );
   });
 
-  test('is not stored if the keys are elsewhere, and then blocks its stream', async () => {
-    const ptk = await withoutTopic({ store: memoryRecordStore(time) });
-    await ptk.subscribe('payments', (message) => message.json());
-    await ptk.publish('orders', { stream: 's', text: 'no json' });
-    await expect.poll(() => ptk.streams.status('payments', 's')).toMatchObject({ state: 'blocked', parked: 1, heldMs: 0 });
-    expect(await ptk.streams.skip('payments', 's', 1)).toEqual({ kind: 'refused', reason: expect.stringContaining('deadLetterTopic') });
-    expect(await stored(ptk).records()).toEqual([]);
-    await expect(ptk.deadLetters.count()).rejects.toThrow("pass store: 'two-tier' to connect");
+  test.each([
+    ['a lease', {}, {}],
+    ['a stream', { fifo: { onPoison: 'deadLetter' } }, { stream: 's' }],
+    ['a transaction', { transaction: true }, {}],
+  ])('is stored with a custom key store, and another process can retry it: %s', async (_, options, place) => {
+    const store = memoryRecordStore<never>(time);
+    const ptk = await withoutTopic({ store });
+    const { state, handle } = flaky();
+    await ptk.subscribe('payments', handle, { ...(options as object), retry: { attempts: 1 } });
+    await ptk.publish('orders', { key: 'k', text: 'a', ...place });
+    await untilCount(ptk, 1);
+    await ptk.settled();
+    expect(await listed(ptk)).toMatchObject([{ key: 'k', attempts: 1, error: { name: 'TypeError' } }]);
+    const other = await connected({ create: false, store });
+    expect(await other.retryNow('payments', 'k')).toMatchObject({ reason: 'dead-letter' });
+    state.isMended = true;
+    await other.deadLetters.retry({});
+    await expect.poll(() => state.got).toEqual(['a']);
   });
 });
 

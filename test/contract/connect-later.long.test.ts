@@ -207,26 +207,16 @@ describe('a delayed message with a task', () => {
     },
   );
 
-  test('that can never be published keeps its task where there is no place for dead letters', async () => {
+  test('that can never be published is stored as a dead letter, also with a custom key store', async () => {
     const creating = await connectedAnew();
     await creating.subscribe('calls', recorder().handle);
     await creating.publish('calls', { key: 'a', text: 'a', delayMs: 1_000 });
     await storedIn(creating, 'delays').clear();
     await creating.close();
-    const warnings: object[] = [];
-    const strict = await connected({
-      create: false,
-      store: memoryRecordStore(time),
-      log: { ...silentLog, warn: (fields) => void warnings.push(fields) },
-    });
+    const strict = await connected({ create: false, store: memoryRecordStore(time) });
     await strict.subscribe('calls', recorder().handle);
     await time.advance(1_000);
-    await expect
-      .poll(() => warnings)
-      .toContainEqual(expect.objectContaining({ reason: expect.stringContaining('pass deadLetterTopic to connect') }));
-    expect(tasks()).toHaveLength(1);
-    // Later tests advance the same time, which would retry this task.
-    await emulator().reset();
+    await expect.poll(() => strict.deadLetters.count()).toBe(1);
   });
 
   test('is released by the program’s own server where the emulator was told of one', async () => {

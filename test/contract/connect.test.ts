@@ -1,12 +1,13 @@
 import { describe, expect, test, vi } from 'vitest';
 import { connect } from '../../src/connect/connect.ts';
+import { openToolkit } from '../../src/connect/open.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { databaseOptions } from '../support/database-under-test.ts';
 import { newProjectId } from '../support/unique-names.ts';
 
-const { emulator, backlog, connected, connectedAnew } = connections();
+const { emulator, backlog, connectedAnew } = connections();
 
 describe('connect', () => {
   test('starts an emulator of its own where it is asked to, and needs nothing else', async () => {
@@ -86,10 +87,12 @@ describe('connect', () => {
     expect(lines.join()).not.toContain('secret');
   });
 
-  test('a message that can never be handled stays where nobody keeps dead letters', async () => {
+  test('a message that can never be handled stays on its subscription without a database and a topic', async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'billing');
-    const strict = await connected({ create: false, store: memoryRecordStore({ nowMs: () => emulator().time.nowMs() }) });
+    const options = { projectId: ptk.projectId, create: false, log: silentLog, store: memoryRecordStore<never>(emulator().time) };
+    const strict = await openToolkit(options, { PUBSUB_EMULATOR_HOST: emulator().pubsub.address });
+    await expect(strict.deadLetters.count()).rejects.toThrow('not stored without a database');
     const tries = vi.fn((message) => message.json());
     await strict.subscribe('billing', tries);
     await ptk.publish('billing', { key: 'k', text: 'no JSON' });

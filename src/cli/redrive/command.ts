@@ -32,7 +32,7 @@ export async function runRedrive(invocation: Invocation<'redrive'>, environment:
     const setup = await readableSubscription(runtime, name, invocation.flags.force);
     // A stored letter does not say which subscriptions of its topic got it.
     const deadLetterTopic = setup?.isFiltered ? undefined : setup?.topic;
-    if (setup?.isFiltered && hasDeadLetterStore(runtime))
+    if (setup?.isFiltered && (await hasDeadLetterStore(runtime)))
       runtime.log.warn(
         { subscription: name },
         'this subscription has a filter, so imported dead letters are left out; use the dead-letters command',
@@ -70,7 +70,7 @@ async function withStore(
   deadLetters: DeadLetterSubscription,
   topic: string | undefined,
 ): Promise<DeadLetterSubscription> {
-  if (!hasDeadLetterStore(runtime)) return deadLetters;
+  if (!(await hasDeadLetterStore(runtime))) return deadLetters;
   try {
     return withStoredLetters(await letterStorePartsOf(runtime), deadLetters, { topic, isLooking: true });
   } catch (error) {

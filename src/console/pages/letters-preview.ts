@@ -59,7 +59,7 @@ export const fetchLetters: Action = async (view, form) => {
   const setup = await readableSubscription(runtime, subscription);
   const pulled = searched(deadLetterSubscription(view.pubsub, subscription, { waitMs }), 1);
   const rules = { topic: undefined, isLooking: true };
-  const deadLetters = hasDeadLetterStore(runtime) ? withStoredLetters(await letterStorePartsOf(runtime), pulled, rules) : pulled;
+  const deadLetters = (await hasDeadLetterStore(runtime)) ? withStoredLetters(await letterStorePartsOf(runtime), pulled, rules) : pulled;
   const found: DeadLetterInfo[] = [];
   await forEachDeadLetter({ deadLetters, messageIds: new Set(), limit: lettersAtOnce }, async ({ info }) => {
     found.push(info);

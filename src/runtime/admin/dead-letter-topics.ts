@@ -20,13 +20,15 @@ import type { OpenRuntime } from '../open.ts';
 import { registrationOf } from './dead-letter-commands.ts';
 
 /** With the keys in Redis alone, or Pub/Sub alone on an emulator, there may be no database to query. */
-export const hasDeadLetterStore = ({ config }: OpenRuntime): boolean =>
-  config.keyStore !== 'redis' && (config.database === 'postgres' || !config.emulators.pubsub || config.emulators.firestore !== undefined);
+export const hasDeadLetterStore = async ({ config, storeSetup }: OpenRuntime): Promise<boolean> =>
+  config.database === 'postgres' ||
+  ((!config.emulators.pubsub || config.emulators.firestore !== undefined) &&
+    (config.keyStore !== 'redis' || storeSetup.exists().catch(() => false)));
 
 type Registered = Pick<Registry, 'subscriptions' | 'deadLetterTopics'>;
 
 const registryOf = async (runtime: OpenRuntime): Promise<Registered> =>
-  hasDeadLetterStore(runtime) ? runtime.registry() : { subscriptions: [], deadLetterTopics: [] };
+  (await hasDeadLetterStore(runtime)) ? runtime.registry() : { subscriptions: [], deadLetterTopics: [] };
 
 /** `DEAD_LETTER_TOPIC` overrides the default, and not the topics of other services. */
 const knownTopicsOf = ({ config }: OpenRuntime, registry: Registered): string[] => [
@@ -72,9 +74,9 @@ export type ImportResult = ImportCounts & { readonly warning: string | undefined
  */
 export async function prepareImport(runtime: OpenRuntime, name: string, waitMs?: number) {
   const { config } = runtime;
-  if (!hasDeadLetterStore(runtime))
+  if (!(await hasDeadLetterStore(runtime)))
     throw invalid(
-      'an import needs the database, and STORE is redis or FIRESTORE_EMULATOR_HOST is missing: use redrive, which works on the topic',
+      'an import needs the database, and it cannot be read or FIRESTORE_EMULATOR_HOST is missing: use redrive, which works on the topic',
     );
   const [setup, registry] = await Promise.all([readableSubscription(runtime, name), runtime.registry()]);
   if (!setup) throw invalid('this account may not read the subscription, so it cannot be checked: grant roles/pubsub.viewer');
@@ -124,7 +126,7 @@ const peekedAtOnce = 100;
 
 /** A copy may outlive its record, or come from a service with another database. One read, so only the first copy is checked. */
 const lacksRecord = async (runtime: OpenRuntime, id: string | undefined): Promise<boolean> =>
-  id !== undefined && hasDeadLetterStore(runtime) && (await (await runtime.store()).deadLetters.get(id)) === undefined;
+  id !== undefined && (await hasDeadLetterStore(runtime)) && (await (await runtime.store()).deadLetters.get(id)) === undefined;
 
 /**
  * Looks for dead letters that exist only on a topic. It reads the registry unless that is given, and takes up to 1.5 s: it pulls one batch and nacks it,

@@ -23,7 +23,7 @@ export type RedriveRequest = Selection &
 export async function runRedrive<Transaction>(context: Context<Transaction>, given: RedriveRequest): Promise<RedriveCounts> {
   const { consumer, keyOf, deadLetterTopic: topic, ...request } = given;
   const parts = await redrivePartsOf(context, consumer, keyOf);
-  if (!context.config.deadLetters.records) return redrive({ ...request, ...parts });
+  if (!(await context.storesDeadLetters().catch(() => false))) return redrive({ ...request, ...parts });
   const deadLetters = withStoredLetters(await letterStorePartsOf(context), request.deadLetters, { topic, isLooking: request.dryRun });
   return redrive({ ...request, ...parts, deadLetters, stored: deadLetters.stored });
 }
@@ -39,7 +39,9 @@ export async function redrivePartsOf<Transaction>(
   const database = () => (opening ??= context.store());
   let sendNext: SendNext | undefined;
   return {
-    ...{ publisher, system, store: await context.records() },
+    publisher,
+    system,
+    store: await context.recordsOf(),
     recordOf: consumer === '' ? undefined : recordIdsOf(consumer, keyOf),
     openPayloads: async () => (await database()).payloads,
     async sendNext(next) {

@@ -44,19 +44,13 @@ export function createRetryNow<Transaction>(
     return createWakes(context, { subscription, endpoint, delays, timers: undefined }).now();
   };
 
-  const hasKeysInDatabase = async (consumer: string): Promise<boolean> => {
-    if (context.config.keyStore === 'database') return true;
-    const own = [...subscriptions].find((one) => one.consumer === consumer);
-    if (own) return own.mode === 'inbox';
-    return (await context.registry()).subscriptions.some((one) => one.consumer === consumer && one.keys === 'database');
-  };
-
   return async (given) => {
     const { consumer, key, attempts } = checkedOptions<Partial<RetryNowRequest>>('retryNow', given, shape, {
       subscription: 'Did you mean consumer? It is the name of the subscription, unless subscribe was given a different consumer name.',
     });
     if (consumer === undefined || key === undefined) throw invalid('retryNow needs consumer and key');
-    const parts = { ...(await waitPartsOf(context)), records: await context.recordsOf(await hasKeysInDatabase(consumer)) };
+    const own = [...subscriptions].find((one) => one.consumer === consumer);
+    const parts = { ...(await waitPartsOf(context)), records: await context.recordsOf(own && own.mode === 'inbox') };
     const owner = await requestRetry(parts, { consumer, key: checkedKey(key, 'the key'), attempts });
     if ('outcome' in owner) return owner;
     log.info({ ...owner, key }, 'retry requested by an operator');

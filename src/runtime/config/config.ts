@@ -228,7 +228,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
       (!overrides.redis && typeof overrides.store !== 'object'),
     deadLetterTopic: overrides.deadLetterTopic ?? (settings.DEAD_LETTER_TOPIC || undefined),
     deadLetters: {
-      /** A program that keeps its keys elsewhere may have no database. */
+      /** Whether they are always stored. With keys outside the database, `storesDeadLetters` of the context decides. */
       records: preset.recordsDeadLetters && (keyStore === 'database' || keyStore === 'two-tier'),
       keepMs: (overrides.deadLetterRetentionDays ?? 90) * 86_400_000,
     },

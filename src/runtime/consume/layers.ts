@@ -83,7 +83,6 @@ export async function createConsumer<Transaction>(
     backOffMs: retry?.attempts ? undefined : retryBackOffMs,
     ...rules,
     deadLetters: loggingDeadLetters(deadLetters, log),
-    ...(deadLetters.refuses && { onPoison: 'block', blocksOnDeadLetter: true }),
     store: cursors,
     gaps: { ...gapsOf(context, store), publisher, ...(onMissing && { onMissing }) },
     // If the user limits how many messages may wait in memory, the rest are parked.

@@ -12,7 +12,7 @@ import { keyingDeadLetters } from '../../shared/keys/key-rules.ts';
 import type { pullOptions } from '../../shared/transports/pull.ts';
 import { checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { Context } from '../context/context.ts';
-import { deadLetterPartsOf, deadLettersOf, markingRecords, noTopic } from '../context/dead-letters.ts';
+import { deadLettersOf, markingRecords, noTopic, retryPartsOf } from '../context/dead-letters.ts';
 import { type KnownSubscription, shortName } from '../context/resources.ts';
 import type { SubscriptionWork } from '../local/settled.ts';
 import { type BatchConfig, createBatches } from './batches.ts';
@@ -148,8 +148,8 @@ export async function openConsuming<Transaction>(
   const layers = deliverEarly ? opened : waitingUntilDue(clock, opened);
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
-  const retryParts = context.config.deadLetters.records ? await deadLetterPartsOf(context) : undefined;
-  const keeping = (handle: VerdictHandler) => (deadLetters.refuses ? keepingDeadLetters(context, handle) : handle);
+  const retryParts = await retryPartsOf(context, consumer.mode === 'inbox');
+  const keeping = (handle: VerdictHandler) => keepingDeadLetters(context, handle, route.refuses);
   return {
     described: {
       name,
@@ -257,10 +257,10 @@ function markingLastDeliveries<Transaction>(
 const keptMs = 60_000;
 
 const keepingDeadLetters =
-  ({ log }: Pick<Context, 'log'>, handle: VerdictHandler): VerdictHandler =>
+  ({ log }: Pick<Context, 'log'>, handle: VerdictHandler, refuses: () => Promise<boolean>): VerdictHandler =>
   async (message, context) => {
     const verdict = await handle(message, context);
-    if (verdict.kind !== 'deadLetter') return verdict;
+    if (verdict.kind !== 'deadLetter' || !(await refuses())) return verdict;
     const { reason, detail } = verdict;
     log.error(
       { messageId: message.messageId, traceId: traceIdOf(message), reason, detail },

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
 import { invalid } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
+import { consumerIn } from '../../shared/core/message.ts';
 import type { RecordStore } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { storedDuplicates } from '../../shared/dedup/duplicates.ts';
@@ -74,6 +75,25 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     return opened;
   });
 
+  /** With keys in Redis or a custom store, Firestore may not exist. @throws if it does not respond */
+  const storesDeadLetters = async (): Promise<boolean> =>
+    config.deadLetters.records || (preset.recordsDeadLetters && (config.database === 'postgres' || storeSetup.exists()));
+
+  /**
+   * A consumer's dedup records. With transactions they are in the database, whichever store other consumers use.
+   * @param isTransactional if omitted, the registry says so for the consumer of each record
+   */
+  const recordsOf = async (isTransactional?: boolean): Promise<RecordStore<DedupRecord>> => {
+    if (isTransactional === false || keyStore === 'database' || keyStore === 'two-tier') return records();
+    if (isTransactional) return (await store()).records;
+    const registered = lazy(async () => ((await storesDeadLetters().catch(() => false)) ? (await registry()).subscriptions : []));
+    const storeOf = async (id: string) =>
+      recordsOf((await registered()).some((one) => one.consumer === consumerIn(id) && one.keys === 'database'));
+    // An unusable store must fail a command before it changes anything.
+    await records();
+    return { get: async (id) => (await storeOf(id)).get(id), put: async (id, ...write) => (await storeOf(id)).put(id, ...write) };
+  };
+
   return {
     config,
     /** Names this process for an operator who must restart it. */
@@ -92,9 +112,8 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
     redis,
     /** The dedup records. @throws INVALID_SETTINGS */
     records,
-    /** The dedup records of one consumer. With transactions they are in the database, whichever store other consumers use. */
-    recordsOf: async (isTransactional: boolean): Promise<RecordStore<DedupRecord>> =>
-      isTransactional && (keyStore === 'redis' || typeof keyStore === 'object') ? (await store()).records : records(),
+    recordsOf,
+    storesDeadLetters,
     /** Also stores duplicate counts next to the records, for the console. A custom record store does not support this. */
     meter: storedDuplicates({
       keep: async (hour) => (typeof keyStore === 'object' ? undefined : (await keys()).duplicates(hour)),

@@ -20,6 +20,7 @@ import { grpcCode } from '../../shared/google/grpc.ts';
 import { deadLetterCopies, rejectedDeadLetters } from '../../shared/transports/dead-letters.ts';
 import type { Context } from './context.ts';
 import { defaultDeadLetterTopic, shortName } from './resources.ts';
+import { absentMs } from './store-setup.ts';
 
 export const noTopic = 'no dead-letter topic is configured; pass deadLetterTopic to connect';
 
@@ -33,8 +34,8 @@ export class NoDeadLetterTopic extends ToolkitError {
 export type DeadLetterRoute = DeadLetters & {
   /** The topic, unless it is created with the first dead letter or there is none. */
   readonly topic?: string | undefined;
-  /** Every dead letter is rejected, so its message stays where it is: on its subscription, parked, or in its task. */
-  readonly refuses?: true;
+  /** Whether a dead letter would be rejected, so its message stays where it is: on its subscription, parked, or in its task. */
+  refuses(): Promise<boolean>;
 };
 
 export type DeadLetterSource = {
@@ -51,54 +52,64 @@ export const namedDeadLetterTopic = (config: Context['config']): string | undefi
 
 export type DeadLetterContext = Pick<
   Context,
-  'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'records' | 'recordsOf'
+  'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'recordsOf' | 'storesDeadLetters'
 > & {
   store(): Promise<Pick<Awaited<ReturnType<Context['store']>>, 'deadLetters' | 'payloads' | 'cursors'>>;
 };
 
 /**
- * Decides where dead letters go. First into the store, if this runtime records them. Then to the configured topic, else to the topic of the
+ * Decides where dead letters go. First into the store, if there is one. Then to the configured topic, else to the topic of the
  * subscription's dead-letter policy, else to a topic that is created with the first dead letter. Without a store and a topic, the preset says whether the
  * message is dropped or kept.
  */
 export function deadLettersOf(context: DeadLetterContext, { consumer = '', policyTopic, mode }: DeadLetterSource = {}): DeadLetterRoute {
   const { config, publisher, log, meter } = context;
-  const { records, keepMs } = config.deadLetters;
+  const { clock } = context.system;
+  const { keepMs } = config.deadLetters;
   const topic = config.deadLetterTopic ?? policyTopic;
   const target = topic ?? (config.mayCreate ? defaultDeadLetterTopic : undefined);
-  // Protection: a dead letter is not dropped for lack of a store and a topic.
-  if (target === undefined && !records && config.preset.withoutDeadLetterTopic !== 'drop')
-    return {
-      refuses: true,
-      async publish(_, { reason, detail }) {
-        throw new NoDeadLetterTopic(`the message can never be handled (${reason}: ${detail}), and ${noTopic}`);
-      },
-    };
+  const isTransactional = mode && mode === 'inbox';
+  const needsStore = target === undefined && config.preset.withoutDeadLetterTopic !== 'drop';
+  /** A program with its keys elsewhere must keep working if it cannot reach Firestore, or may only read it. */
+  const isOptional = !config.deadLetters.records && !(isTransactional && config.preset.recordsDeadLetters);
+  let deniedUntilMs = 0;
+  const stores = async () => !isOptional || (clock.monotonicMs() >= deniedUntilMs && context.storesDeadLetters().catch(() => false));
   const ownerOf = (message: Message) => ({ consumer, subscription: consumer === '' ? '' : shortName(message.subscription) });
-  const markOf = (message: Message) => (records ? copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription) : undefined);
+  const markOf = (message: Message) => copyMarkOf(deadLetterIdOf(ownerOf(message), message), message.subscription);
   const kept = { keepMs, topic: target === undefined ? '' : fullTopicName(target, config.projectId) };
-  const onward = target !== undefined ? deadLetterCopies(publisher, target, markOf) : records ? undefined : rejectedDeadLetters(log);
   // The topic and subscriptions of a dead-letter policy are assumed to exist.
   const toCreate = config.mayCreate && (target === config.deadLetterTopic || topic === undefined) ? target : undefined;
   const create = lazy(async () => toCreate !== undefined && createWithSubscription(context, toCreate));
   const route: DeadLetters = {
     async publish(message, verdict) {
       const count = () => meter.record('ptk.dead_letters', { consumer, reason: verdict.reason });
-      // Protection: a dead letter is stored even without a topic.
-      if (records && (await recordDeadLetter(await deadLetterPartsOf(context), ownerOf(message), message, verdict, kept))) count();
+      let isStored = await stores();
+      try {
+        const parts = isStored && (await deadLetterPartsOf(context, isTransactional));
+        // Protection: a dead letter is stored even without a topic.
+        if (parts && (await recordDeadLetter(parts, ownerOf(message), message, verdict, kept))) count();
+      } catch (error) {
+        if (!isOptional || !isPermissionDenied(error)) throw error;
+        deniedUntilMs = clock.monotonicMs() + absentMs;
+        isStored = false;
+      }
+      if (!isStored && needsStore)
+        throw new NoDeadLetterTopic(`the message can never be handled (${verdict.reason}: ${verdict.detail}), and ${noTopic}`);
       try {
         await create();
-        await onward?.publish(message, verdict);
+        if (target !== undefined) await deadLetterCopies(publisher, target, isStored ? markOf : () => undefined).publish(message, verdict);
+        else if (!isStored) await rejectedDeadLetters(log).publish(message, verdict);
       } catch (error) {
         // The user did not ask for a copy in the default topic, so the permission is probably not granted.
-        if (!records || topic !== undefined || !isPermissionDenied(error)) throw error;
+        if (!isStored || topic !== undefined || !isPermissionDenied(error)) throw error;
         log.debug({ topic: target }, 'dead letter stored without a copy: this account may not use the topic');
       }
-      if (!records) count();
+      if (!isStored) count();
     },
   };
+  const refuses = async () => needsStore && !(await stores());
   const hasRecords = consumer !== '' && (mode ?? config.settings.DEDUP_MODE) !== 'off';
-  return { ...(hasRecords ? markingRecords(context, consumer, { isTransactional: mode === 'inbox' }, route) : route), topic };
+  return { ...(hasRecords ? markingRecords(context, consumer, { isTransactional }, route) : route), topic, refuses };
 }
 
 /**
@@ -108,7 +119,7 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
 export function markingRecords(
   context: DeadLetterContext,
   consumer: string,
-  { isTransactional, hasEnded = false }: { readonly isTransactional: boolean; readonly hasEnded?: boolean },
+  { isTransactional, hasEnded = false }: { readonly isTransactional: boolean | undefined; readonly hasEnded?: boolean },
   route: DeadLetters,
 ): DeadLetters {
   const { config, system, log } = context;
@@ -165,10 +176,39 @@ export async function letterStorePartsOf({ config, store, system, log, meter }: 
 }
 
 /** Opens the dedup records too. */
-export const deadLetterPartsOf = async (context: DeadLetterContext): Promise<DeadLetterParts> => ({
+export const deadLetterPartsOf = async (context: DeadLetterContext, isTransactional?: boolean): Promise<DeadLetterParts> => ({
   ...(await letterStorePartsOf(context)),
-  records: await context.records(),
+  records: await context.recordsOf(isTransactional),
 });
+
+/** The parts that run requested retries. Until an optional database is found, nothing is due and nothing is watched. */
+export async function retryPartsOf(
+  context: DeadLetterContext & Pick<Context, 'storeSetup'>,
+  isTransactional: boolean,
+): Promise<DeadLetterParts | undefined> {
+  const { config, storeSetup } = context;
+  if (config.hasDatabase || isTransactional) return deadLetterPartsOf(context, isTransactional);
+  // Opening Firestore sends no request, so it fails only if the settings rule out a database.
+  const parts = await deadLetterPartsOf(context, false).catch(() => undefined);
+  if (!parts) return undefined;
+  const { get, put, page, count } = parts.store;
+  const store: DeadLetterParts['store'] = {
+    get,
+    put,
+    page,
+    count,
+    due: async (...query) => ((await storeSetup.exists().catch(() => false)) ? parts.store.due(...query) : []),
+    watch(...listeners) {
+      let stop: (() => void) | undefined;
+      void storeSetup.found.then(() => (stop ??= parts.store.watch(...listeners)));
+      return () => {
+        stop ??= () => {};
+        stop();
+      };
+    },
+  };
+  return { ...parts, store };
+}
 
 /** Transports log the dead letters that they are given; this logs those of streams and commands in the same way. */
 export const loggingDeadLetters = (deadLetters: DeadLetters, log: Log): DeadLetters => ({

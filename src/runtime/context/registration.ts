@@ -118,7 +118,7 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
           policyTopic: full(known?.deadLetterTopic),
         },
         startAt: typeof fifo?.startAt === 'number' ? fifo.startAt : null,
-        ...{ gapTimeoutMs, keys: keyPlaceOf(consumer), storesDeadLetters: config.deadLetters.records },
+        ...{ gapTimeoutMs, keys: keyPlaceOf(consumer), storesDeadLetters: config.preset.recordsDeadLetters },
       };
       return add({ subscription });
     },

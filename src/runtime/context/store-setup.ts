@@ -11,7 +11,7 @@ const describe = (faults: readonly SetupFault[]): string => faults.map(({ what, 
 const absentCodes: readonly unknown[] = [grpcCode.notFound, grpcCode.permissionDenied, grpcCode.failedPrecondition];
 
 /** How long to cache the result that there is no database. A database may be created, or access granted, at any time. */
-const absentMs = 600_000;
+export const absentMs = 600_000;
 
 /** Finds out what the database lacks, such as an index, before background work fails on it. */
 export function createStoreSetup(
@@ -21,6 +21,7 @@ export function createStoreSetup(
   log: Log,
 ) {
   let isThere = false;
+  const found = Promise.withResolvers<void>();
   let absentUntilMs = Number.NEGATIVE_INFINITY;
   let stopsRelay: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
@@ -50,6 +51,7 @@ export function createStoreSetup(
       try {
         await inTime((await store()).ready());
         isThere = true;
+        found.resolve();
         return true;
       } catch (error) {
         if (errorCodeOf(error) !== 'INVALID_SETTINGS' && !absentCodes.includes(codeOf(error))) throw error;
@@ -58,6 +60,8 @@ export function createStoreSetup(
         return false;
       }
     },
+    /** Resolves when `exists` first finds the database. */
+    found: found.promise,
     /** Checks again only while something is known to be missing. @throws NOT_FOUND if no relay could publish an outbox entry */
     async requireRelay(): Promise<void> {
       if (stopsRelay.length > 0) await inTime(look());

@@ -63,30 +63,36 @@ describe('the configuration', () => {
 
 describe('a dead letter', () => {
   const policy = 'of-policy';
-  test.each<[Program, string, Record<string, string>, string | undefined, string]>([
+  const redis = { STORE: 'redis', REDIS_URL: 'redis://127.0.0.1' };
+  test.each<[Program, string, Record<string, string>, string | undefined, string, ('writable' | 'read-only' | 'unreachable')?]>([
     ['connect', 'a topic and a policy', { DEAD_LETTER_TOPIC: 'named' }, policy, 'named, stored'],
     ['connect', 'a policy, on an emulator', emulated, policy, `${policy}, stored`],
     ['connect', 'nothing, on an emulator', emulated, undefined, 'dead-letters, stored, created'],
     ['connect', 'nothing', {}, undefined, 'stored'],
     ['console', 'nothing, on an emulator', emulated, undefined, 'dead-letters, stored, created'],
     ['console', 'nothing', {}, undefined, 'stored'],
-    ['console', 'Redis alone', { STORE: 'redis', REDIS_URL: 'redis://127.0.0.1' }, undefined, 'refused'],
+    ['console', 'Redis alone', redis, undefined, 'refused'],
+    ['console', 'Redis, a policy and a database', redis, policy, `${policy}, stored`, 'writable'],
+    ['console', 'Redis, a policy and a read-only database', redis, policy, policy, 'read-only'],
+    ['console', 'Redis, a policy and an unreachable database', redis, policy, policy, 'unreachable'],
+    ['console', 'Redis and a read-only database', redis, undefined, 'refused', 'read-only'],
     ['fifoCommand', 'nothing, on an emulator', emulated, undefined, 'stored'],
     ['fifo', 'a topic', { DEAD_LETTER_TOPIC: 'named' }, undefined, 'named'],
     ['fifo', 'nothing, on an emulator', emulated, undefined, 'logged'],
-  ])('of %s with %s', async (program, _, variables, policyTopic, expected) => {
+  ])('of %s with %s', async (program, _, variables, policyTopic, expected, database = undefined) => {
     const publisher = recordingPublisher();
     const events: string[] = [];
+    const denied = Object.assign(new Error('denied'), { code: 7 });
+    const put = async () => (database === 'read-only' ? Promise.reject(denied) : { version: String(events.push('stored')) });
     const deadLetters = deadLettersOf(
       {
         config: configOf(program, { ...required, ...variables }),
         publisher,
         system,
         meter: { record() {}, async close() {} },
-        records: (async () => memoryRecordStore(system.clock)) as never,
+        storesDeadLetters: async () => (database === 'unreachable' ? Promise.reject(new Error('timeout')) : database !== undefined),
         recordsOf: (async () => memoryRecordStore(system.clock)) as never,
-        store: async () =>
-          ({ deadLetters: { get: async () => undefined, put: async () => ({ version: String(events.push('stored')) }) } }) as never,
+        store: async () => ({ deadLetters: { get: async () => undefined, put } }) as never,
         resources: { topic: async () => {}, subscription: async () => void events.push('created') } as never,
         log: { ...silentLog, error: () => void events.push('logged') },
       },
