@@ -1,12 +1,17 @@
 import { hostname } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Toolkit } from '../../src/connect/api.ts';
+import { readRetrying } from '../../src/console/reads/runs.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { deadLetter } from '../../src/entry/index.ts';
 import { dedupIdOf } from '../../src/shared/dead-letters/record.ts';
+import { readProblems } from '../../src/shared/diagnosis/read-problems.ts';
+import { readTotals } from '../../src/shared/overview/read.ts';
 import { connections } from '../support/connected.ts';
 import { numberings } from '../support/database-under-test.ts';
+import { patientSystem } from '../support/patient-system.ts';
 import { storeOf } from '../support/store-under-test.ts';
+import { storedIn } from '../support/stored-rows.ts';
 import { until } from '../support/until.ts';
 
 const time = manualTime();
@@ -60,6 +65,38 @@ test.each(inEachPlace)('with %s a message is retrying, then given up, and a retr
 
 const fail = () => Promise.reject(new Error('down'));
 const refuseLater = (_: unknown, { attempt }: { attempt?: number }) => (attempt === 1 ? fail() : deadLetter('refused', 'no'));
+
+test('a stored retry is listed as overdue until it has run, even without its dedup record', async () => {
+  const ptk = await connectedAnew();
+  const sources = { store: storeOf(ptk, time).store, clock: patientSystem.clock };
+  const subscribe = (handle: () => unknown) =>
+    Promise.all(['crm', 'mail'].map((name) => ptk.subscribe(name, handle, { topic: 'crm', retry: { minMs: 60_000 } })));
+  const failing = await subscribe(fail);
+  await ptk.publish(
+    'crm',
+    ['a', 'b'].map((key) => ({ key, text: key })),
+  );
+  await ptk.settled();
+  await Promise.all(failing.map((one) => one.close()));
+  const expectListed = async (names: string[]) => {
+    const problems = (await readProblems(sources)).groups.flatMap((group) => group.problems);
+    for (const rows of [problems, (await readRetrying(sources)).rows])
+      expect(
+        rows
+          .filter((row) => JSON.stringify(row).includes('overdue'))
+          .map(({ consumer, key }) => `${consumer} ${key}`)
+          .sort(),
+      ).toEqual(names);
+    expect((await readTotals(sources)).retrying).toEqual({ count: names.length, isMore: false });
+  };
+  await time.advance(20 * 60_000);
+  await expectListed(['crm a', 'crm b', 'mail a', 'mail b']);
+  await storedIn(ptk, 'dedup').clear();
+  await expectListed(['crm a', 'crm b', 'mail a', 'mail b']);
+  await subscribe(() => {});
+  await ptk.settled();
+  await expectListed([]);
+});
 
 test.each([
   ['a permanent error', (message: { json(): unknown }) => message.json(), {}, {}],

@@ -2,6 +2,7 @@ import type { Problem } from '../../shared/core/diagnosis.ts';
 import { hash } from '../../shared/core/message.ts';
 import { consumerScope, recordIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
+import { readOverdueRetries } from '../../shared/diagnosis/read-overdue.ts';
 import { beginReading, type Reading } from '../../shared/diagnosis/reading.ts';
 import { type Answer, mostCounted, type Sources } from '../../shared/diagnosis/sources.ts';
 import type { Count, RetryingRow, Some } from '../../shared/store/inspection.ts';
@@ -14,7 +15,7 @@ const [mostRetrying, mostRunning] = [40, 20];
 /** No index has the long runs by consumer, because that would slow every message. So this many are searched for those of one. */
 const mostSearched = 100;
 
-const idOf = ({ consumer, key }: Run): string => recordIdOf(consumerScope(consumer), hash(key), 0);
+const idOf = ({ consumer, key }: Omit<Run, 'stream'>): string => recordIdOf(consumerScope(consumer), hash(key), 0);
 
 /**
  * The messages that failed, or asked for a wait, and will run again. Dead letters whose retry was requested are only counted, in `letters`.
@@ -27,15 +28,22 @@ export async function readRetrying(sources: Sources, consumer?: string): Promise
   const all = await queries.retryingRuns(mostRetrying);
   const listed = consumer !== undefined && all.isMore ? await queries.retryingRunsOf(consumer, mostRetrying) : all;
   const own = [...listed.rows, ...all.rows].filter((row) => consumer === undefined || row.consumer === consumer);
-  const distinct = [...new Map(own.map((row) => [idOf(row), row])).values()];
-  const shown = distinct.slice(0, mostRetrying);
+  const overdue = await readOverdueRetries(reading, mostRetrying / 2, consumer);
+  const distinct = new Map(own.map((row) => [idOf(row), row]));
+  for (const row of overdue.rows) distinct.delete(idOf(row));
+  const shown = [...distinct.values()].slice(0, mostRetrying - overdue.rows.length);
   const problems = await diagnosed(reading, shown);
   const rows = shown.flatMap(({ consumer, key, attempts, failure }, index) => {
     const problem = problems[index];
     return problem ? [{ ...problem, consumer, key, attempts, failure }] : [];
   });
   const letters = await queries.countDeadLetters({ state: 'retrying', ...(consumer !== undefined && { consumer }) }, mostCounted);
-  return { rows, letters, isMore: listed.isMore || distinct.length > mostRetrying, ...reading.summary() };
+  return {
+    rows: [...overdue.rows, ...rows],
+    letters,
+    isMore: overdue.isMore || listed.isMore || distinct.size > shown.length,
+    ...reading.summary(),
+  };
 }
 
 /** The long runs and the retries that are under way, and those whose process died. @throws STORE_UNAVAILABLE */

@@ -42,10 +42,6 @@ export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Pa
       },
     }),
     consumers: resolved?.consumers ?? [],
-    pushed:
-      resolved?.registry.subscriptions.flatMap(({ consumer, name, delivery, storesDeadLetters }) =>
-        delivery === 'push' && storesDeadLetters ? [{ consumer, subscription: name }] : [],
-      ) ?? [],
     queues: {
       names: resolved?.queues ?? [],
       stateOf: async (queue) => (await schedulerFor(queue)).stateOf(queue),

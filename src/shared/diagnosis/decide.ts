@@ -197,6 +197,10 @@ function ofMessage(facts: MessageFacts): Finding {
   const behind = stream && !isNext ? diagnose(stream) : undefined;
   if (parked) return { cause: 'parked', level: levelIf(behind?.level === 'problem'), sinceMs: parked.parkedAtMs, behind };
   if (run) return ofRun(run);
+  if (facts.overdue) {
+    const { failures: attempts, dueAtMs } = facts.overdue;
+    return ofRetry({ attempts, dueAtMs, sinceMs: dueAtMs, isStalled: true }, attempts > 0);
+  }
   return ofPublisher(facts) ?? { cause: 'undelivered', level: 'waiting', sinceMs: (facts.delay ?? facts.entry)?.writtenAtMs ?? nowMs };
 }
 

@@ -59,6 +59,8 @@ export type MessageFacts = Traces & {
   readonly place?: SequenceRef | undefined;
   readonly cursor?: Stored<Cursor> | undefined;
   readonly parked?: Pick<Parked, 'parkedAtMs'> | undefined;
+  /** Its stored retry, if that is long past its due time. */
+  readonly overdue?: { readonly dueAtMs: number; readonly failures: number };
   /** Its stream, unless the consumer has passed the message. */
   readonly stream?: StreamFacts | undefined;
 };

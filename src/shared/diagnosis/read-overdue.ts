@@ -1,41 +1,48 @@
 import type { Problem } from '../core/diagnosis.ts';
-import { hash, keyOrIdOf } from '../core/message.ts';
-import { loadMessage } from '../dead-letters/messages.ts';
-import type { RetryOwner } from '../dead-letters/store.ts';
-import { redeliveryMs } from '../dedup/retrying.ts';
+import { hash } from '../core/message.ts';
+import { lastFailureOf, redeliveryMs } from '../dedup/retrying.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
-import type { Some } from '../store/inspection.ts';
+import type { Queries, Some, StoredRetryRow } from '../store/inspection.ts';
 import { diagnose } from './decide.ts';
 import type { Reading } from './reading.ts';
 
+export type OverdueRetry = StoredRetryRow & { readonly key: string };
+
 /**
- * The oldest stored retry of each push subscription, if it is so late that its dedup record no longer counts as retrying. Nothing else
- * reveals it, because the message is acked and an idle push service is normal. Costs one read per subscription without such a retry.
+ * The stored retries that are so late that their dedup records no longer count as retrying. Costs one read for each subscription that
+ * has stored retries, and about twice `limit` at most.
  */
-export async function readOverdueRetries(reading: Reading, most: number): Promise<readonly Problem[]> {
-  const { pushed = [] } = reading.sources;
-  if (pushed.length > most) reading.notChecked.set('stored retries of more push subscriptions', `only ${most} were checked`);
-  return (await Promise.all(pushed.slice(0, most).map((owner) => overdueOf(reading, owner)))).flat();
+export async function findOverdueRetries(queries: Queries, limit: number, consumer?: string): Promise<Some<OverdueRetry>> {
+  const isLate = (atMs: number) => atMs + redeliveryMs <= queries.nowMs();
+  const rows: OverdueRetry[] = [];
+  let after: StoredRetryRow | undefined;
+  let isMore = false;
+  for (let left = 2 * limit; left > 0; left -= 1) {
+    const [first] = await queries.storedRetries(1, after);
+    if (!first) return { rows: rows.slice(0, limit), isMore: isMore || rows.length > limit };
+    if (isLate(first.dueAtMs) && first.subscription !== '' && first.consumer === (consumer ?? first.consumer)) {
+      const size = Math.min(left, limit + 1);
+      const page = await queries.storedRetries(size, after);
+      const late = page.filter((row) => row.consumer === first.consumer && row.subscription === first.subscription && isLate(row.dueAtMs));
+      rows.push(...late.filter((row): row is OverdueRetry => row.key !== undefined && isLate(row.waitsUntilMs)));
+      isMore ||= late.length === size;
+      left -= page.length;
+    }
+    after = first;
+  }
+  return { rows: rows.slice(0, limit), isMore: true };
 }
 
-async function overdueOf(reading: Reading, owner: RetryOwner): Promise<readonly Problem[]> {
-  const { retries, payloads } = reading.sources.store;
-  const { consumer, subscription } = owner;
-  const dueAtMs = await retries.nextDueAtMs(owner);
-  reading.countReads(1);
-  if (dueAtMs === undefined || retries.nowMs() < dueAtMs + redeliveryMs) return [];
-  const [id] = await retries.due(owner, 1);
-  const { message } = (id === undefined ? undefined : await retries.get(id))?.record ?? {};
-  reading.countReads(id === undefined ? 1 : 2);
-  const key = message && keyOrIdOf((await loadMessage(payloads, { ...message, payload: null })).message);
-  const [run] = key ? await reading.records([recordIdOf(consumerScope(consumer), hash(key))]) : [];
-  const diagnosis = run && diagnose({ of: 'message', run, nowMs: run.nowMs });
-  const problems = key && diagnosis?.level === 'problem' && diagnosis.state !== 'dead' ? [{ consumer, key, diagnosis }] : [];
-  reading.notChecked.set(
-    `${problems.length > 0 ? 'more ' : ''}stored retries of ${subscription}`,
-    'the oldest is overdue; a push service runs them only when a task or a scheduled tick calls it',
-  );
-  return problems;
+/** Diagnoses them. A retry may have no dedup record: it has expired, is in another store, or has a key from a key rule. */
+export async function readOverdueRetries(reading: Reading, limit: number, only?: string) {
+  const { rows, isMore } = await findOverdueRetries(reading.queries, limit, only);
+  const runs = await reading.records(rows.map(({ consumer, key }) => recordIdOf(consumerScope(consumer), hash(key))));
+  const problems = rows.map(({ consumer, key, ...overdue }, index) => {
+    const run = runs[index];
+    const diagnosis = diagnose({ of: 'message', run, overdue, nowMs: reading.queries.nowMs() });
+    return { consumer, key, diagnosis, attempts: diagnosis.attempts ?? 0, failure: run && lastFailureOf(run.record) };
+  });
+  return { rows: problems.filter(({ diagnosis: { state } }) => state !== 'done' && state !== 'dead'), isMore };
 }
 
 /** The first dead letters whose retry was requested. Their messages are acked and their dedup records are given up, so no other list has them. */

@@ -113,7 +113,8 @@ async function readRuns(reading: Reading, { rows }: Depth): Promise<Found & { re
     const diagnosis = run && diagnose({ of: 'message', run, nowMs: run.nowMs });
     return diagnosis && diagnosis.state !== 'dead' ? [{ consumer, key, diagnosis }] : [];
   });
-  const overdue = await readOverdueRetries(reading, 2 * rows);
+  const overdue = await readOverdueRetries(reading, rows);
+  if (overdue.isMore) reading.notChecked.set('more stored retries', 'there are too many to check them all');
   const requested = await readRequestedRetries(reading, Math.ceil(rows / 2));
   const isNew = ({ consumer, key }: Problem) => !problems.some((one) => one.consumer === consumer && one.key === key);
   // A truncated list of failures is already reported as incomplete.
@@ -122,10 +123,13 @@ async function readRuns(reading: Reading, { rows }: Depth): Promise<Found & { re
   if (whyHidden) reading.notChecked.set('some failing messages', whyHidden);
   if (long.isMore) reading.notChecked.set('more long-running handlers', `only ${rows} were checked`);
   return {
-    problems: [...problems, ...[...overdue, ...requested.rows].filter(isNew)],
+    problems: [
+      ...problems,
+      ...[...overdue.rows.map(({ consumer, key, diagnosis }) => ({ consumer, key, diagnosis })), ...requested.rows].filter(isNew),
+    ],
     cut: [
       ...(requested.isMore ? (['retry-requested'] as const) : []),
-      ...(retrying.isMore ? (['retrying'] as const) : []),
+      ...(retrying.isMore || overdue.rows.length === rows ? (['retrying'] as const) : []),
       ...(long.isMore ? (['hung'] as const) : []),
     ],
     streams: all.flatMap(({ consumer, stream }) => (stream === undefined ? [] : [{ consumer, stream }])),

@@ -1,5 +1,4 @@
 import type { Clock, QueueState, RecordStore } from '../core/ports.ts';
-import type { RetryOwner } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { TaskChecks } from '../delay/task-checks.ts';
 import type { DuplicatesRow, Slice, Summary } from '../store/inspection.ts';
@@ -17,8 +16,6 @@ export type Sources = {
   };
   /** Consumers that the caller knows by name. Those with rows in the store are found without this. */
   readonly consumers?: readonly string[];
-  /** The push subscriptions that store retries. Those run only if a task or a tick calls their service. */
-  readonly pushed?: readonly RetryOwner[];
   /** The queues of delayed messages that must exist, by full name. `stateOf` also takes the queue that a delayed message names. */
   readonly queues?: { readonly names: readonly string[]; stateOf(queue: string): Promise<QueueState>; readonly tasks?: TaskChecks };
   /** The topics of a consumer's registered subscriptions: none if it is not registered, and an empty name for one that is not known. */

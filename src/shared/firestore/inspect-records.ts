@@ -3,8 +3,10 @@ import type { Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { longestNoteLeaseMs, type OpenRun } from '../dedup/open-runs.ts';
 import { redeliveryMs, retryingShards } from '../dedup/retrying.ts';
+import type { RetryRecord } from '../retries/store.ts';
 import type { DuplicatesRow, RecordQueries, RetryingRow } from '../store/inspection.ts';
-import { failedRowOf, retryingRowOf, runningRowOf, withOpenRuns } from '../store/run-rows.ts';
+import { failedRowOf, retryingRowOf, runningRowOf, storedRetryRowOf, withOpenRuns } from '../store/run-rows.ts';
+import { retryOrderOf } from './due-order.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
@@ -78,6 +80,26 @@ export function recordQueries({ collection, documents, list, some, consumers, fe
     async retryingRunsOf(consumer, limit) {
       const own = selected.where('retrying.consumer', '==', consumer);
       return some(retryingIn(own, Object.values(retryingShards).flat(), await fetchNowMs()), limit, by(retryingRowOf));
+    },
+    async storedRetries(limit, after) {
+      const query = collection('ptk-retries')
+        .where('retryOrder', '>', after ? retryOrderOf(after, Number.MAX_SAFE_INTEGER) : '')
+        .orderBy('retryOrder')
+        .select(
+          'v',
+          'retryOrder',
+          'consumer',
+          'subscription',
+          'dueAt',
+          'waitsUntilMs',
+          'failures',
+          'isCopy',
+          'message.messageId',
+          'message.source',
+          'message.attributes',
+        );
+      const found = (await list(query.limit(limit))).flatMap((document) => storedOf<RetryRecord>(document)?.record ?? []);
+      return found.map(storedRetryRowOf);
     },
     async longRuns(limit) {
       const claims = await some(renewedAfter('running', 0), limit, by(runningRowOf));

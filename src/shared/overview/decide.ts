@@ -57,11 +57,12 @@ export const countOf = ({ rows, isMore }: Some<unknown>): Count => ({ count: row
 export const largerOf = (counted: Count | undefined, listed: Count): Count | undefined =>
   counted && (listed.count > counted.count ? listed : counted);
 
-/** Adds the dead letters whose retry was requested. Where the other retrying messages cannot be counted, these are a lower bound. */
-export function withRequested(retrying: Count | undefined, requested: Count | undefined): Count | undefined {
-  if (!isAny(requested)) return retrying;
-  return { count: (retrying?.count ?? 0) + requested.count, isMore: (retrying?.isMore ?? true) || requested.isMore };
-}
+/** Adds retries that no dedup record shows. Where the other retrying messages cannot be counted, these are a lower bound. */
+export const withUncounted = (retrying: Count | undefined, ...others: readonly (Count | undefined)[]): Count | undefined =>
+  others.reduce(
+    (sum, other) => (other?.count ? { count: (sum?.count ?? 0) + other.count, isMore: (sum?.isMore ?? true) || other.isMore } : sum),
+    retrying,
+  );
 
 export function earliestOf(times: readonly (number | undefined)[]): number | undefined {
   const known = times.filter((atMs) => atMs !== undefined);

@@ -1,4 +1,5 @@
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
+import { findOverdueRetries, type OverdueRetry } from '../diagnosis/read-overdue.ts';
 import { type Answer, mostCounted, type Sources } from '../diagnosis/sources.ts';
 import { type Registry, readRegistry } from '../services/registry.ts';
 import type { Count, Queries, Some } from '../store/inspection.ts';
@@ -13,7 +14,7 @@ import {
   type Subject,
   shareOf,
   subjectsOf,
-  withRequested,
+  withUncounted,
 } from './decide.ts';
 import type { Overview, OverviewRow, Totals } from './overview.ts';
 
@@ -30,27 +31,28 @@ export type OverviewOptions = {
 const listed = 10;
 const mostRows = 50;
 
-/** The totals alone, for badges: 6 reads with the default limit. @throws STORE_UNAVAILABLE */
+/** The totals alone, for badges: usually 7 reads with the default limit. @throws STORE_UNAVAILABLE */
 export async function readTotals(sources: Sources, limit = countedInOneRead): Promise<Totals & Answer> {
   const queries = sources.store.inspect.begin();
-  const { requested, ...totals } = await totalsOf(sources, queries, limit);
-  return { ...totals, retrying: withRequested(totals.retrying, requested), ...queries.summary() };
+  const { requested, overdue, ...totals } = await totalsOf(sources, queries, limit);
+  return { ...totals, retrying: withUncounted(totals.retrying, requested, countOf(overdue)), ...queries.summary() };
 }
 
-/** `requested`: the dead letters whose retry was requested, which are not yet in `retrying`. */
-type Stock = Totals & { readonly requested: Count };
+/** `retrying` does not yet include the dead letters whose retry was `requested`, or the `overdue` stored retries. */
+type Stock = Totals & { readonly requested: Count; readonly overdue: Some<OverdueRetry> };
 
 async function totalsOf({ redis }: Sources, queries: Queries, limit: number): Promise<Stock> {
   // This count comes first, because only the summary shows whether its index is missing.
   const dead = await queries.countDeadLetters({ state: 'dead' }, limit);
   const deadLetters = queries.summary().lacksIndex ? undefined : dead;
-  const [retrying, requested, parked, delayed] = await Promise.all([
+  const [retrying, requested, parked, delayed, overdue] = await Promise.all([
     redis ? undefined : queries.countRetrying(limit),
     queries.countDeadLetters({ state: 'retrying' }, limit),
     queries.countAllParked(limit),
     queries.countDelayed(limit),
+    findOverdueRetries(queries, listed),
   ]);
-  return { retrying, requested, parked, delayed, deadLetters };
+  return { retrying, requested, overdue, parked, delayed, deadLetters };
 }
 
 type Run = { readonly consumer: string; readonly firstSeenAtMs: number };
@@ -72,7 +74,7 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
   const { after, reads = 140 } = options;
   const afterConsumer = after === undefined ? undefined : consumerOfPage(after);
   const [queries, runQueries] = [store.inspect.begin(), store.inspect.begin()];
-  const [registry, { requested, ...totals }, running] = await Promise.all([
+  const [registry, { requested, overdue, ...totals }, running] = await Promise.all([
     options.registry ?? readRegistry(store),
     totalsOf(sources, queries, mostCounted),
     redis ? undefined : readRunning(runQueries),
@@ -92,14 +94,14 @@ export async function readOverview(sources: Sources, options: OverviewOptions = 
   const counts = subjects.flatMap(() => counted);
   const limit = limitWithin(reads - used() - subjects.length * oldestReads, counts, mostCounted);
 
-  const rowOf = createRows({ queries, registry, totals: { ...totals, requested }, running, retrying, limit });
+  const rowOf = createRows({ queries, registry, totals: { ...totals, requested, overdue }, running, retrying, limit });
   const rows = await Promise.all(subjects.filter(({ consumer, registered }) => registered || !isOwnConsumer(consumer)).map(rowOf));
   const next = all.length > size ? subjects.at(-1)?.id : undefined;
   return {
     rows: rows.sort((a, b) => a.name.localeCompare(b.name, 'en')),
     totals: {
       ...totals,
-      retrying: withRequested(largerOf(totals.retrying, countOf(retrying)), requested),
+      retrying: withUncounted(largerOf(totals.retrying, countOf(retrying)), requested, countOf(overdue)),
       running: running && countOf(running),
     },
     next,
@@ -158,7 +160,7 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
       name,
       registered,
       running: runs && countOf(runs),
-      retrying: withRequested(retries, requested),
+      retrying: withUncounted(retries, requested, shareOf(totals.overdue, consumer)),
       parked,
       delayed,
       deadLetters,

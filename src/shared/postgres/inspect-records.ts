@@ -1,12 +1,15 @@
 import type { RecordQueries } from '../store/inspection.ts';
-import { failedRowOf, retryingRowOf, runningRowOf, withOpenRuns } from '../store/run-rows.ts';
+import { failedRowOf, retryingRowOf, runningRowOf, storedRetryRowOf, withOpenRuns } from '../store/run-rows.ts';
 import { storedName } from './decide.ts';
 import { type Reader, writtenOf } from './inspect-reader.ts';
 import { instant, raw, sql } from './sql.ts';
 import { hasId, storedOf } from './table.ts';
-import type { Tables } from './tables.ts';
+import { ownerOf, type Tables } from './tables.ts';
 
-export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Reader, { dedup, duplicates }: Tables): RecordQueries {
+export function recordQueries(
+  { some, first, byIds, consumers, fetchNowMs }: Reader,
+  { dedup, duplicates, retries }: Tables,
+): RecordQueries {
   return {
     records: withOpenRuns(async (keys) => {
       const find = await byIds([dedup, keys]);
@@ -28,6 +31,10 @@ export function recordQueries({ some, first, byIds, consumers, fetchNowMs }: Rea
         ORDER BY t.retrying_until`;
       return some(dedup, rest, limit, (found) => retryingRowOf(found.id, found));
     },
+    storedRetries: (limit, after) =>
+      first(retries, sql`t.owner > ${after ? ownerOf(after) : ''} ORDER BY t.owner, t.due_at`, limit, ({ record }) =>
+        storedRetryRowOf(record),
+      ),
     async longRuns(limit) {
       // The record of an open transaction expires with its lease.
       const rest = sql`t.renewed_at IS NOT NULL AND coalesce(t.expires_at, 'infinity') > ${instant(await fetchNowMs())} ORDER BY t.renewed_at`;

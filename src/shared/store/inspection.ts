@@ -3,12 +3,14 @@ import type { Count, Slice, Some, Summary } from '../core/lists.ts';
 import type { OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import type { DeadLetterQueries } from '../dead-letters/inspection.ts';
+import type { RetryOwner } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { Histogram } from '../delay/status.ts';
 import type { Cursor } from '../fifo/cursor.ts';
 import type { Parked, Place } from '../fifo/store.ts';
 import type { Entry } from '../outbox/decide.ts';
+import type { RetryRecord } from '../retries/store.ts';
 
 /** The read-only queries of the console and `doctor`. A store returns rows; its callers judge what they mean. */
 export interface Inspection {
@@ -143,6 +145,9 @@ export type RunningRow = Stored<RunRow & Pick<DedupRecord, 'leaseMs' | 'firstSee
 /** What one process gave to `KeepDuplicates` for one hour; not validated. */
 export type DuplicatesRow = { readonly v?: number; readonly hourAtMs: number; readonly counts: unknown };
 
+/** `key`: its key without a key rule; `undefined` for a timer, a task or a copy. */
+export type StoredRetryRow = RetryOwner & Pick<RetryRecord, 'dueAtMs' | 'waitsUntilMs' | 'failures'> & { readonly key: string | undefined };
+
 export interface RecordQueries {
   /** By their keys in `Store.records`, in the order asked for and in any format; without `result`. See also `withOpenRuns`. */
   records(keys: readonly string[]): Promise<readonly ((Stored<DedupRecord> & Written) | undefined)[]>;
@@ -161,6 +166,8 @@ export interface RecordQueries {
   retryingRuns(limit: number): Promise<Some<RetryingRow> & { readonly isPartial?: boolean }>;
   /** Those of one consumer, without the records of version 0.2.0. */
   retryingRunsOf(consumer: string, limit: number): Promise<Some<RetryingRow>>;
+  /** The stored retries of the subscriptions that follow `after`, by subscription in a fixed order, then by due time. */
+  storedRetries(limit: number, after?: RetryOwner): Promise<readonly StoredRetryRow[]>;
   /** Runs whose lease has been renewed, later attempts and long transactions (see `notingLongRuns`, `notingOpenRuns`). Those whose process died come first. */
   longRuns(limit: number): Promise<Some<RunningRow>>;
   /** The hours that begin after `afterMs`, latest first. */

@@ -1,11 +1,12 @@
-import { consumerIn } from '../core/message.ts';
+import { consumerIn, keyOrIdOf, type Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { noteIdOf, runOfNote } from '../dedup/open-runs.ts';
 import { isGivenUp, isRetrying, lastFailureOf, retryAtOf } from '../dedup/retrying.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
-import type { FailedRow, RecordQueries, RetryingRow, RunningRow } from './inspection.ts';
+import type { RetryRecord } from '../retries/store.ts';
+import type { FailedRow, RecordQueries, RetryingRow, RunningRow, StoredRetryRow } from './inspection.ts';
 
 // Converts dedup records to `RecordQueries` rows, for all databases.
 
@@ -32,6 +33,15 @@ export function retryingRowOf(id: string, stored: Stored<DedupRecord>): Retrying
     isRunning: record.state === 'running',
     canRetryNow: retryNowRefusalOf(stored) === undefined,
   };
+}
+
+export function storedRetryRowOf(record: RetryRecord): StoredRetryRow {
+  const { consumer, subscription, dueAtMs, waitsUntilMs, failures, message, isCopy } = record;
+  const isMessage = isReadable(record) && message && subscription !== '' && !isCopy;
+  const key = isMessage
+    ? keyOrIdOf({ messageId: message.messageId, subscription: message.source, attributes: JSON.parse(message.attributes) } as Message)
+    : undefined;
+  return { consumer, subscription, dueAtMs, waitsUntilMs, failures, key };
 }
 
 export function runningRowOf(id: string, stored: Stored<DedupRecord>): RunningRow | undefined {
