@@ -257,33 +257,65 @@ export type Receive<Transaction = FirestoreTransaction, Default = Parsed, Preset
   Receiver
 >;
 
-type Handling<Transaction, Default, Preset extends keyof SubscribeOptions, More, Result> = {
+type NoTransaction = { readonly transaction?: false | undefined };
+type InTransaction = { readonly transaction: true };
+type Single = { readonly batch?: undefined };
+type Batched = { readonly batch: BatchOptions };
+type SingleHandler<Value> = (message: Delivered<Value>, context: HandlerContext) => unknown;
+type BatchHandler<Value, Given = BatchContext> = (messages: Delivered<Value>[], context: Given) => unknown;
+
+/**
+ * Without a schema to infer it from, a generic wrapper around the handler would see `Value` as `never`, so here it is fixed. `None`
+ * makes TypeScript match the options before it types the wrapper, and excludes calls with an explicit type argument.
+ */
+type WithoutSchema<Transaction, Value, Given, Result> = {
+  <None extends never>(subscription: string, handle: SingleHandler<Value> | None, options?: Given & NoTransaction & Single): Result;
+  <None extends never>(
+    subscription: string,
+    handle: TransactionHandler<Transaction, Value> | None,
+    options: Given & InTransaction & Single,
+  ): Result;
+  <None extends never>(subscription: string, handle: BatchHandler<Value> | None, options: Given & NoTransaction & Batched): Result;
+  <None extends never>(
+    subscription: string,
+    handle: BatchHandler<Value, BatchTransactionContext<Transaction>> | None,
+    options: Given & InTransaction & Batched,
+  ): Result;
+  <None extends never>(subscription: string, handle: SingleHandler<Value> | None, options: Given & Single): Result;
+};
+
+type Handling<Transaction, Default, Preset extends keyof SubscribeOptions, More, Result> = WithoutSchema<
+  Transaction,
+  Default,
+  Omit<SubscribeOptions, Preset | 'schema'> & More & { readonly schema?: undefined },
+  Promise<Result>
+> & {
   <Value = Default>(
     subscription: string,
-    handle: (message: Delivered<NoInfer<Value>>, context: HandlerContext) => unknown,
-    options?: Omit<SubscribeOptions<Value>, Preset> & More & { readonly transaction?: false | undefined; readonly batch?: undefined },
+    handle: SingleHandler<NoInfer<Value>>,
+    options?: Omit<SubscribeOptions<Value>, Preset> & More & NoTransaction & Single,
   ): Promise<Result>;
   <Value = Default>(
     subscription: string,
     handle: TransactionHandler<Transaction, NoInfer<Value>>,
-    options: Omit<SubscribeOptions<Value>, Preset> & More & { readonly transaction: true; readonly batch?: undefined },
+    options: Omit<SubscribeOptions<Value>, Preset> & More & InTransaction & Single,
   ): Promise<Result>;
   /** Handles up to `batch.size` messages in one call (`docs/batches.md`). */
   <Value = Default>(
     subscription: string,
-    handle: (messages: Delivered<NoInfer<Value>>[], context: BatchContext) => unknown,
-    options: Omit<SubscribeOptions<Value>, Preset> & More & { readonly transaction?: false | undefined; readonly batch: BatchOptions },
+    handle: BatchHandler<NoInfer<Value>>,
+    options: Omit<SubscribeOptions<Value>, Preset> & More & NoTransaction & Batched,
   ): Promise<Result>;
   <Value = Default>(
     subscription: string,
-    handle: (messages: Delivered<NoInfer<Value>>[], context: BatchTransactionContext<Transaction>) => unknown,
-    options: Omit<SubscribeOptions<Value>, Preset> & More & { readonly transaction: true; readonly batch: BatchOptions },
+    handle: BatchHandler<NoInfer<Value>, BatchTransactionContext<Transaction>>,
+    options: Omit<SubscribeOptions<Value>, Preset> & More & InTransaction & Batched,
   ): Promise<Result>;
   /** For options whose `transaction` is known only at run time. */
   <Value = Default>(
     subscription: string,
-    handle: (message: Delivered<NoInfer<Value>>, context: HandlerContext) => unknown,
-    options: Omit<SubscribeOptions<Value>, Preset> & More & { readonly batch?: undefined },
+    handle: SingleHandler<NoInfer<Value>>,
+    options: Omit<SubscribeOptions<Value>, Preset> & More & Single,
   ): Promise<Result>;
 };
 

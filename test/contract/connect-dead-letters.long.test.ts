@@ -359,7 +359,7 @@ describe('list and discard', () => {
       [new Set(['id']), 'needs an id or a filter'],
       [{ consumers: 'x' }, 'has no option consumers'],
       [{ consumer: undefined }, 'consumer is undefined'],
-      [{ reason: 'failed' }, 'it must be malformed or'],
+      [{ reason: 7 }, 'it must be a string'],
     ] as const;
     for (const [filter, text] of refused) await expect(ptk.deadLetters.discard(filter as never)).rejects.toThrow(text);
     await expect(listed(ptk, { topic: 'x' } as never)).rejects.toThrow('has no option topic');

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { runCli } from '../../src/cli/program.ts';
 import type { Toolkit } from '../../src/connect/api.ts';
 import type { ConsoleOptions } from '../../src/console/console.ts';
+import { deadLetter } from '../../src/entry/index.ts';
 import { copyMarkOf } from '../../src/shared/dead-letters/copies.ts';
 import { connections, createSubscription, recorder } from '../support/connected.ts';
 import { startConsole } from '../support/console-world.ts';
@@ -67,6 +68,29 @@ async function giveUp(ptk: Toolkit, source: string, text: string, attributes: Re
   };
   await ptk.pubsub.topic('dead-letters').publishMessage({ data: Buffer.from(text), attributes: { ...attributes, ...policy } });
 }
+
+test.each(['no-customer', 'constructor'])("the application's reason %s works in filters, the CLI and the console", async (reason) => {
+  const ptk = await connectedAnew();
+  let isFixed = false;
+  await ptk.subscribe('billing', ({ key }) => (isFixed ? undefined : deadLetter(key === 'other' ? 'refused' : reason, 'customer 17')));
+  await ptk.publish(
+    'billing',
+    ['a', 'b', 'c', 'other'].map((key) => ({ key, text: key })),
+  );
+  await ptk.settled();
+  isFixed = true;
+  expect(await ptk.deadLetters.count({ reason })).toBe(3);
+  expect(await listedLetters(ptk, { reason, key: 'a' })).toMatchObject([{ reason }]);
+  expect((await command('dead-letters groups')).text).toContain(`${reason}: The handler gave up`);
+  expect(await ptk.deadLetters.retry({ reason, key: 'a' })).toBe(1);
+  expect((await command(`dead-letters retry --reason ${reason} --key b --json`)).last().deadLetters).toMatchObject({ requested: 1 });
+  expect(await ptk.deadLetters.discard({ reason: 'refused' })).toBe(1);
+  const overview = await fetchPage((await consoleOf(ptk)).url);
+  const group = await fetchPage(linkOf(overview, 'Show messages'));
+  expect(group.markup).toContain(`${reason}</span> The handler gave up`);
+  await group.submit(group.formOf('Retry'));
+  await expect.poll(() => keysOf(ptk)).toEqual([]);
+});
 
 describe('the console', () => {
   test('"Retry all" runs each letter of the page once, and tells what failed again; a reload and a restart do nothing twice', async () => {

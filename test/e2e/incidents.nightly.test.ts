@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Finding } from '../../src/cli/doctor/facts.ts';
 import type { Outgoing } from '../../src/runtime/context/message.ts';
 import type { Cause, Diagnosis } from '../../src/shared/core/diagnosis.ts';
-import { reasonSentences } from '../../src/shared/dead-letters/explanations.ts';
+import { reasonSentence } from '../../src/shared/dead-letters/explanations.ts';
 import { cloudTasksClient } from '../../src/shared/google/tasks-client.ts';
 import { queueOf } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
@@ -265,7 +265,7 @@ async function agreedOnLetters(stage: Stage, reason: 'conflict' | 'attempts', co
   expect(diagnosis).toMatchObject({ cause: 'dead-letter', deadLetter: { reason } });
   expect(textOf(await page(`message?key=${key}`))).toContain(diagnosis.summary);
   expect(textOf(await page(''))).toContain(`Dead letters: ${count}`);
-  for (const text of [textOf(await page('dead-letters')), findings[0]?.why]) expect(text).toContain(reasonSentences[reason]);
+  for (const text of [textOf(await page('dead-letters')), findings[0]?.why]) expect(text).toContain(reasonSentence(reason));
   return findings[0] as Finding;
 }
 

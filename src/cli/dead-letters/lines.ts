@@ -1,7 +1,7 @@
 import type { TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { failureLine, withoutDetails } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
-import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { shortIdOf } from '../../shared/dead-letters/group-key.ts';
 import type { DeadLetterGroup, DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
@@ -28,7 +28,7 @@ export function groupLines({ total, retrying, groups, isMore, lacksIndex, nowMs 
     return row(groupWidths, [shortIdOf(group), countText(group.count), group.subscription || '-', group.reason, ...ages], errorText(group));
   };
   const header = row(groupWidths, ['group', 'letters', 'subscription', 'reason', 'oldest', 'latest'], 'last error');
-  const reasons = [...new Set(groups.map(({ reason }) => reason))].map((reason) => `${reason}: ${reasonSentences[reason]}`);
+  const reasons = [...new Set(groups.map(({ reason }) => reason))].map((reason) => `${reason}: ${reasonSentence(reason)}`);
   const cut = lacksIndex ? 'the index of the groups is missing; run terraform apply' : 'some dead letters are in none of these groups';
   return [
     `${lettersText(total)} in the database${retrying.count > 0 ? `, and ${countText(retrying)} being retried` : ''}`,
@@ -58,7 +58,7 @@ export const groupJson = ({
   ...group
 }: DeadLetterGroup) => ({
   ...{ id: shortIdOf(group), ...group, count: count.count, isMore: count.isMore, error: failure ?? null },
-  ...{ oldestAt: instant(oldestAtMs), latestAt: instant(latestAtMs), explanation: reasonSentences[group.reason] },
+  ...{ oldestAt: instant(oldestAtMs), latestAt: instant(latestAtMs), explanation: reasonSentence(group.reason) },
 });
 
 const letterWidths = [32, 20, 14, 5, 8, 28] as const;
@@ -90,7 +90,7 @@ export function letterLines(letter: DeadLetterRow): string[] {
   const evidence = evidenceOf(reason, detail);
   const facts = {
     ...{ id, state, key, subscription, consumer, stream: stream && `${stream}, sequence number ${seq}` },
-    ...{ reason: `${reason}: ${reasonSentences[reason]}`, detail: evidence ? '' : detail },
+    ...{ reason: `${reason}: ${reasonSentence(reason)}`, detail: evidence ? '' : detail },
     ...(evidence &&
       reason === 'conflict' && {
         'this message': `content hash ${evidence.fingerprint}`,

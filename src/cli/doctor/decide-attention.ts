@@ -1,6 +1,6 @@
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { failureLine } from '../../shared/core/errors.ts';
-import { importWarning, reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { importWarning, reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import type { DeadLetterGroup } from '../../shared/dead-letters/groups.ts';
 import { titles } from '../../shared/diagnosis/titles.ts';
 import { quoted } from '../command-line/quoted.ts';
@@ -103,7 +103,7 @@ function findingOfGroup(group: DeadLetterGroup): Finding {
   return {
     level: 'error',
     what: `dead letters of ${subscription ? quoted(subscription) : 'delayed messages'}`,
-    why: `${lettersText(count)} (${reason}). ${reasonSentences[reason]}`,
+    why: `${lettersText(count)} (${reason}). ${reasonSentence(reason)}`,
     details: [
       `since ${instant(oldestAtMs)}`,
       ...(failure ? [`Last error: ${failureLine(failure)}`] : []),

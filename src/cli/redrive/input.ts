@@ -1,7 +1,7 @@
 import { topicName } from '../../runtime/config/settings.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
-import { isReason, type Reason, reasons } from '../../shared/redrive/reasons.ts';
+import type { Reason } from '../../shared/redrive/reasons.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 
@@ -70,8 +70,8 @@ export function checkedLimit(text: string | undefined): number {
 }
 
 export function checkedReason(text: string): Reason {
-  if (isReason(text)) return text;
-  throw new UsageError(`--reason is "${text}"; it must be one of ${reasons.join(', ')}`);
+  if (text !== '') return text;
+  throw new UsageError('--reason is empty; it must be a reason such as attempts or conflict');
 }
 
 const unitMs: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };

@@ -1,5 +1,5 @@
 import { malformed } from '../../shared/core/errors.ts';
-import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { decodeGroup } from '../../shared/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
 import type { DeadLetterQuery } from '../../shared/dead-letters/store.ts';
@@ -22,7 +22,7 @@ export async function groupPage(view: View, query: URLSearchParams, outcome: Out
     latest &&
     html`
 <section class="why dead">
-<p>${reasonBadge(group.reason)} ${reasonSentences[group.reason]}</p>
+<p>${reasonBadge(group.reason)} ${reasonSentence(group.reason)}</p>
 <div>${causeOf(latest)}</div>
 ${groupButtons(view, { group, untilMs, untilOrderMs: latest.orderMs })}
 </section>

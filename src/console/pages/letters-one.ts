@@ -1,7 +1,7 @@
 import { malformed } from '../../shared/core/errors.ts';
 import type { Result, Verb } from '../../shared/dead-letters/commands.ts';
 import { heldMs, isDeadLetterId } from '../../shared/dead-letters/decide.ts';
-import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { encodeGroup, groupOf } from '../../shared/dead-letters/group-key.ts';
 import type { DeadLetterRow } from '../../shared/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/redrive/parse.ts';
@@ -84,7 +84,7 @@ function open(view: View, letter: DeadLetterRow, handled: Handled | undefined, n
   const hasDetails = view.showsPayloads && Boolean(failure?.message || failure?.stack);
   return html`
 <section class="why ${state === 'dead' ? 'dead' : 'wait'}">
-<p>${state === 'dead' ? html`${reasonBadge(reason)} ${reasonSentences[reason]}` : html`${stateBadge('retrying')} A retry was requested. A running service picks it up; a push service does so on its next tick.`}</p>
+<p>${state === 'dead' ? html`${reasonBadge(reason)} ${reasonSentence(reason)}` : html`${stateBadge('retrying')} A retry was requested. A running service picks it up; a push service does so on its next tick.`}</p>
 ${cause && html`<div>${cause}</div>`}
 <div class="buttons">${letterButtons(view, letter, nowMs, 'main')}${lookButton(view, letterBodyName(id))}${hasDetails && form({ action: 'letters.error', label: 'Show error', fields: { id } }, 'quiet')}</div>
 </section>

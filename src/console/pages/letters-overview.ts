@@ -1,4 +1,4 @@
-import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { decodeGroup, encodeGroup, shortIdOf } from '../../shared/dead-letters/group-key.ts';
 import type { DeadLetterGroup, DeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import { readTopicChecks } from '../reads/dead-letter-topics.ts';
@@ -55,7 +55,7 @@ function card(view: View, group: DeadLetterGroup, { nowMs, startedAtMs: untilMs 
 <div>
 <h2>${sourceOf(group)} ${reasonBadge(reason)}</h2>
 ${cause && html`<div>${cause}</div>`}
-<div>${reasonSentences[reason]}</div>
+<div>${reasonSentence(reason)}</div>
 <small>Latest ${distance(latestAtMs, nowMs)}${count.count > 1 && html`, oldest ${distance(oldestAtMs, nowMs)}`}${consumer !== subscription && consumer !== '' && html` · consumer ${named(consumer)}`}${isImported && ' · imported'} · ${linkTo(path, { group: id }, 'Show messages')}</small>
 </div>
 ${groupButtons(view, { group, untilMs, untilOrderMs })}

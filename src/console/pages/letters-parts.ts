@@ -1,7 +1,7 @@
 import { configOf } from '../../runtime/config/config.ts';
 import { type OpenRuntime, openRuntime } from '../../runtime/open.ts';
 import { malformed } from '../../shared/core/errors.ts';
-import { reasonSentences } from '../../shared/dead-letters/explanations.ts';
+import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import type { DeadLetterRow, GroupKey } from '../../shared/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/redrive/parse.ts';
 import type { Reason } from '../../shared/redrive/reasons.ts';
@@ -29,7 +29,7 @@ export const allGroups = linkTo(path, {}, 'Dead letters');
 export const sourceOf = ({ subscription, reason }: Pick<GroupKey, 'subscription' | 'reason'>): Shown =>
   subscription !== '' ? named(subscription) : reason === 'unknown' ? 'Unknown source' : 'No subscription';
 
-export const reasonBadge = (reason: Reason): Html => html`<span class="state dead" title="${reasonSentences[reason]}">${reason}</span>`;
+export const reasonBadge = (reason: Reason): Html => html`<span class="state dead" title="${reasonSentence(reason)}">${reason}</span>`;
 
 /** The last error; or else the detail, unless that is only for programs. */
 export const causeOf = ({
@@ -41,22 +41,22 @@ export const causeOf = ({
 
 export const factsOfGroup = (group: GroupKey): readonly (readonly [string, Shown])[] => [
   ['Subscription', sourceOf(group)],
-  ['Reason', html`${reasonBadge(group.reason)} ${reasonSentences[group.reason]}`],
+  ['Reason', html`${reasonBadge(group.reason)} ${reasonSentence(group.reason)}`],
   ['Error', group.errorName + group.errorCode && failureLine({ name: group.errorName, code: group.errorCode, place: '' })],
 ];
 
-const risks: Partial<Record<Reason, string>> = {
-  conflict: 'A conflict runs in addition to the message that was handled under its key, with another idempotency key.',
-  abandoned: 'If the interrupted run had its effect, a retry repeats it.',
-};
+const risks = new Map<Reason, string>([
+  ['conflict', 'A conflict runs in addition to the message that was handled under its key, with another idempotency key.'],
+  ['abandoned', 'If the interrupted run had its effect, a retry repeats it.'],
+]);
 
 /** Whether a retry may repeat an effect, so that even one letter needs a confirmation. */
-export const isRiskyToRetry = (reason: Reason): boolean => reason in risks;
+export const isRiskyToRetry = (reason: Reason): boolean => risks.has(reason);
 
 export const consequenceOfRetry = (reason: Reason, isImported: boolean): string =>
   [
     'Each message runs once more, outside the order of its stream. One that fails becomes a dead letter again.',
-    risks[reason],
+    risks.get(reason),
     isImported &&
       'An imported dead letter may be republished to its topic, where other subscriptions receive it too; they drop it as a duplicate if it has a key.',
   ]

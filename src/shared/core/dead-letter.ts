@@ -7,6 +7,7 @@ export type DeadLetter = {
   readonly attempts?: number;
 };
 
+/** One of the toolkit's reasons, or the application's own, such as `no-customer`. */
 export type DeadLetterReason =
   | 'malformed'
   | 'conflict'
@@ -21,4 +22,5 @@ export type DeadLetterReason =
   | 'loop'
   | 'ledgerMissing'
   | 'payloadMissing'
-  | 'refused';
+  | 'refused'
+  | (string & {});

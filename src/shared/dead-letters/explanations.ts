@@ -1,7 +1,6 @@
-import type { Reason } from '../redrive/reasons.ts';
+import { isKnownReason, type KnownReason, type Reason } from '../redrive/reasons.ts';
 
-/** Why a message is a dead letter, in one sentence. Every tool prints these. */
-export const reasonSentences: Readonly<Record<Reason, string>> = {
+const sentences: Readonly<Record<KnownReason, string>> = {
   attempts: 'The message failed on every attempt that it was allowed.',
   malformed: 'The body or an attribute of the message is invalid, so another attempt would fail too.',
   conflict: 'Another message with the same key and different content was handled first.',
@@ -19,6 +18,10 @@ export const reasonSentences: Readonly<Record<Reason, string>> = {
   deliveries: "Pub/Sub's dead-letter policy forwarded the message after the subscription's maximum delivery attempts.",
   unknown: 'The message was found on a dead-letter topic without a reason.',
 };
+
+/** Why a message is a dead letter, in one sentence. Every tool prints these. */
+export const reasonSentence = (reason: Reason): string =>
+  isKnownReason(reason) ? sentences[reason] : 'The handler gave up on the message with this reason.';
 
 /** Accompanies every suggestion to import, because an unregistered subscription may still have a reader. */
 export const importWarning =

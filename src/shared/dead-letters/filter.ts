@@ -1,7 +1,7 @@
 import { invalid } from '../core/errors.ts';
 import { typeNameOf } from '../core/message-limits.ts';
 import { checkedOptions, is, type Shape } from '../core/option-checks.ts';
-import { type Reason, reasons } from '../redrive/reasons.ts';
+import type { Reason } from '../redrive/reasons.ts';
 import type { DeadLetterQuery } from './store.ts';
 
 /** Selects the dead letters that match every given field. */
@@ -29,7 +29,7 @@ const shape: Shape<DeadLetterFilter> = {
   subscription: is.string,
   key: is.string,
   stream: is.string,
-  reason: is.oneOf(...reasons),
+  reason: is.string,
   errorName: is.string,
   errorCode: is.string,
   state: is.oneOf('dead', 'retrying'),

@@ -1,6 +1,5 @@
 import { malformed } from '../core/errors.ts';
 import { hash } from '../core/message.ts';
-import { isReason } from '../redrive/reasons.ts';
 import type { GroupKey } from './inspection.ts';
 import type { DeadLetterRecord } from './store.ts';
 
@@ -32,7 +31,7 @@ export function decodeGroup(text: string): GroupKey {
     const values: unknown = JSON.parse(text);
     if (Array.isArray(values) && values.length === 5 && values.every((value) => typeof value === 'string')) {
       const [subscription = '', consumer = '', reason = '', errorName = '', errorCode = ''] = values;
-      if (isReason(reason)) return { subscription, consumer, reason, errorName, errorCode };
+      return { subscription, consumer, reason, errorName, errorCode };
     }
   } catch {
     // Refused below.

@@ -1,7 +1,7 @@
 import { attribute, deadAttempts, dedupKeyOf, type KeyOf, type Message, type SequenceRef, validSequenceRefOf } from '../core/message.ts';
 import type { Evidence } from '../dedup/outcomes.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
-import { consumesSequence, isReason, type Reason } from './reasons.ts';
+import { consumesSequence, type Reason } from './reasons.ts';
 import type { DeadLetterMessage } from './subscription.ts';
 
 /** A dead letter with the facts parsed from its attributes. */
@@ -41,8 +41,7 @@ const noId = 'none';
 
 export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
   const { attributes } = deadLetter.message;
-  const storedReason = attributes[attribute.deadReason];
-  const reason = storedReason === undefined ? reasonOfPolicy(attributes) : isReason(storedReason) ? storedReason : 'unknown';
+  const reason = attributes[attribute.deadReason] || reasonOfPolicy(attributes);
   const detail = attributes[attribute.deadDetail] ?? '';
   const source = attributes[attribute.deadSource] ?? sourceOfPolicy(attributes);
   const knownId = attributes[attribute.originId];

@@ -1,13 +1,17 @@
-import type { DeadLetterReason } from '../core/delivery.ts';
+import type { DeadLetterReason } from '../core/dead-letter.ts';
 
-/** Why a message was dead-lettered. `deliveries`: by the subscription's dead-letter policy. `unknown`: no known reason is recorded. */
+/** Why a message was dead-lettered. `deliveries`: by the subscription's dead-letter policy. `unknown`: no reason is recorded. */
 export type Reason = DeadLetterReason | 'deliveries' | 'unknown';
+
+type Literals<Text> = Text extends unknown ? (string extends Text ? never : Text) : never;
+/** The reasons that the toolkit itself gives. */
+export type KnownReason = Literals<Reason>;
 
 /**
  * Whether the stream has moved past the sequence number of a message dead-lettered for this reason: counted, skipped or replaced by a tombstone. If not, the
  * stream may still wait for the message, so it is republished unchanged; a consumer that has already moved past it reports that.
  */
-const sequenceConsumedBy: Readonly<Record<Reason, boolean>> = {
+const sequenceConsumedBy: Readonly<Record<KnownReason, boolean>> = {
   malformed: true,
   conflict: true,
   // Protection: a redrive renumbers a message that used up its attempts.
@@ -27,6 +31,6 @@ const sequenceConsumedBy: Readonly<Record<Reason, boolean>> = {
   unknown: false,
 };
 
-export const reasons = Object.keys(sequenceConsumedBy) as readonly Reason[];
-export const isReason = (text: string): text is Reason => Object.hasOwn(sequenceConsumedBy, text);
-export const consumesSequence = (reason: Reason): boolean => sequenceConsumedBy[reason];
+export const isKnownReason = (reason: Reason): reason is KnownReason => Object.hasOwn(sequenceConsumedBy, reason);
+/** An application's reason comes from a handler's verdict, after which the stream continues. */
+export const consumesSequence = (reason: Reason): boolean => !isKnownReason(reason) || sequenceConsumedBy[reason];

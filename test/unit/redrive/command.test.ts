@@ -38,6 +38,12 @@ describe('a dead letter that is listed', () => {
     expect(listRowOf(parseDeadLetter(letter(attributes)), publishedMs)).toMatch(/^17 +skipped +s +0s .* {2}number 2\uFFFD2J$/);
   });
 
+  test("keeps an application's reason, after which its stream has moved on", () => {
+    const info = parseDeadLetter(letter({ 'ptk-dead-reason': 'no-customer\u009b' }));
+    expect(info.isSequenceConsumed).toBe(true);
+    expect(listRowOf(info, publishedMs)).toMatch(/^17 +no-customer\uFFFD /);
+  });
+
   test('is one line of JSON, which drives no terminal either', () => {
     const line = jsonOf(parseDeadLetter(letter({ 'ptk-key': 'k\u009b\u202e\u{e0001} é' })), publishedMs + 5, 'accepted');
     expect(line).toMatch(/"k\\u009b\\u202e\\udb40\\udc01 é"/);
@@ -62,6 +68,7 @@ describe('redrive', () => {
   test.each<[string[], boolean]>([
     [[], true],
     [['--reason', 'deliveries'], true],
+    [['--reason', 'no-customer'], false],
     [['--reason', 'skipped', '--reason', 'deliveries'], true],
     [['--reason', 'skipped'], false],
     [['--source', 'test'], true],
@@ -79,7 +86,7 @@ describe('redrive', () => {
 
   test.each<[string[], RegExp]>([
     [['--list', '--as', 'keep-old'], /^--list changes nothing and cannot be combined with --as; --dry-run shows what --as would do$/],
-    [['--list', '--reason', 'skip'], /^--reason is "skip"; it must be one of malformed, conflict, .*, deliveries, unknown$/],
+    [['--list', '--reason', ''], /--reason/],
     [['--list', '--older-than', '2 days'], /^--older-than is "2 days"; it must be a number of s, m, h or d, such as 90s or 2d$/],
   ])('%j is refused with one sentence', (flags, sentence) => {
     expect(() => redriveCommandOf(invocationOf('redrive', ['--subscription', 'dead', ...flags]))).toThrow(sentence);

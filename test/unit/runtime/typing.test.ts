@@ -3,7 +3,7 @@ import type { type } from 'arktype';
 import type * as v from 'valibot';
 import { expectTypeOf, test } from 'vitest';
 import type { z } from 'zod';
-import type { Delivered, Published, SubscribeOptions, Toolkit, Topic, TransactionHandler } from '../../../src/entry/index.ts';
+import type { Delivered, deadLetter, Published, SubscribeOptions, Toolkit, Topic, TransactionHandler } from '../../../src/entry/index.ts';
 
 // `npm run types` checks these; the functions are never called.
 
@@ -65,5 +65,136 @@ test('a topic without a schema has the type that it is given, and an array is al
     void ptk.topic<number[]>('t').publish([[1, 2]]);
     // @ts-expect-error: two messages, neither of which is an array
     void ptk.topic<number[]>('t').publish([1, 2]);
+  }).toBeFunction();
+});
+
+declare function wrap<M, C>(handle: (message: M, context: C) => unknown): (message: M, context: C) => unknown;
+declare function wrapAll<Args extends unknown[], R>(handle: (...args: Args) => R): (...args: Args) => Promise<R>;
+declare function wrapKeyed<M extends { key: string }, C, R>(handle: (message: M, context: C) => R): (message: M, context: C) => R;
+declare function wrapSame<H extends (...args: never[]) => unknown>(handle: H): H;
+
+test('a generic wrapper keeps the types of a handler without a schema', () => {
+  expectTypeOf((ptk: Toolkit, transaction: boolean) => {
+    void ptk.subscribe(
+      'a',
+      wrap((message) => expectTypeOf(message).toEqualTypeOf<Delivered>()),
+    );
+    void ptk.receive(
+      'a',
+      wrapKeyed((message) => expectTypeOf(message).toEqualTypeOf<Delivered>()),
+      { transaction },
+    );
+    void ptk.subscribe(
+      'a',
+      wrapAll((message, context) =>
+        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<readonly [Delivered, Transaction]>(),
+      ),
+      { transaction: true },
+    );
+    void ptk.receive(
+      'a',
+      wrap((messages) => expectTypeOf(messages).toEqualTypeOf<Delivered[]>()),
+      { batch: {} },
+    );
+    void ptk.subscribe(
+      'a',
+      wrap((messages, context) =>
+        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<readonly [Delivered[], Transaction]>(),
+      ),
+      { batch: {}, transaction: true },
+    );
+    void ptk.receive(
+      'a',
+      wrapSame((message) => expectTypeOf(message).toEqualTypeOf<Delivered>()),
+    );
+  }).toBeFunction();
+});
+
+test('a generic wrapper keeps the types of a handler with a schema', () => {
+  expectTypeOf((ptk: Toolkit, { zod: schema }: Schemas, transaction: boolean) => {
+    void ptk.subscribe(
+      'a',
+      wrap((message) => expectTypeOf(message).toEqualTypeOf<Delivered<Out>>()),
+      { schema },
+    );
+    void ptk.receive(
+      'a',
+      wrapKeyed((message) => expectTypeOf(message).toEqualTypeOf<Delivered<Out>>()),
+      { schema, transaction },
+    );
+    void ptk.subscribe(
+      'a',
+      wrapAll((message, context) =>
+        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<readonly [Delivered<Out>, Transaction]>(),
+      ),
+      { schema, transaction: true },
+    );
+    void ptk.receive(
+      'a',
+      wrap((messages) => expectTypeOf(messages).toEqualTypeOf<Delivered<Out>[]>()),
+      { schema, batch: {} },
+    );
+    void ptk.subscribe(
+      'a',
+      wrap((messages, context) =>
+        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<readonly [Delivered<Out>[], Transaction]>(),
+      ),
+      { schema, batch: {}, transaction: true },
+    );
+  }).toBeFunction();
+});
+
+test('a generic wrapper keeps the types of a handler of a typed topic', () => {
+  expectTypeOf((topic: Topic<In, Out>, transaction: boolean) => {
+    void topic.subscribe(
+      'a',
+      wrap((message) => expectTypeOf(message).toEqualTypeOf<Delivered<Out>>()),
+    );
+    void topic.receive(
+      'a',
+      wrapKeyed((message) => expectTypeOf(message).toEqualTypeOf<Delivered<Out>>()),
+      { transaction },
+    );
+    void topic.subscribe(
+      'a',
+      wrapAll((message, context) =>
+        expectTypeOf([message, context.transaction] as const).toEqualTypeOf<readonly [Delivered<Out>, Transaction]>(),
+      ),
+      { transaction: true },
+    );
+    void topic.receive(
+      'a',
+      wrap((messages) => expectTypeOf(messages).toEqualTypeOf<Delivered<Out>[]>()),
+      { batch: {} },
+    );
+    void topic.subscribe(
+      'a',
+      wrap((messages, context) =>
+        expectTypeOf([messages, context.transaction] as const).toEqualTypeOf<readonly [Delivered<Out>[], Transaction]>(),
+      ),
+      { batch: {}, transaction: true },
+    );
+    void topic.receive(
+      'a',
+      wrapSame((message) => expectTypeOf(message).toEqualTypeOf<Delivered<Out>>()),
+    );
+  }).toBeFunction();
+});
+
+test('the value has the type of an explicit type argument, or of a generic schema', () => {
+  expectTypeOf(<T>(ptk: Toolkit, options: SubscribeOptions<T>, topic: Topic<T>, handle: (message: Delivered<T>) => void) => {
+    void ptk.subscribe<Out>('a', ({ value }) => expectTypeOf(value).toEqualTypeOf<Out>());
+    void ptk.subscribe('a', handle, options);
+    void topic.subscribe('a', wrap(handle));
+    // @ts-expect-error: unknown option
+    void ptk.subscribe('a', wrap(handle), { topic: 't', transactional: true });
+  }).toBeFunction();
+});
+
+test('an application can create, select and recognize dead letters with its own reason', () => {
+  expectTypeOf(async (ptk: Toolkit, giveUp: typeof deadLetter) => {
+    giveUp('no-customer', 'customer 17');
+    for await (const { reason } of ptk.deadLetters.list({ reason: 'no-customer' }))
+      if (reason === 'no-customer') await ptk.deadLetters.retry({ reason });
   }).toBeFunction();
 });
