@@ -80,7 +80,7 @@ const shopProtections: readonly Protection[] = [
     bug: rewrite('$create($runtime, $_)', '$create({ ...$runtime, config: { ...$runtime.config, deadLetterTopic: undefined } })'),
   },
   { name: 'the fifo function runs the relay on a schedule', bug: rewrite("{ '/relay': $_, ...$others }", '{ ...$others }') },
-  { name: 'a process creates missing tasks even if it uses no delays', bug: setValue('{ stop() {} }') },
+  { name: 'a process creates missing tasks even if it uses no delays', bug: emptyBody },
   { name: 'a subscription sweeps its parked messages', bug: force(false) },
 ];
 

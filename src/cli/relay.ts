@@ -16,9 +16,9 @@ export async function runRelay({ flags }: Invocation<'relay'>, environment: Envi
   return withRuntime(config, async ({ relayOnce, runBackground, delays }) => {
     if (once) {
       const pass = await (await relayOnce())({ signal: new AbortController().signal });
-      const released = config.delays.releasesByTimer ? await delays.releaseStored() : 0;
-      report({ ...pass, published: pass.published + released });
-      return pass.failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
+      const { done, failed } = config.delays.releasesByTimer ? await (await delays.storedSource()).runDue() : { done: 0, failed: 0 };
+      report({ ...pass, published: pass.published + done, failed: pass.failed + failed });
+      return pass.failed + failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
     }
     const background = await runBackground(report);
     await new Promise<void>((resolve) => {

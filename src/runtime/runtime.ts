@@ -192,12 +192,11 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     /** Handles the pushes of a subscription until it is closed. */
     receive: (subscription: ReceiverConfig, sink: Sink) =>
       whileOpen(async () => {
-        const shared = { run: background.pass, nextDueAtMs: background.nextPassAtMs };
         const running = await receive(contextOf(subscription), subscription, {
           ...partsOf(subscription, sink),
           callers,
           delays,
-          shared,
+          shared: background.sources,
           // Protection: a request waits for what its handler sent.
           beforeAnswer: commits.ended,
         });

@@ -9,9 +9,10 @@ import { createLateness } from '../shared/delay/status.ts';
 import { fifoOptions } from '../shared/fifo/options.ts';
 import { codeOf, grpcCode } from '../shared/google/grpc.ts';
 import { readingOfSettings } from '../shared/keys/keys.ts';
+import { duringRequests } from '../shared/scheduling/request-driver.ts';
 import { createPush } from '../shared/transports/push.ts';
 import { checkedFifoSubscription, checkedSubscription } from '../shared/transports/subscription.ts';
-import { createRequestExpiry } from './background/request-expiry.ts';
+import { expireEveryMs, expirySource } from './background/expiry.ts';
 import { doubtAbout } from './config/settings.ts';
 import type { Consumer, ConsumerConfig, FifoConfig, Sink } from './consume/layers.ts';
 import { type DeadLetterContext, deadLettersOf } from './context/dead-letters.ts';
@@ -136,7 +137,7 @@ function pushService<Transaction>(runtime: Runtime<Transaction>, handle: Consume
   const deadLetters = deadLettersOf(runtime, { consumer: runtime.config.settings.CONSUMER });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   const push = createPush({ handle, deadLetters, strays, system, log, subscription: pushSubscriptionOf(runtime)?.name });
-  const expire = createRequestExpiry(runtime);
+  const expire = duringRequests(expirySource(runtime, 1), expireEveryMs, system.clock, log);
   return {
     async push(request) {
       runtime.registration.touch();

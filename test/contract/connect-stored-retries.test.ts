@@ -15,7 +15,7 @@ function loseNextDeletion(): () => number | undefined {
   return () => emulator().faults.counts()['answer-lost'];
 }
 
-test("a stream's retry runs on time though the response to the deletion of its timer is lost", async () => {
+test("a stream's retry runs on time although the response to a write of its timer is lost", async () => {
   const ptk = await connectedAnew();
   let runs = 0;
   await ptk.subscribe('crm', () => ++runs === 1 && retry({ delayMs: 2_000 }));
@@ -26,13 +26,13 @@ test("a stream's retry runs on time though the response to the deletion of its t
   expect([runs, lost()]).toEqual([2, 1]);
 });
 
-test('the next process goes on at once with an ordering key whose stored message finished during close', async () => {
+test.each(['close', 'pause'] as const)('another process continues an ordering key at once after %s', async (stop) => {
   const ptk = await connectedAnew();
   await ptk.pubsub.createTopic('crm');
   await ptk.pubsub.createSubscription('crm', 'crm', { enableMessageOrdering: true });
   const closed = Promise.withResolvers<void>();
   let runs = 0;
-  await ptk.subscribe('crm', () => (++runs === 1 ? retry({ delayMs: 2_000 }) : closed.resolve(ptk.close())));
+  const first = await ptk.subscribe('crm', (): unknown => (++runs === 1 ? retry({ delayMs: 2_000 }) : closed.resolve(first[stop]())));
   for (const text of 'ab') await ptk.publish('crm', { text, orderingKey: 'k' });
   await ptk.settled();
   await time.advance(2_100);

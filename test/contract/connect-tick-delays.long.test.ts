@@ -44,7 +44,8 @@ describe('delayed messages without a queue', () => {
     // The client would retry a fault of the emulator until its timeout, in real time.
     const failing = vi.spyOn(v1.PublisherClient.prototype, 'publish').mockRejectedValue(new Error('unavailable'));
     onTestFinished(() => failing.mockRestore());
-    expect(await tickAfter(10 * minute)).toBe(0);
+    await advance(10 * minute);
+    expect(await ptk.tick()).toMatchObject({ published: 0, failed: 1 });
     failing.mockRestore();
     expect(await tickAfter(2 * minute)).toBe(1);
     await advance(10 * minute);

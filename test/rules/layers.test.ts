@@ -4,7 +4,8 @@ import { type Import, importsOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, t
 /** From the inside out; the layer of a file is its folder. */
 const layers = {
   core: /^src\/shared\/core\//,
-  feature: /^src\/shared\/(batch|dead-letters|dedup|diagnosis|fifo|delay|outbox|overview|keys|redrive|retries|services|store|wake)\//,
+  feature:
+    /^src\/shared\/(batch|dead-letters|dedup|diagnosis|fifo|delay|outbox|overview|keys|redrive|retries|scheduling|services|store|wake)\//,
   backend: /^src\/(shared\/((firestore|postgres|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
   transport: /^src\/(shared\/transports|express)\//,
   entry: /^src\/entry\//,

@@ -31,10 +31,11 @@ export function virtualService({ callMs = 20, redeliverMs = Number.POSITIVE_INFI
 
   /** What delivers each message that is not acked yet. */
   const unacked = new Set<() => void>();
-  const send = (topic: string, id: string | undefined, { data, attributes }: OutgoingMessage) => {
+  const send = (topic: string, id: string | undefined, { data, attributes, orderingKey }: OutgoingMessage) => {
     const emit = () =>
       void pulls.get(topic.replace(/.*\//, ''))?.emit('message', {
         ...{ id, data: Buffer.from(data), attributes, publishTime: new Date(time.nowMs()), received: time.nowMs() },
+        orderingKey,
         ackWithResponse: async () => {
           unacked.delete(emit);
           return 'SUCCESS';

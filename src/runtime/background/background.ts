@@ -1,4 +1,3 @@
-import { startDueWork } from '../../shared/core/due-work.ts';
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { readOptions } from '../../shared/core/options.ts';
@@ -11,12 +10,14 @@ import { outboxOptions } from '../../shared/outbox/options.ts';
 import { createRelay, type RelayPass, startRelay } from '../../shared/outbox/relay.ts';
 import { createStandby } from '../../shared/outbox/standby.ts';
 import type { StreamStore } from '../../shared/outbox/store.ts';
+import { type DueSource, startSources } from '../../shared/scheduling/due-source.ts';
+import { runSources, settleSources } from '../../shared/scheduling/request-driver.ts';
 import { recheckTimeOf } from '../../shared/wake/decide.ts';
 import type { Context } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
 import type { DelayParts } from '../delays/delays.ts';
+import { expirySource } from './expiry.ts';
 
-const expireEveryMs = 60_000;
 /** A program without timers may make only one pass a minute. */
 const expiryBatchesInPass = 100;
 /** Listeners report new work, so polling only covers a listener that has stopped responding. */
@@ -48,31 +49,68 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
   /** An in-process emulator is free to query, and its clock may be frozen. `pubsub-toolkit relay` writes no entries itself. */
   const standby = config.relays && !context.emulator ? createStandby(system.clock) : undefined;
 
-  /** Starts all timers. @param onPass called after each pass of the relay that did something */
-  const run = async (onPass?: (pass: RelayPass) => void) => {
-    const [parts, store, missingTasks] = await Promise.all([relayParts(), context.store(), delays.missingTasks()]);
-    const releases = await delays.startReleasing();
-    const relay = startRelay({
-      ...parts,
-      ...(config.emulators.pubsub && {
-        streams: { ...parts.streams, claimUnordered: (...call) => relayCalls.add(parts.streams.claimUnordered(...call)) },
-        publisher: { publish: (...call) => relayCalls.add(publisher.publish(...call)) },
-      }),
-      ...(onPass && { onPass }),
-      ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
-      // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
-      ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
-      ...(standby && store.billsReads && { standby }),
-      // Other processes may use compact numbering even if this one does not.
-      watchesCounters: true,
-    });
-    const pass = store.expire?.bind(store);
-    const expiry =
-      pass && startDueWork({ name: 'the expiry', pass, watch: () => () => {}, pollMs: () => expireEveryMs, clock: system.clock, log });
-    // Protection: a process creates missing tasks even if it uses no delays.
-    const tasks = missingTasks.start(idlePollMs);
-    return { releases, stop: () => Promise.all([tasks.stop(), relay.stop(), expiry?.stop(), releases?.stop()]) };
+  const expiry = expirySource(context, expiryBatchesInPass);
+
+  const openSources = async (onPass?: (pass: RelayPass) => void): Promise<DueSource[]> => {
+    const [parts, store, missingTasks, stored] = await Promise.all([
+      relayParts(),
+      context.store(),
+      delays.missingTasks(),
+      delays.storedSource(),
+    ]);
+    const { streams, delayTransactions } = store;
+    const relayPass = createRelay(parts);
+    const relay: DueSource = {
+      counts: 'published',
+      runDue: () => relayPass().then(({ published, failed }) => ({ done: published, failed, more: false })),
+      nextDueAtMs: () => nextRelayAtMs(streams, delayTransactions.nowMs()),
+      start: () =>
+        startRelay({
+          ...parts,
+          ...(config.emulators.pubsub && {
+            streams: { ...parts.streams, claimUnordered: (...call) => relayCalls.add(parts.streams.claimUnordered(...call)) },
+            publisher: { publish: (...call) => relayCalls.add(publisher.publish(...call)) },
+          }),
+          ...(onPass && { onPass }),
+          ...(!config.tuning[outboxOptions.relayPollMs.env] && { idlePollMs }),
+          // An emulator has no permissions, and `pubsub-toolkit relay` writes no entries.
+          ...(config.relays && !config.emulators.pubsub && { own: ownWrites }),
+          ...(standby && store.billsReads && { standby }),
+          // Other processes may use compact numbering even if this one does not.
+          watchesCounters: true,
+        }),
+      async settle() {
+        await relayPass();
+        for await (const stream of streams.dueStreams(system.clock.nowMs())) {
+          // An entry in back-off blocks the later entries of its stream.
+          const [lowest] = stream === '' ? [] : await streams.pending(stream, 1);
+          if (!lowest || lowest.entry.nextAttemptAtMs <= system.clock.nowMs()) return true;
+        }
+        return relayCalls.hasAny();
+      },
+    };
+    let creating: Promise<TasksPass> | undefined;
+    const tasks: DueSource = {
+      counts: 'tasksCreated',
+      runDue() {
+        creating = createTasks();
+        return creating.then(({ created, failed }) => ({ done: created, failed, more: false }));
+      },
+      async nextDueAtMs() {
+        const nowMs = delayTransactions.nowMs();
+        return (await delayTransactions.marks(nowMs + horizonMs, 1)).length > 0 ? recheckTimeOf(nowMs) : undefined;
+      },
+      // Protection: a process creates missing tasks even if it uses no delays.
+      start: () => missingTasks.start(idlePollMs),
+      settle: async () => (await createTasks()).created > 0,
+    };
+    // A task that this pass creates may be due already.
+    return [relay, tasks, { ...stored, runDue: () => Promise.allSettled([creating]).then(stored.runDue) }, expiry];
   };
+  const sources = lazy(openSources);
+
+  /** Starts all timers. @param onPass called after each pass of the relay that did something */
+  const run = async (onPass?: (pass: RelayPass) => void) => startSources(await (onPass ? openSources(onPass) : sources()));
   let running = lazy(run);
   /** Without timers the work is done within requests. */
   let hasTimers = config.platform.cpu !== 'requests';
@@ -134,31 +172,9 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     const relay = createRelay(await relayParts(tuning));
     return async (how) => {
       const [pass, tasks] = await Promise.all([relay(how), createTasks(how?.signal)]);
-      const { expire } = await context.store();
-      for (let batches = 0; batches < expiryBatchesInPass && (await expire?.()); ) batches += 1;
+      await expiry.runDue();
       return { ...pass, ...(tasks.created + tasks.failed > 0 && { tasks }) };
     };
-  };
-  const ownPass = lazy(relayOnce);
-  const pass = async (): Promise<BackgroundPass | undefined> => {
-    if (!config.hasDatabase && !(await context.storeSetup.exists())) return undefined;
-    const done = await (await ownPass())();
-    return { ...done, published: done.published + (await delays.releaseStored()) };
-  };
-
-  /** @returns whether an entry is due that no relay has published yet */
-  const relayDue = async (): Promise<boolean> => {
-    await (await ownPass())();
-    const releases = running.current()?.releases;
-    if (releases) await releases.settle();
-    else if (!config.delays.hasQueue) await delays.releaseStored();
-    const { streams } = await context.store();
-    for await (const stream of streams.dueStreams(system.clock.nowMs())) {
-      // An entry in back-off blocks the later entries of its stream.
-      const [lowest] = stream === '' ? [] : await streams.pending(stream, 1);
-      if (!lowest || lowest.entry.nextAttemptAtMs <= system.clock.nowMs()) return true;
-    }
-    return relayCalls.hasAny();
   };
 
   return {
@@ -175,7 +191,7 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
         await flush(flushStallMs, Promise.resolve()).catch((error: unknown) => {
           if (errorCodeOf(error) === 'STORE_UNAVAILABLE') throw error;
         });
-      return isRelaying && relayDue();
+      return isRelaying && settleSources(await sources());
     },
     createTasks,
     /** Runs the timers until `stop`, if this process relays. */
@@ -193,18 +209,8 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
       running = lazy(run);
       await (await stopping.opened())?.stop();
     },
-    pass,
-    /** When the next pass should check the remaining outbox entries, counters or marks; `undefined` if there are none. */
-    async nextPassAtMs(): Promise<number | undefined> {
-      const { streams, delayTransactions } = await context.store();
-      const nowMs = delayTransactions.nowMs();
-      // Counters first: between the two reads a relay may turn what a counter carries into entries.
-      // Protection: a pass schedules a wake-up while a counter holds messages.
-      if (await hasCarried(streams, nowMs + horizonMs)) return recheckTimeOf(nowMs);
-      // Protection: a pass schedules a wake-up while the outbox has entries.
-      for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);
-      return (await delayTransactions.marks(nowMs + horizonMs, 1)).length > 0 ? recheckTimeOf(nowMs) : delays.nextStoredAtMs();
-    },
+    sources,
+    pass: async () => (config.hasDatabase || (await context.storeSetup.exists()) ? runSources(await sources()) : []),
     /** Finishes the writes of one transaction. */
     finish: async (writes: OwnWrites, stallMs: number) =>
       writes.isEmpty() ? undefined : flush(stallMs, Promise.resolve(), undefined, writes),
@@ -224,6 +230,16 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
     },
     relayOnce,
   };
+}
+
+/** When a request should check the remaining outbox entries and counters; `undefined` if there are none. */
+export async function nextRelayAtMs(streams: Pick<StreamStore, 'dueCounters' | 'dueStreams'>, nowMs: number): Promise<number | undefined> {
+  // Counters first: between the two reads a relay may turn what a counter carries into entries.
+  // Protection: a pass schedules a wake-up while a counter holds messages.
+  if (await hasCarried(streams, nowMs + horizonMs)) return recheckTimeOf(nowMs);
+  // Protection: a pass schedules a wake-up while the outbox has entries.
+  for await (const _ of streams.dueStreams(nowMs + horizonMs)) return recheckTimeOf(nowMs);
+  return undefined;
 }
 
 /** Whether the counter of a compact stream carries messages that are due by then. A database without the index for this query carries none. */

@@ -1,8 +1,8 @@
+import { allEnded, type Pass } from '../../shared/scheduling/request-driver.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { Context } from '../context/context.ts';
 import { type HttpHandler, httpHandlerOf } from '../context/http.ts';
 import type { CallerCheck } from '../transports/caller-auth.ts';
-import type { BackgroundPass } from './background.ts';
 
 /** The result of one `tick`. */
 export type Tick = {
@@ -14,27 +14,24 @@ export type Tick = {
   readonly retries: number;
   /** The number of parked messages that receivers ran. */
   readonly parked: number;
-  /** The number of publish requests and task creations that failed and will be retried. */
+  /** The number of publish requests, task creations and stored retries that an error interrupted. They will be retried. */
   readonly failed: number;
-  /** True if a receiver ran out of time, so another tick may find more work. */
+  /** True if the pass was cut short, so another tick may find more work. */
   readonly more: boolean;
 };
 
 /** One pass of all background work. Each part runs even if another fails. @throws the first failure */
-export async function tick(shared: Promise<BackgroundPass | undefined>, subscriptions: Iterable<RunningSubscription>): Promise<Tick> {
+export async function tick(shared: Promise<Pass>, subscriptions: Iterable<RunningSubscription>): Promise<Tick> {
   // Protection: a tick runs the stored work of receivers.
   const passes = [...subscriptions].flatMap((one) => (one.work && !one.work.isPaused() ? one.tick() : []));
-  await Promise.allSettled([shared, ...passes]);
-  const [relay, ...done] = await Promise.all([shared, ...passes]);
-  const sum = (name: 'retries' | 'parked') => done.reduce((total, pass) => total + (pass?.[name] ?? 0), 0);
-  return {
-    published: relay?.published ?? 0,
-    tasksCreated: relay?.tasks?.created ?? 0,
-    retries: sum('retries'),
-    parked: sum('parked'),
-    failed: (relay?.failed ?? 0) + (relay?.tasks?.failed ?? 0),
-    more: done.some((pass) => pass?.isCutShort),
-  };
+  const results = (await allEnded([shared, ...passes])).flat();
+  const total = { published: 0, tasksCreated: 0, retries: 0, parked: 0, failed: 0, more: false };
+  for (const { counts, done, failed, more } of results) {
+    if (counts) total[counts] += done;
+    total.failed += failed;
+    total.more ||= more;
+  }
+  return total;
 }
 
 /** The handler that a schedule calls. */

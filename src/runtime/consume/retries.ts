@@ -12,7 +12,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { attribute, type Message, traceIdOf } from '../../shared/core/message.ts';
 import { type Options, readOptions, storeTimeout } from '../../shared/core/options.ts';
-import type { DeadLetters, SweepPlaces } from '../../shared/core/ports.ts';
+import type { DeadLetters } from '../../shared/core/ports.ts';
 import { defaultBackOff, isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { timed } from '../../shared/core/time.ts';
 import type { Wait } from '../../shared/core/wait.ts';
@@ -22,8 +22,9 @@ import { timedPayloads } from '../../shared/delay/payloads.ts';
 import { createCopies } from '../../shared/retries/copies.ts';
 import { queueOf } from '../../shared/retries/decide.ts';
 import type { WaitParts } from '../../shared/retries/parts.ts';
-import { type QueuePlace, recordTimer, recordWait, removeWait } from '../../shared/retries/record.ts';
-import type { Alarm, SchedulerParts } from '../../shared/retries/scheduler.ts';
+import { type QueuePlace, type Recorded, recordTimer, recordWait, removeWait } from '../../shared/retries/record.ts';
+import { type RetryHandlers, storedRetries } from '../../shared/retries/run.ts';
+import type { Alarm, LeasedRecords } from '../../shared/scheduling/leased-runner.ts';
 import type { Context } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { Sink } from './layers.ts';
@@ -34,8 +35,6 @@ export type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly owner: RetryOwner;
   /** The subscription delivers the messages of an ordering key in order, and the transport hands them over one at a time. */
   readonly isOrdered: () => boolean;
-  /** Due work cannot run during a pause, so callers must not wait for it then. */
-  readonly unlessPaused: (work: Promise<unknown>) => Promise<unknown>;
   /** Whether the option `retry` is set. Without it a message may fail for as long as its subscription would have kept it. */
   readonly hasAttemptLimit: boolean;
   /** A consumer with transactions has a database, even if other consumers of its program use only Redis. */
@@ -45,22 +44,18 @@ export type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly dedup?: Partial<Options<typeof dedupOptions>>;
 };
 
-export type StoredRetries = Pick<SchedulerParts, 'deadLetters' | 'leaseMs' | 'maxRunMs'> & {
-  readonly handle: VerdictHandler;
-  sweep(stream: string, places: SweepPlaces): Promise<unknown>;
+export type StoredRetries = RetryHandlers & {
   /** The short names of deleted subscriptions that this subscription replaces. */
   readonly replaces: readonly string[];
 };
 
-/** Runs the stored records of one subscription: by timers, or within requests. A rejection of `offer` or `expect` nacks the delivery. */
-type Runner = {
+/** Is notified of each stored record. A rejection nacks the delivery. */
+export type RetryListener = {
   /** Called after a queued message was stored, because it may now be first in its queue. */
   offer(id: string): unknown;
   expect(dueAtMs: number): unknown;
-  settle?(): Promise<boolean>;
-  stop(): Promise<void>;
 };
-type RunnerOf = (parts: Omit<SchedulerParts, 'places' | 'sweep'> & Pick<StoredRetries, 'sweep'>) => Runner;
+type Schedule = (records: LeasedRecords) => RetryListener;
 
 /** Without the option `retry`: the subscription's own policies apply; if it has none, Pub/Sub would redeliver a failed message at once. */
 export function defaultPolicyOf(context: Pick<Context, 'emulator'>, known: KnownSubscription | undefined): RetryPolicy | undefined {
@@ -88,14 +83,14 @@ export async function waitPartsOf<Transaction>(
 /** Stores the messages of a subscription that must wait, and runs them when they are due. */
 export function createRetries<Transaction>(
   context: Context<Transaction>,
-  { owner, isOrdered, unlessPaused, hasAttemptLimit, isTransactional, isPushed, isExpiring, mayExpire, dedup }: RetryRules,
+  { owner, isOrdered, hasAttemptLimit, isTransactional, isPushed, isExpiring, mayExpire, dedup }: RetryRules,
 ) {
   const { config, system, log, meter, storeSetup } = context;
   let hasDatabase = config.hasDatabase || isTransactional;
   // A queue costs each ordered message a read. A program with Redis alone must not come to depend on the database for that, unless it asks for retries.
   const storesQueues = hasDatabase || hasAttemptLimit;
-  const schedulers: Runner[] = [];
-  let running: (StoredRetries & { readonly schedulerOf: RunnerOf }) | undefined;
+  const listeners: RetryListener[] = [];
+  let running: (StoredRetries & { readonly schedule: Schedule }) | undefined;
 
   const openParts = lazy(async (): Promise<WaitParts> => ({ ...(await waitPartsOf(context, dedup)), owner }));
 
@@ -103,11 +98,11 @@ export function createRetries<Transaction>(
   const open = async (): Promise<WaitParts | undefined> => {
     if (!hasDatabase && !(await storeSetup.exists())) return undefined;
     const parts = await openParts();
-    if (running && schedulers.length === 0) {
-      const { handle, replaces, schedulerOf, ...rest } = running;
+    if (running && listeners.length === 0) {
+      const { handle, replaces, schedule, ...rest } = running;
       const run = async (message: Message, given: Given) => unlessExpired(await handle(message, given), message, given.agedFromMs);
       for (const subscription of [owner.subscription, ...replaces])
-        schedulers.push(schedulerOf({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run }));
+        listeners.push(schedule(storedRetries({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run })));
     }
     return parts;
   };
@@ -127,14 +122,12 @@ export function createRetries<Transaction>(
   const store = async (message: Message, verdict: Verdict, place: QueuePlace | undefined): Promise<Verdict> => {
     const parts = await open();
     if (!parts) return warnOfNoDatabase().then(() => verdict);
-    // The subscription closed before its first retry, so nothing could schedule a wake-up.
-    if (schedulers.length === 0) return verdict;
     const { id, dueAtMs } = await recordWait(parts, message, verdict, place);
     const reason = place?.last ? 'queued' : verdict.reason;
     meter.record('ptk.retries.stored', { consumer: owner.consumer, reason });
     log.debug({ messageId: message.messageId, traceId: traceIdOf(message), reason, dueAtMs }, 'stored until its retry is due');
     // The messages before it may have finished while it was being written.
-    await (place?.last ? schedulers[0]?.offer(id) : schedulers[0]?.expect(dueAtMs));
+    await (place?.last ? listeners[0]?.offer(id) : listeners[0]?.expect(dueAtMs));
     return ack('scheduled');
   };
 
@@ -175,7 +168,7 @@ export function createRetries<Transaction>(
       (layers: VerdictHandler): VerdictHandler =>
       async (message, given) => {
         try {
-          const hasQueue = isOrdered() && message.orderingKey !== '' && !isInStream(message);
+          const hasQueue = message.orderingKey !== '' && isOrdered() && !isInStream(message);
           const place = hasQueue && storesQueues ? await placeOf(message) : undefined;
           // Protection: no delivery overtakes a stored message of its ordering key.
           const checkOnly = place?.last !== undefined;
@@ -196,17 +189,20 @@ export function createRetries<Transaction>(
       (sink: Sink): Sink =>
       (message, given) =>
         (given as Given).checkOnly ? Promise.resolve(nack('early')) : sink(message, given),
-    /** Schedules a sweep of a stream for when its retry is due. If that fails, the periodic sweep finds the stream. */
-    async wake(stream: string, wait: Wait): Promise<void> {
+    /** Sets the timer of a stream, also during a pause or close. @returns whether the timer is stored */
+    async wake(stream: string, wait: Wait): Promise<boolean> {
+      let timer: Recorded | undefined;
       try {
         const parts = await open();
-        if (parts) await schedulers[0]?.expect((await recordTimer(parts, stream, wait)).dueAtMs);
+        timer = parts && (await recordTimer(parts, stream, wait));
+        if (timer) await listeners[0]?.expect(timer.dueAtMs);
       } catch (error) {
-        log.warn({ stream, reason: textOf(error) }, 'stream retry timer not stored; a sweep will run the retry');
+        log.warn({ stream, reason: textOf(error) }, timer ? 'wake-up not created' : 'stream retry timer not stored');
       }
+      return timer !== undefined;
     },
-    start(given: StoredRetries, schedulerOf: RunnerOf): void {
-      running = { ...given, schedulerOf };
+    start(given: StoredRetries, schedule: Schedule): void {
+      running = { ...given, schedule };
       if (hasDatabase) void this.open();
     },
     /** Like `open`, for a program with Redis that has found its database. A second check could fail, and nothing would repeat it. */
@@ -217,13 +213,6 @@ export function createRetries<Transaction>(
     /** Starts to run what is stored, if there is a database. */
     open: (): Promise<unknown> =>
       open().catch((error: unknown) => log.warn({ ...owner, reason: textOf(error) }, 'stored retries not started')),
-    /** Runs what is due, and waits for it. @returns whether there was anything */
-    settle: async (): Promise<boolean> =>
-      (await Promise.all(schedulers.map((one) => one.settle && unlessPaused(one.settle())))).includes(true),
-    async stop(): Promise<void> {
-      running = undefined;
-      await Promise.all(schedulers.map((one) => one.stop()));
-    },
   };
 }
 
@@ -235,7 +224,7 @@ const emulatorPollMs = 500;
 /** Follows the clock of an emulator, which may jump. */
 export function alarmOf(
   { emulator, config, system: { clock } }: Pick<Context, 'emulator' | 'config' | 'system'>,
-  unlessPaused: RetryRules['unlessPaused'],
+  unlessPaused: (work: Promise<unknown>) => Promise<unknown>,
 ): Alarm | undefined {
   if (emulator) return (dueAtMs, run) => emulator.time.at(dueAtMs, () => void emulator.time.track(unlessPaused(run())));
   return config.emulators.firestore ? (_, run) => clock.after(emulatorPollMs, () => void run()) : undefined;

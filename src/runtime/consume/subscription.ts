@@ -9,6 +9,7 @@ import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/sweep.ts';
 import { longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
 import { keyingDeadLetters } from '../../shared/keys/key-rules.ts';
+import type { Pass } from '../../shared/scheduling/request-driver.ts';
 import type { pullOptions } from '../../shared/transports/pull.ts';
 import { checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { Context } from '../context/context.ts';
@@ -41,9 +42,6 @@ export type SubscriptionConfig = {
   readonly controls?: ReturnType<typeof createControls>;
 };
 
-/** What a pass did for one subscription. `isCutShort`: it ran out of time. */
-export type SubscriptionPass = { readonly retries: number; readonly parked: number; readonly isCutShort: boolean };
-
 export type RunningSubscription = {
   readonly name: string;
   readonly consumer: string;
@@ -62,7 +60,7 @@ export type RunningSubscription = {
   /** Schedules a pass to run what is due. Absent for a pull too. @returns false if only a tick can do that */
   wakeNow?(): Promise<boolean>;
   /** One pass over its stored work. A pull reports no counts. */
-  tick(): Promise<SubscriptionPass | undefined>;
+  tick(): Promise<Pass>;
   /** The interface for `settled`; absent if the subscription was never pulled. */
   readonly work?: SubscriptionWork;
   /** @param atMostMs shortens the time that handlers get */
@@ -102,7 +100,7 @@ export async function openConsuming<Transaction>(
   given: TransportRules,
 ) {
   const { resources } = context;
-  const { known, controls } = given;
+  const { known } = given;
   if (known) context.forwarding.subscribed(fullSubscriptionName(name, context.config.projectId), known.topic);
   const route = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic, mode: consumer.mode });
   if (route.topic !== undefined) await resources.topic(route.topic);
@@ -115,7 +113,6 @@ export async function openConsuming<Transaction>(
   const waits = createRetries(context, {
     owner,
     isOrdered: given.isOrdered,
-    unlessPaused: controls.unlessPaused,
     isExpiring,
     mayExpire,
     isPushed: given.isPushed ?? false,
@@ -147,7 +144,7 @@ export async function openConsuming<Transaction>(
   const opened = await openLayers(context, { ...consumer, dedup, fifo, retry, retryNow }, layersOf, onDatabase);
   const layers = deliverEarly ? opened : waitingUntilDue(clock, opened);
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
-  const { leaseMs, maxRunMs } = readOptions(dedupOptions, dedup, context.config.tuning);
+  const { leaseMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = await retryPartsOf(context, consumer.mode === 'inbox');
   const keeping = (handle: VerdictHandler) => keepingDeadLetters(context, handle, route.refuses);
   return {
@@ -169,12 +166,12 @@ export async function openConsuming<Transaction>(
     shadowCounts: shadow.counts,
     /** Runs the messages that are waiting for a retry. */
     storedRetries: {
-      ...{ handle: keeping(layers), deadLetters, leaseMs, maxRunMs },
+      ...{ handle: keeping(layers), deadLetters, leaseMs },
       sweep: async (stream: string, places: SweepPlaces) => layers.sweep?.(stream, places),
       replaces: rules?.receives?.membership.replaces().map(shortName) ?? [],
     },
     /** The same for dead letters whose retry was requested; `undefined` if dead letters are not stored. */
-    deadLetterRetries: (places: SweepPlaces) => retryParts && { ...retryParts, owner, handle: layers, places, leaseMs, maxRunMs },
+    deadLetterRetries: retryParts && { ...retryParts, owner, handle: layers, leaseMs },
     /** Hands over a batch that is not full, and parks the early messages of streams. */
     flush(): void {
       batches?.flush();

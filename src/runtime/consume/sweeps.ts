@@ -1,7 +1,11 @@
 import { textOf } from '../../shared/core/errors.ts';
+import { requestTimeLimit } from '../../shared/core/time.ts';
 import type { FifoHandler } from '../../shared/fifo/fifo.ts';
 import type { Sweep } from '../../shared/fifo/sweep.ts';
+import type { DueSource } from '../../shared/scheduling/due-source.ts';
+import type { Driver } from '../../shared/scheduling/leased-runner.ts';
 import type { SharedPull } from '../../shared/transports/pull.ts';
+import { recheckTimeOf } from '../../shared/wake/decide.ts';
 import type { Context } from '../context/context.ts';
 
 /** While nothing is parked, a sweep only covers a listener that has stopped responding. */
@@ -9,6 +13,37 @@ const idleSweepMs = 1_800_000;
 
 /** The result of a sweep that did not query the store. */
 export const noSweep: Sweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
+
+/** Longer than any wait. */
+const horizonMs = 400 * 86_400_000;
+/** If more streams than this have parked messages, the next sweep is scheduled soon without reading each stream. */
+const mostStreamsRead = 50;
+
+export type SweepDriver = Driver & Partial<Pick<SharedPull, 'startSweeps'>>;
+
+/** The parked messages of a consumer. */
+export const parkedSource = <Transaction>(
+  context: Context<Transaction>,
+  consumer: string,
+  sweep: FifoHandler['sweep'],
+  driver: SweepDriver,
+): DueSource => ({
+  counts: 'parked',
+  runDue: () => driver.inRequest(async (scope) => ({ done: (await sweep(undefined, scope)).run, failed: 0, more: !scope.mayBegin() })),
+  // Protection: a pass schedules a wake-up for the next sweep.
+  async nextDueAtMs() {
+    const nowMs = context.system.clock.nowMs();
+    const times: number[] = [];
+    for await (const { dueAtMs } of (await context.store()).cursors.due(consumer, nowMs + horizonMs))
+      if (times.push(dueAtMs) > mostStreamsRead) return recheckTimeOf(nowMs);
+    return times.length === 0 ? undefined : Math.min(...times);
+  },
+  start() {
+    const periodic = skippingIdleSweeps(context, consumer, sweep);
+    driver.startSweeps?.(periodic.sweep);
+    return periodic;
+  },
+});
 
 /**
  * Skips the periodic sweeps of a consumer while a listener reports that it has no parked message. The listener is closed at the first one, because
@@ -18,7 +53,7 @@ export function skippingIdleSweeps<Transaction>(
   { store, system: { clock } }: Pick<Context<Transaction>, 'store' | 'system'>,
   consumer: string,
   sweepAll: FifoHandler['sweep'],
-): { readonly sweep: FifoHandler['sweep']; stop(): void } {
+): { readonly sweep: FifoHandler['sweep']; stop(): Promise<void> } {
   let stopWatch: (() => void) | undefined;
   let isIdle = false;
   let isStopped = false;
@@ -45,7 +80,7 @@ export function skippingIdleSweeps<Transaction>(
       if (!isStopped) stopWatch ??= cursors.watchParked?.(consumer, onParked, closeWatch);
       return found;
     },
-    stop() {
+    async stop() {
       isStopped = true;
       closeWatch();
     },
@@ -57,12 +92,14 @@ export function skippingIdleSweeps<Transaction>(
  * The command does not wait for a slot: its caller may be the handler that holds the last slot.
  */
 export const sweepingInPull =
-  ({ log }: Pick<Context, 'log'>, { places, hasFreePlace }: SharedPull, sweep: FifoHandler['sweep']) =>
+  ({ log, system }: Pick<Context, 'log' | 'system'>, { places, hasFreePlace }: SharedPull, sweep: FifoHandler['sweep']) =>
   async (stream: string): Promise<Sweep> => {
     const startsAtOnce = hasFreePlace();
     let found = noSweep;
     const swept = places.inPlace(async () => {
-      found = await sweep(stream, places);
+      // The stream's timer continues a long backlog.
+      const hasTime = requestTimeLimit(system.clock);
+      found = await sweep(stream, { ...places, mayBegin: () => places.mayBegin() && hasTime() });
     });
     if (startsAtOnce) await swept;
     else swept.catch((error: unknown) => log.error({ stream, reason: textOf(error) }, 'stream not swept'));

@@ -16,7 +16,7 @@ import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { createDelaysWithin } from '../../shared/delay/transactional.ts';
 import { oidcVerifier } from '../../shared/google/oidc.ts';
 import { createStoredTasks, isStoredQueue, storedQueueOf } from '../../shared/retries/stored-tasks.ts';
-import { createPushPlaces } from '../../shared/transports/push-places.ts';
+import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import type { Config } from '../config/config.ts';
 import { alarmOf } from '../consume/retries.ts';
 import { type Context, releasesWithoutQueue } from '../context/context.ts';
@@ -26,8 +26,6 @@ import { createDelayCommands } from './delay-commands.ts';
 import { checkReleaseDatabase } from './release-database.ts';
 import { type ReleaseServer, serveReleases } from './release-server.ts';
 import { createTaskCalls, type TaskCallsParts } from './task-calls.ts';
-
-const releasesAtOnce = 20;
 
 export type DelayParts<Transaction> = ReturnType<typeof createDelayParts<Transaction>>;
 export type DelayCommands = Awaited<ReturnType<DelayParts<unknown>['commands']>>;
@@ -145,19 +143,12 @@ export function createDelayParts<Transaction>(context: Context<Transaction>, wak
     taskCalls,
     release,
     missingTasks,
-    /** Publishes the due messages that wait in the database, even if a queue has since been configured. @returns how many @throws STORE_UNAVAILABLE */
-    async releaseStored(): Promise<number> {
-      const stored = await storedTasks();
-      const places = createPushPlaces(releasesAtOnce, system.clock);
-      return places.inRequest((scope) => stored.dispatchDue(scope, async (task) => (await ownCalls()).release(task)));
+    /** Publishes the due messages that wait in the database. A pass does so even if a queue has since been configured. */
+    async storedSource(): Promise<DueSource> {
+      const timers = releasesByTimer ? { alarm: alarmOf(context, (work) => work) } : undefined;
+      const source = (await storedTasks()).sourceOf(async (task) => (await ownCalls()).release(task), timers);
+      return storesTasks ? source : { ...source, nextDueAtMs: async () => undefined };
     },
-    /** Releases the messages that wait in the database when they are due, until it is stopped. */
-    async startReleasing() {
-      if (!releasesByTimer) return undefined;
-      const alarm = alarmOf(context, (work) => work);
-      return (await storedTasks()).start({ atOnce: releasesAtOnce, alarm }, async (task) => (await ownCalls()).release(task));
-    },
-    nextStoredAtMs: async () => (storesTasks ? (await storedTasks()).nextDueAtMs() : undefined),
     /** Operator commands, based on the current registry. Unlike `client`, this checks no queue and starts nothing. */
     async commands() {
       const parts = await services();

@@ -126,7 +126,7 @@ export async function receive<Transaction>(
   const shutDown = async (timeoutMs: number) => {
     controls.close();
     timers?.stop();
-    const ending = [...new Set([first, current])].flatMap(({ batches, waits }) => [batches?.close(), waits.stop()]);
+    const ending = [...new Set([first, current])].flatMap(({ batches, passes }) => [batches?.close(), passes.stop()]);
     const [left] = await Promise.all([places.close(timeoutMs), ...ending]);
     if (left > 0) log.error({ subscription: name, requests: left }, 'handler abandoned: it did not stop');
     await subscription.close();

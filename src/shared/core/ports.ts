@@ -165,4 +165,6 @@ export type SweepPlaces = {
   readonly signal: AbortSignal;
   /** Runs the work once a slot is free. Skips it if the transport is closing. */
   inPlace(work: () => Promise<unknown>): Promise<void>;
+  /** False while the transport is paused or closing, and once a request is too old to start more work. */
+  mayBegin?(): boolean;
 };

@@ -37,6 +37,12 @@ export const system: System = {
  */
 export const requestRunMs = 30_000;
 
+/** @returns a function that is true for `requestRunMs` from now */
+export function requestTimeLimit(clock: Clock): () => boolean {
+  const untilMs = clock.monotonicMs() + requestRunMs;
+  return () => clock.monotonicMs() < untilMs;
+}
+
 /** Replaces the wall clock with the store's, if available. Timestamps that are compared across machines must come from one clock. */
 export function inTimeOf({ nowMs }: { readonly nowMs?: () => number }, system: System): System {
   if (!nowMs) return system;

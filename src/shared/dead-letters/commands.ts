@@ -3,15 +3,15 @@ import type { Message } from '../core/message.ts';
 import { atOnce } from '../core/time.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../redrive/parse.ts';
 import type { Reason } from '../redrive/reasons.ts';
-import { inStreamOrder } from '../redrive/scan.ts';
 import { change, hold, isTaken } from './changes.ts';
 import { asOriginal, asTopicLetter } from './copies.ts';
-import { closed, isOfRelease, retryRequested } from './decide.ts';
+import { closed, isOfRelease, queueNameOf, retryRequested } from './decide.ts';
 import type { Selection } from './filter.ts';
 import type { DeadLetterInspection, GroupRange } from './inspection.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { Republish } from './republish.ts';
+import { inRetryOrder } from './retry-order.ts';
 import { ofGroup, selected, unchangedSince } from './selecting.ts';
 import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts';
 
@@ -134,15 +134,16 @@ export function createDeadLetterCommands(parts: CommandParts) {
   /** @returns how many it retried or discarded */
   const work = async (verb: Verb, given: Work): Promise<number> => {
     const act = verb === 'retry' ? retrying() : discard;
-    /** The last dead letter in progress per stream or key. Republishing assigns a new sequence number, so order matters. */
+    /** The last dead letter in progress per stream, ordering key or key. Retries must be requested in order. */
     const turns = new Map<string, Promise<Result>>();
     let count = 0;
     const one = async (seen: ListedDeadLetter) => {
-      const { consumer, key, stream } = seen.record;
-      const turn = (turns.get(stream || key) ?? Promise.resolve()).then(() => act(seen, given.batch?.id ?? ''));
-      turns.set(stream || key, turn);
+      const { consumer, key } = seen.record;
+      const queue = queueNameOf(seen.record) || key;
+      const turn = (turns.get(queue) ?? Promise.resolve()).then(() => act(seen, given.batch?.id ?? ''));
+      turns.set(queue, turn);
       const result = await turn;
-      if (turns.get(stream || key) === turn) turns.delete(stream || key);
+      if (turns.get(queue) === turn) turns.delete(queue);
       given.onResult?.(seen, result);
       if (result.kind === 'left') return;
       count += 1;
@@ -152,9 +153,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
         verb === 'retry' ? 'retry requested by an operator' : 'message discarded by an operator',
       );
     };
-    const placeOf = ({ record: { stream, epoch, seq } }: ListedDeadLetter) =>
-      verb === 'retry' && stream !== '' ? { stream, epoch, sequence: seq } : undefined;
-    await atOnce(writesAtOnce, inStreamOrder(chosen(given), placeOf), one, () => true);
+    await atOnce(writesAtOnce, verb === 'retry' ? inRetryOrder(parts, chosen(given)) : chosen(given), one, () => true);
     return count;
   };
 

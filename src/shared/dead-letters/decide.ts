@@ -110,6 +110,27 @@ export function isRunByService(record: Pick<DeadLetterRecord, 'imported' | 'reas
   return service === 'stores' && !isAwaited && reason !== 'tooOld' && !detail.startsWith('cut, ');
 }
 
+/** Dead letters with the same name are retried in order. Empty for a message without a stream or ordering key. */
+export const queueNameOf = ({ stream, message }: DeadLetterRecord): string => stream || (message?.orderingKey ?? '');
+
+export type Position = readonly number[];
+
+/** Messages that were published together share a publish time, and became dead letters in the order of their delivery. */
+export const positionOf = ({ epoch, seq, message, firstDeadAtMs }: DeadLetterRecord): Position => [
+  epoch,
+  seq,
+  message?.publishTimeMs ?? 0,
+  firstDeadAtMs,
+  Number(message?.messageId.replace(/\D/g, '').slice(-15)) || 0,
+];
+
+export const byPosition = (a: { readonly position: Position }, b: typeof a): number =>
+  a.position.reduce((order, value, index) => order || value - (b.position[index] ?? 0), 0);
+
+/** A queued retry is started by the process that ends the one before it. Its own due time is the fallback. */
+export const dueBehind = ({ record, count }: { readonly record: DeadLetterRecord; readonly count: number }, nowMs: number): number =>
+  Math.ceil(Math.max(record.runId === '' ? record.dueAtMs : 0, nowMs)) + Math.min(count, 60) * 1_000;
+
 /** A retry is abandoned after this many starts without a result, because its message may be crashing the process. */
 export const mostStarts = 5;
 

@@ -9,167 +9,118 @@ import {
   type Verdict,
   type VerdictHandler,
 } from '../core/delivery.ts';
-import { startDueWork } from '../core/due-work.ts';
-import { textOf } from '../core/errors.ts';
-import { Lease } from '../core/lease.ts';
-import { attribute, traceIdOf } from '../core/message.ts';
-import type { RecordStore, SweepPlaces } from '../core/ports.ts';
-import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import type { Lease } from '../core/lease.ts';
+import { attribute, type Message, traceIdOf } from '../core/message.ts';
+import type { Stored } from '../core/ports.ts';
+import { isReadable, refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { markingGivenUp } from '../dedup/given-up.ts';
 import { decideRedrive, decideResend } from '../dedup/redrive.ts';
 import { evidenceOf } from '../redrive/parse.ts';
 import { withoutSequence } from '../redrive/restore.ts';
+import { type Claimed, clockLagMs, isRefusal, type LeasedRecords, leaseOf, type Run, type RunEnd } from '../scheduling/leased-runner.ts';
 import { asOriginal } from './copies.ts';
-import { afterRetry, decideStart } from './decide.ts';
+import { afterRetry, decideStart, dueBehind, released } from './decide.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import { dedupIdOf, runsOf } from './record.ts';
+import { createRetryOrder } from './retry-order.ts';
 import type { DeadLetterRecord, RetryOwner } from './store.ts';
 
 export type RetryParts = DeadLetterParts & {
   readonly owner: RetryOwner;
   /** The consumer's layers. */
   readonly handle: VerdictHandler;
-  readonly places: SweepPlaces;
   readonly leaseMs: number;
-  /** After this time the lease of a handler that hangs is no longer renewed. */
-  readonly maxRunMs: number;
+  /** Called after a retried dead letter is stored as dead again. */
+  readonly onDeadLetter?: ((message: Message, letter: Pick<DeadLetterRecord, 'reason' | 'key'>) => unknown) | undefined;
 };
 
-export type RunningRetries = {
-  /** Starts a retry that this process has just requested, without waiting for the store to report it. */
-  offer(id: string): void;
-  /** Starts no more retries. Those that are running end with their transport. */
-  stop(): Promise<void>;
-};
+type RunParts = RetryParts & Run & { readonly order: ReturnType<typeof createRetryOrder> };
 
-const pageSize = 50;
-/** The store reports each change, so this only covers a report that was lost. */
-const pollMs = 3_600_000;
+/** Longer than any wait. */
+const horizonMs = 400 * 86_400_000;
 
-/** Runs the requested dead-letter retries of one consumer and subscription, each under a lease and in a concurrency slot. */
-export function startRetries(parts: RetryParts): RunningRetries {
-  const { store, owner, places, system, log } = parts;
-  const { clock } = system;
-  const stopped = Promise.withResolvers<false>();
-  let isStopped = false;
-  /** Retries waiting for a concurrency slot or a claim. Each promise resolves to whether its record changed. */
-  const starting = new Map<string, Promise<boolean>>();
-
-  const start = (id: string): Promise<boolean> => {
-    const known = starting.get(id);
-    if (known !== undefined) return known;
-    const { promise, resolve } = Promise.withResolvers<boolean>();
-    starting.set(id, promise);
-    void promise.then(() => starting.delete(id));
-    places
-      .inPlace(async () => {
-        const claimed = isStopped ? false : await claim(parts, id);
-        resolve(claimed !== false);
-        if (claimed instanceof Lease) await run(parts, id, claimed);
-      })
-      .catch(reportInterrupted(parts, id))
-      .finally(() => resolve(false));
-    return promise;
-  };
-
-  const work = startDueWork({
-    name: `the dead-letter retries of ${owner.subscription}`,
-    async pass() {
-      const ids = await store.due(owner, clock.nowMs(), pageSize);
-      // Hung handlers may never free a concurrency slot.
-      return Promise.race([stopped.promise, Promise.all(ids.map(start)).then((changed) => changed.includes(true))]);
-    },
-    // Watch without a lower bound, because due times use the store's clock, which may lag the local clock.
-    watch: (_, onNext, onError) => store.watch(owner, onNext, onError),
-    pollMs: () => pollMs,
-    clock,
-    log,
-  });
-
+/** The requested dead-letter retries of one consumer and subscription. */
+export function deadLetterRetries(parts: RetryParts): LeasedRecords {
+  const { store, owner, system } = parts;
+  const order = createRetryOrder(parts, owner);
   return {
-    offer: (id) => void start(id),
-    stop() {
-      isStopped = true;
-      stopped.resolve(false);
-      return work.stop();
+    ...parts,
+    name: `the dead-letter retries of ${owner.subscription}`,
+    due: (limit) => store.due(owner, system.clock.nowMs() + clockLagMs, limit),
+    async nextDueAtMs() {
+      const [id] = await store.due(owner, system.clock.nowMs() + horizonMs, 1);
+      return id === undefined ? undefined : ((await settledGet(parts, id))?.record.dueAtMs ?? 0);
+    },
+    watch: (_, onNext, onError) => store.watch(owner, onNext, onError),
+    claim: (id, run) => claim({ ...parts, ...run, order }, id),
+    async handOver(id) {
+      const current = await settledGet(parts, id);
+      if (current && isReadable(current.record) && current.record.state === 'retrying' && current.record.runId === '')
+        await setDue(parts, id, current, Math.floor(current.nowMs));
     },
   };
 }
 
-/** Runs the retries that are due, for a process that has CPU only within requests. @returns how many ran @throws STORE_UNAVAILABLE */
-export async function runDueDeadLetterRetries(parts: RetryParts, mayBegin: () => boolean): Promise<number> {
-  let count = 0;
-  const work = async (id: string) => {
-    const claimed = await claim(parts, id);
-    if (!(claimed instanceof Lease)) return;
-    count += 1;
-    await run(parts, id, claimed);
-  };
-  for (let isLeft = true; isLeft && mayBegin(); ) {
-    const [ids, before] = [await parts.store.due(parts.owner, parts.system.clock.nowMs(), pageSize), count];
-    await Promise.all(ids.map((id) => parts.places.inPlace(() => work(id)).catch(reportInterrupted(parts, id))));
-    isLeft = ids.length === pageSize && count > before;
+async function claim(parts: RunParts, id: string): Promise<Claimed> {
+  const { system, leaseMs, order, isNext } = parts;
+  for (let current = await settledGet(parts, id); current; ) {
+    refuseUnreadable(current.record, `the dead letter ${id}`);
+    const record = decideStart(current, system.randomId(), leaseMs, Math.ceil(current.nowMs));
+    if (!record || (!isNext && current.record.dueAtMs > current.nowMs)) return false;
+    const ahead = await order.ahead(id, record);
+    if (ahead) return setDue(parts, id, current, dueBehind(ahead, current.nowMs));
+    const put = await settledPut(parts, id, record, current.version, record.keepMs);
+    if (put.kind === 'applied') {
+      if (record.state === 'dead') return () => finish(parts, id, record);
+      const lease = leaseOf(parts, { key: id, record, ...put, keepMs: record.keepMs });
+      return () => run(parts, id, lease).finally(() => lease.drop());
+    }
+    if (!isNext || put.current?.record.starts !== 0) return true;
+    ({ current } = put);
   }
-  return count;
+  return false;
 }
 
-/** When the earliest retry is due, of those within the horizon. @throws STORE_UNAVAILABLE */
-export async function nextDeadLetterRetryAtMs(parts: Omit<RetryParts, 'places'>, horizonMs: number): Promise<number | undefined> {
-  const [id] = await parts.store.due(parts.owner, parts.system.clock.nowMs() + horizonMs, 1);
-  return id === undefined ? undefined : ((await settledGet(parts, id))?.record.dueAtMs ?? 0);
+/** Keeps the body for as long as its record. @returns how long that is */
+async function keep({ payloads, system }: RetryParts, record: DeadLetterRecord): Promise<number> {
+  const keepMs = record.keepMs + (record.state === 'retrying' ? Math.ceil(Math.max(record.dueAtMs - system.clock.nowMs(), 0)) : 0);
+  await extendBody(payloads, { ...record, keepMs });
+  return keepMs;
 }
 
-const reportInterrupted =
-  ({ log, owner }: RetryParts, id: string) =>
-  (error: unknown) =>
-    log.warn({ id, ...owner, reason: textOf(error) }, 'retry of a dead letter interrupted; it will be restarted');
-
-/** @returns the lease; or, if the retry is not to run here, whether its record was changed */
-async function claim(parts: RetryParts, id: string): Promise<Lease<DeadLetterRecord> | boolean> {
-  const { store, system, leaseMs, log } = parts;
-  const current = await settledGet(parts, id);
-  if (!current) return false;
-  refuseUnreadable(current.record, `the dead letter ${id}`);
-  const record = decideStart(current, system.randomId(), leaseMs, system.clock.nowMs());
-  if (!record) return false;
-  const put = await settledPut(parts, id, record, current.version, record.keepMs);
-  if (put.kind === 'lost') return true;
-  if (record.state === 'dead') {
-    reportDeadAgain(parts, id, record);
-    return true;
-  }
-  // Each renewal moves the due time, so other processes look again only when the lease may have run out.
-  const renewing: RecordStore<DeadLetterRecord> = {
-    get: (key) => store.get(key),
-    put: (key, next, ...rest) => store.put(key, next.runId === '' ? next : { ...next, dueAtMs: system.clock.nowMs() + leaseMs }, ...rest),
-  };
-  return new Lease(
-    { ...parts, store: renewing },
-    log,
-    { key: id, record, ...put, keepMs: record.keepMs },
-    { runMs: parts.maxRunMs, over: () => log.error({ id, key: record.key }, 'retry takes too long; another process may start it') },
-  );
+async function setDue(parts: RetryParts, id: string, { record, version }: Stored<DeadLetterRecord>, dueAtMs: number): Promise<true> {
+  const next = { ...released(record), rev: record.rev + 1, dueAtMs };
+  await settledPut(parts, id, next, version, await keep(parts, next));
+  return true;
 }
 
-async function run(parts: RetryParts, id: string, lease: Lease<DeadLetterRecord>): Promise<void> {
+async function run(parts: RunParts, id: string, lease: Lease<DeadLetterRecord>): Promise<RunEnd> {
   const record = lease.record();
-  try {
-    const signal = () => anySignal(parts.places.signal, lease.signal());
-    const verdict = await verdictOfRetry(parts, record, signal);
-    const failure = failureBehind(verdict) ?? (verdict.kind === 'deadLetter' ? (await runsOf(parts, record))?.failure : undefined);
-    const nowMs = parts.system.clock.nowMs();
-    const last = afterRetry(record, verdict, failure, nowMs);
-    const keepMs = last.keepMs + (last.state === 'retrying' ? Math.max(last.dueAtMs - nowMs, 0) : 0);
-    if (last.state !== 'closed') await extendBody(parts.payloads, { ...record, keepMs });
-    const end = () => lease.end(({ rev }) => ({ ...last, rev }), keepMs);
-    const ending = last.state === 'dead' ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), end) : end();
-    if ((await ending) === 'lost') return;
-    if (last.state === 'dead') reportDeadAgain(parts, id, last);
-    if (last.state === 'closed') parts.log.info({ id, ...parts.owner, key: record.key, result: verdict.reason }, 'retry succeeded');
-  } finally {
-    await lease.drop();
+  const verdict = await verdictOfRetry(parts, record, () => anySignal(parts.scope.signal, lease.signal()));
+  const failure = failureBehind(verdict) ?? (verdict.kind === 'deadLetter' ? (await runsOf(parts, record))?.failure : undefined);
+  const nowMs = Math.floor(parts.system.clock.nowMs());
+  let last = afterRetry(record, verdict, failure, nowMs);
+  if (isRefusal(verdict, parts.scope)) last = { ...last, starts: record.starts - 1, dueAtMs: nowMs };
+  else if (last.state === 'retrying') last = { ...last, dueAtMs: nowMs + parts.limitDelay(id, record.rev, last.dueAtMs - nowMs) };
+  const keepMs = await keep(parts, last);
+  const end = () => lease.end(({ rev }) => ({ ...last, rev }), keepMs);
+  const ending = last.state === 'dead' ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), end) : end();
+  if ((await ending) === 'lost') return {};
+  if (last.state === 'retrying') return { dueAtMs: last.dueAtMs };
+  if (last.state === 'closed') parts.log.info({ id, ...parts.owner, key: record.key, result: verdict.reason }, 'retry succeeded');
+  return finish(parts, id, { ...last, message: record.message });
+}
+
+async function finish(parts: RunParts, id: string, record: DeadLetterRecord): Promise<RunEnd> {
+  const { state, consumer, key, reason, detail, message } = record;
+  if (state === 'dead' && message) {
+    parts.meter.record('ptk.dead_letters', { consumer, reason });
+    const traceId = traceIdOf({ attributes: JSON.parse(message.attributes) });
+    parts.log.warn({ id, key, messageId: message.messageId, traceId, reason, detail }, 'dead letter');
+    await parts.onDeadLetter?.(asOriginal(record, (await loadMessage(parts.payloads, message)).message), { reason, key });
   }
+  return { next: await parts.order.next(id, record) };
 }
 
 async function verdictOfRetry(parts: RetryParts, record: DeadLetterRecord, signal: () => AbortSignal): Promise<Verdict> {
@@ -206,10 +157,4 @@ async function freeKey(parts: RetryParts, record: DeadLetterRecord): Promise<Ver
     if (put.kind === 'applied') return undefined;
     ({ current } = put);
   }
-}
-
-function reportDeadAgain({ log, meter }: RetryParts, id: string, { consumer, key, reason, detail, message }: DeadLetterRecord): void {
-  meter.record('ptk.dead_letters', { consumer, reason });
-  const traceId = message ? traceIdOf({ attributes: JSON.parse(message.attributes) }) : undefined;
-  log.warn({ id, key, messageId: message?.messageId, traceId, reason, detail }, 'dead letter');
 }

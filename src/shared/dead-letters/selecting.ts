@@ -5,7 +5,7 @@ import type { DeadLetterInspection, GroupRange } from './inspection.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { ListedDeadLetter } from './store.ts';
 
-const pageSize = 100;
+export const pageSize = 100;
 /** The records of a page of a group are read at once, each within the store's timeout. */
 const groupPageSize = 25;
 

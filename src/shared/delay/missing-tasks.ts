@@ -1,10 +1,10 @@
 import { exponentialBackOff } from '../core/back-off.ts';
 import { createDenials, deniedMs, isPermissionDenied } from '../core/denials.ts';
-import { type RunningWork, startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import type { Scheduler } from '../core/ports.ts';
 import { isReadable, settledGet } from '../core/records.ts';
 import { inTimeOf, timed } from '../core/time.ts';
+import { type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import type { EntryParts } from './entries.ts';
 import type { DelayRecord } from './ledger.ts';
 import type { ReleaseTarget } from './tasks.ts';

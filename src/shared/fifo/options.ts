@@ -112,7 +112,7 @@ export type FifoParts = LayerParts & {
   /** If it has an attempt limit, which should be `maxAttempts`, a failed message is parked for its back-off. Messages without a stream always follow it. */
   readonly retry?: RetryPolicy | undefined;
   /** Schedules a sweep of the stream for the end of a wait; must not reject. Without it, the retry runs with the next periodic sweep. */
-  readonly wake?: ((stream: string, wait: Wait) => Promise<void>) | undefined;
+  readonly wake?: ((stream: string, wait: Wait) => Promise<unknown>) | undefined;
   /** Set by `connect` for `settled`: receives a function that parks the early messages now, without waiting for `holdMs`. */
   readonly onHolds?: ((end: () => void) => void) | undefined;
   /** If several subscriptions share the consumer name, decides whether this layer's sweep may run a parked message. */

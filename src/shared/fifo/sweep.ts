@@ -1,11 +1,12 @@
 import { ack, type Verdict } from '../core/delivery.ts';
-import { textOf } from '../core/errors.ts';
-import type { SweepPlaces } from '../core/ports.ts';
+import { ToolkitError, textOf } from '../core/errors.ts';
+import type { Stored, SweepPlaces } from '../core/ports.ts';
 import { type Formatted, refuseUnreadable } from '../core/records.ts';
-import { atOnce, requestRunMs } from '../core/time.ts';
+import { atOnce, requestTimeLimit } from '../core/time.ts';
 import { waitFor } from '../core/wait.ts';
+import { limitImmediateRetries } from '../scheduling/immediate-retries.ts';
 import { conflictWithPassed } from './conflicts.ts';
-import { cursorKeyOf } from './cursor.ts';
+import { type Cursor, cursorKeyOf } from './cursor.ts';
 import { arrivalOf, decideSequence, restOfWaitMs } from './decide.ts';
 import { createCloseGap, missingMs, tellIfStuck } from './gaps.ts';
 import type { FifoLayer } from './options.ts';
@@ -21,6 +22,8 @@ export type Sweep = { readonly run: number; readonly removed: number; readonly g
 const streamsAtOnce = 16;
 /** The sweep does not wait for a handler that takes longer. */
 const streamMs = 60_000;
+/** The shortest delay after a run that ended with a nack. */
+const afterNackMs = 1_000;
 
 type Found = { -readonly [Name in keyof Sweep]: Sweep[Name] };
 
@@ -43,17 +46,33 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
     return parked !== undefined && !(await owns(place, parked));
   };
 
+  const limitDelay = limitImmediateRetries(log);
+  /** The rest of the back-off of a message that keeps asking for an immediate retry. */
+  const extraWaitMs = ({ stream, seq }: Place, cursor: Stored<Cursor> | undefined): number => {
+    const restMs = restOfWaitMs(cursor);
+    if (restMs === undefined || restMs > 0 || cursor?.record.last !== seq - 1) return 0;
+    const elapsedMs = cursor.nowMs - cursor.writtenAtMs;
+    return limitDelay(`${stream} ${seq}`, cursor.record.rev, restMs + elapsedMs) - elapsedMs;
+  };
+
+  /** Sets the stream's timer if it leaves a message that is runnable, or that waits only for time to pass. */
   const sweepStream = async (stream: string, found: Found, bounds: Pick<Guard, 'context' | 'mayContinue'>): Promise<void> => {
+    const wakeIn = async (waitMs: number): Promise<void> => {
+      if ((await layer.wake?.(stream, waitFor(waitMs))) === false) throw new ToolkitError('STORE_UNAVAILABLE', 'stream timer not stored');
+    };
     const checkAgainIn = async (place: Place, waitMs: number): Promise<void> => {
       if (waitMs !== sweepAfterMs) await store.postpone(place, clock.nowMs() + waitMs);
     };
-    /** Runs without a guard delivery, since Pub/Sub will not redeliver a parked message. Resolves to whether the stream can continue. */
+    /** Runs without a guard delivery, since Pub/Sub will not redeliver a parked message. Resolves to false if it has set the timer. */
     const run = async (place: Place, turn?: Turn): Promise<boolean> => {
       const answers: Verdict[] = [];
       const settle = (verdict: Verdict) => void answers.push(verdict);
       const count = await drain({ ...bounds, place: { ...place, seq: 0 }, verdict: ack('parked'), settle }, turn);
       found.run += count;
-      return answers.at(-1)?.kind !== 'nack';
+      const last = answers.at(-1);
+      if (last?.kind !== 'nack' || !bounds.mayContinue()) return true;
+      await wakeIn(Math.max(limitDelay(`${stream} ${place.seq}`, clock.monotonicMs(), last.retryAfterMs ?? 0), afterNackMs));
+      return false;
     };
     while (bounds.mayContinue()) {
       const lowest = await store.lowest(consumer, stream);
@@ -64,6 +83,8 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       // A run has taken it since the first read.
       if (!parked || (owns && !(await owns(place, parked)))) return;
       const waitingMs = missingMs(cursor, clock.nowMs() - parkedAtMs);
+      const extraMs = extraWaitMs(place, cursor);
+      if (extraMs > 0) return await wakeIn(extraMs);
       const taken = await take(place, parked, 0, { cursor, isParked: true, waitingMs });
       switch (taken.kind) {
         case 'turn':
@@ -99,9 +120,10 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
         }
         case 'backOff':
           tellIfStuck(layer, stream, cursor);
+          await wakeIn(taken.retryAfterMs);
           return await checkAgainIn(place, Math.min(taken.retryAfterMs, gapTimeoutMs));
         case 'waiting':
-          await layer.wake?.(stream, waitFor(taken.retryAfterMs));
+          await wakeIn(taken.retryAfterMs);
           return await checkAgainIn(place, taken.retryAfterMs);
         case 'blocked':
         case 'newEpoch':
@@ -109,9 +131,12 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
           log.error({ stream, epoch: place.epoch, ...cursor?.record.blocked }, 'stream blocked');
           return;
         default:
+          // The run that holds the stream may have crashed.
+          await wakeIn(taken.retryAfterMs);
           return tellIfStuck(layer, stream, cursor);
       }
     }
+    await wakeIn(0);
   };
 
   return async (only, places) => {
@@ -120,9 +145,9 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       signal: new AbortController().signal,
       inPlace: async (work) => void (await work()),
     };
-    // A sweep of one stream, or without a transport's concurrency slots, runs within a request and therefore has a time limit.
-    const untilMs = places && only === undefined ? Number.POSITIVE_INFINITY : clock.monotonicMs() + requestRunMs;
-    const mayContinue = () => clock.monotonicMs() < untilMs && !signal.aborted;
+    // Unless its transport decides, a sweep of one stream or without concurrency slots has the time limit of a request.
+    const hasTime = places && only === undefined ? () => true : requestTimeLimit(clock);
+    const mayContinue = () => (places?.mayBegin?.() ?? hasTime()) && !signal.aborted;
     if (only !== undefined) {
       await sweepStream(only, found, { context: { signal }, mayContinue });
       return found;
@@ -131,9 +156,8 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
     const look = async (lowest: Place & Formatted): Promise<void> => {
       const { stream } = lowest;
       from = stream;
-      const othersAtMs = clock.monotonicMs() + requestRunMs;
-      const isTurnOver = () => clock.monotonicMs() >= othersAtMs;
-      const bounds = { context: { signal }, mayContinue: () => mayContinue() && !isTurnOver() };
+      const hasTurn = requestTimeLimit(clock);
+      const bounds = { context: { signal }, mayContinue: () => mayContinue() && hasTurn() };
       try {
         // If this version postponed a message in a newer format, the newer version would never find it due.
         refuseUnreadable(lowest, 'the lowest parked message');
@@ -142,7 +166,7 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
         // Postpone first, so that a stream that crashes this process cannot keep the next sweep from reaching other streams.
         await store.postpone(lowest, clock.nowMs() + sweepAfterMs);
         await sweepStream(stream, found, bounds);
-        isLeft ||= isTurnOver();
+        isLeft ||= !hasTurn();
       } catch (error) {
         log.error({ stream, reason: textOf(error) }, 'stream not swept');
       }

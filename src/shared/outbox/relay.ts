@@ -1,10 +1,10 @@
 import { createDenials, deniedMs } from '../core/denials.ts';
-import { type DueWork, type RunningWork, startDueWork } from '../core/due-work.ts';
 import { textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
 import { atOnce, inTimeOf, requestRunMs, timed, within } from '../core/time.ts';
+import { type DueWork, type RunningWork, startDueWork } from '../scheduling/timer-driver.ts';
 import { createUnloading } from './carrying.ts';
 import { standbyRules } from './decide.ts';
 import { createHeadStart, type OwnOutbox } from './head-start.ts';

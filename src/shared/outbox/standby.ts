@@ -1,5 +1,5 @@
-import type { DueWork } from '../core/due-work.ts';
 import type { Clock } from '../core/ports.ts';
+import type { DueWork } from '../scheduling/timer-driver.ts';
 import { recentVain, standbyRules } from './decide.ts';
 
 export type Standby = ReturnType<typeof createStandby>;

@@ -92,7 +92,7 @@ const maxBuffered = 1_000;
  * Yields stream messages last, in sequence order. Dead letters arrive in any order, and get their new sequence numbers in the order
  * yielded.
  */
-export async function* inStreamOrder<T>(all: AsyncIterable<T>, placeOf: (item: T) => SequenceRef | undefined): AsyncGenerator<T> {
+async function* inStreamOrder<T>(all: AsyncIterable<T>, placeOf: (item: T) => SequenceRef | undefined): AsyncGenerator<T> {
   const buffered: { readonly item: T; readonly place: SequenceRef }[] = [];
   const sorted = () =>
     buffered

@@ -105,9 +105,8 @@ export async function recordTimer(parts: WaitParts, stream: string, wait: Wait):
   const timer = { ...fresh(parts, Math.ceil(endOfWait(wait, parts.store.nowMs()))), stream };
   for (let current: Stored<RetryRecord> | undefined; ; ) {
     if (current) refuseUnreadable(current.record, `the timer of stream ${stream}`);
-    // A timer that fires early is set again; one that fires late delays its stream.
-    if (current && current.record.dueAtMs <= timer.dueAtMs && current.record.dueAtMs > current.nowMs)
-      return { id, dueAtMs: current.record.dueAtMs };
+    // A timer that fires early is set again. A claimed timer is about to be deleted, so it is always replaced.
+    if (current?.record.runId === '' && current.record.dueAtMs <= timer.dueAtMs) return { id, dueAtMs: current.record.dueAtMs };
     const put = await settledPut(parts, id, timer, current?.version ?? 'absent', 'forever');
     if (put.kind === 'applied') return { id, dueAtMs: timer.dueAtMs };
     ({ current } = put);

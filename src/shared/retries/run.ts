@@ -1,53 +1,66 @@
 import { logDeadLetter } from '../core/dead-letter-log.ts';
 import { anySignal, type DeliveryContext, deadLetter, lazyContext, nack, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
-import { Lease } from '../core/lease.ts';
+import type { Lease } from '../core/lease.ts';
 import { type Message, traceIdOf } from '../core/message.ts';
-import type { DeadLetters, RecordStore, Stored } from '../core/ports.ts';
-import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import type { DeadLetters, Stored } from '../core/ports.ts';
+import { isReadable, refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import { inTimeOf } from '../core/time.ts';
 import { extendBody, loadMessage } from '../dead-letters/messages.ts';
+import type { Scope } from '../scheduling/due-source.ts';
+import { type Claimed, isRefusal, type LeasedRecords, leaseOf, type Run, type RunEnd } from '../scheduling/leased-runner.ts';
 import { isHeld, isStaleCopy, queuedDueAtMs, queuedSlackMs, rescheduled, withCheck } from './decide.ts';
 import { bodyKeepMs, type WaitParts } from './parts.ts';
 import type { RetryRecord } from './store.ts';
 
-export type RunParts = WaitParts & {
+export type RetryHandlers = {
   /** The consumer's layers. */
   readonly handle: (message: Message, context: DeliveryContext) => Promise<Verdict>;
   /** Runs the parked messages of a stream. */
-  readonly sweep: (stream: string) => Promise<unknown>;
+  readonly sweep: (stream: string, scope: Scope) => Promise<unknown>;
   readonly deadLetters: DeadLetters;
-  readonly signal: AbortSignal;
   readonly leaseMs: number;
-  /** After this time the lease of a handler that hangs is no longer renewed. */
-  readonly maxRunMs: number;
 };
 
-/** What follows a run: the record's next due time, or the next message of its queue. */
-export type RunEnd = { readonly dueAtMs?: number; readonly next?: string | undefined };
+type RunParts = WaitParts & RetryHandlers & Run;
 
-/** The work for a record that this process has claimed; or, if there is none, whether the record was changed. */
-export type Claimed = (() => Promise<RunEnd>) | boolean;
+/** The stored messages and stream timers of one subscription. */
+export function storedRetries(given: WaitParts & RetryHandlers): LeasedRecords {
+  const { store, owner } = given;
+  const parts = { ...given, system: inTimeOf(store, given.system) };
+  return {
+    ...parts,
+    name: `the retries of ${owner.subscription}`,
+    due: (limit) => store.due(owner, limit),
+    nextDueAtMs: () => store.nextDueAtMs(owner),
+    watch: (_, onNext, onError) => store.watch(owner, onNext, onError),
+    claim: (id, run) => claim({ ...parts, ...run }, id),
+    async handOver(id) {
+      const current = await settledGet(parts, id);
+      if (current && isReadable(current.record) && current.record.isQueued && !isHeld(current))
+        await setDue(parts, id, current, { isQueued: true, dueAtMs: Math.floor(current.nowMs) });
+    },
+  };
+}
 
 /**
  * Claims a record that is due, or a queued message whose turn has come.
  * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
-export async function claim(parts: RunParts, id: string): Promise<Claimed> {
-  const { store, system, leaseMs, log } = parts;
+async function claim(parts: RunParts, id: string): Promise<Claimed> {
+  const { store, system, leaseMs } = parts;
   for (let current = await settledGet(parts, id); current; ) {
     const { record, version, nowMs } = current;
     refuseUnreadable(record, `the retry ${id}`);
     const isDue = record.dueAtMs <= nowMs;
     if (isHeld(current) || !(isDue || record.isQueued)) return false;
     if (isStaleCopy(record, nowMs)) return store.remove(id, version).then(() => true);
-    // A timer that is lost in a crash is covered by the sweep. A deletion whose response was lost looks like another process's, so both sweep.
-    if (!record.message) return store.remove(id, version).then(() => () => parts.sweep(record.stream).then(() => ({})));
     const first = record.queue === '' ? undefined : await store.endOf(record.queue, 'first');
     // Protection: the stored messages of an ordering key run in order.
     const ahead = first?.id === id ? undefined : first?.record;
     const isWaiting = ahead !== undefined || record.waitsUntilMs > nowMs;
     const place = { isQueued: ahead !== undefined, dueAtMs: ahead ? queuedDueAtMs(ahead, nowMs) : record.waitsUntilMs };
-    if (isWaiting && record.checkFromMs > nowMs) return (isDue || !ahead) && postponed(parts, id, current, place);
+    if (isWaiting && record.checkFromMs > nowMs) return (isDue || !ahead) && setDue(parts, id, current, place);
     // Time spent in a queue does not count as time spent failing.
     // Protection: a queued message does not age.
     const agedFromMs = record.isQueued ? Math.ceil(nowMs) : record.agedFromMs;
@@ -59,14 +72,7 @@ export async function claim(parts: RunParts, id: string): Promise<Claimed> {
       ({ current } = put);
       continue;
     }
-    // Each renewal moves the due time, so other processes look again only when the lease may have run out.
-    const renewing: RecordStore<RetryRecord> = {
-      get: (key) => store.get(key),
-      put: (key, next, ...rest) =>
-        store.put(key, next.runId === '' ? next : { ...next, dueAtMs: Math.ceil(store.nowMs() + leaseMs) }, ...rest),
-    };
-    const longest = { runMs: parts.maxRunMs, over: () => log.error({ id }, 'retry takes too long; another process may start it') };
-    const lease = new Lease({ ...parts, store: renewing }, log, { key: id, record: claimed, ...put, keepMs: 'forever' }, longest);
+    const lease = leaseOf(parts, { key: id, record: claimed, ...put, keepMs: 'forever' });
     return () => (isWaiting ? check(parts, id, lease, place.dueAtMs) : run(parts, id, lease)).finally(() => lease.drop());
   }
   return false;
@@ -74,12 +80,7 @@ export async function claim(parts: RunParts, id: string): Promise<Claimed> {
 
 type Place = Pick<RetryRecord, 'isQueued' | 'dueAtMs'>;
 
-async function postponed(
-  parts: RunParts,
-  id: string,
-  { record, version }: Stored<RetryRecord>,
-  { isQueued, dueAtMs }: Place,
-): Promise<true> {
+async function setDue(parts: WaitParts, id: string, { record, version }: Stored<RetryRecord>, { isQueued, dueAtMs }: Place): Promise<true> {
   const next = {
     ...record,
     rev: record.rev + 1,
@@ -94,11 +95,25 @@ async function postponed(
 
 async function run(parts: RunParts, id: string, lease: Lease<RetryRecord>): Promise<RunEnd> {
   const record = lease.record();
+  if (!record.message) return sweep(parts, id, lease);
   const verdict = await verdictOfRun(parts, lease, false);
-  if (verdict.kind !== 'nack' || (record.isCopy && verdict.reason !== 'storeUnavailable')) return finish(parts, id, lease);
   const nowMs = parts.store.nowMs();
+  if (isRefusal(verdict, parts.scope)) return free(parts, lease, Math.floor(nowMs), record.checkFromMs);
+  if (verdict.kind !== 'nack' || (record.isCopy && verdict.reason !== 'storeUnavailable'))
+    return { ...(await finish(parts, id, lease)), verdict };
   const schedule = rescheduled(record, verdict, nowMs, parts.system.random());
-  return free(parts, lease, schedule.dueAtMs, nextCheckMs(parts, record, verdict), { ...schedule, waitsUntilMs: schedule.dueAtMs });
+  const dueAtMs = Math.round(nowMs + parts.limitDelay(id, record.rev, schedule.dueAtMs - nowMs));
+  return { ...(await free(parts, lease, dueAtMs, nextCheckMs(parts, record, verdict), { ...schedule, waitsUntilMs: dueAtMs })), verdict };
+}
+
+/** Holds a stream's timer until its sweep has ended. A sweep that leaves work sets the timer again, which ends the lease. */
+async function sweep(parts: RunParts, id: string, lease: Lease<RetryRecord>): Promise<RunEnd> {
+  const { stream, runId } = lease.record();
+  await parts.sweep(stream, parts.scope);
+  await lease.drop();
+  const current = await settledGet(parts, id);
+  if (current?.record.runId === runId) await parts.store.remove(id, current.version);
+  return {};
 }
 
 /** Deletes a waiting message if it has become a duplicate. */
@@ -142,7 +157,7 @@ async function finish(parts: RunParts, id: string, lease: Lease<RetryRecord>): P
 /** A dead letter has been written when this resolves. */
 async function verdictOfRun(parts: RunParts, lease: Lease<RetryRecord>, checkOnly: boolean): Promise<Verdict> {
   const record = lease.record();
-  const signal = () => anySignal(parts.signal, lease.signal());
+  const signal = () => anySignal(parts.scope.signal, lease.signal());
   if (!record.message) throw new Error('the retry has no message');
   const { message, isWhole } = await loadMessage(parts.payloads, record.message);
   const verdict = isWhole

@@ -3,15 +3,16 @@ import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Scheduler, TaskName } from '../core/ports.ts';
 import { settledGet } from '../core/records.ts';
-import { within } from '../core/time.ts';
+import { requestTimeLimit, within } from '../core/time.ts';
 import type { DispatchedTask, Released } from '../delay/dispatch.ts';
 import { hopMs } from '../delay/tasks.ts';
 import { createLimiter } from '../outbox/limiter.ts';
+import type { DueSource, Scope } from '../scheduling/due-source.ts';
+import { type Alarm, createLeasedRunner, type RunEnd } from '../scheduling/leased-runner.ts';
 import { retryIdOf } from './decide.ts';
-import { createRequestRetries, type Scope } from './in-request.ts';
 import type { WaitParts } from './parts.ts';
 import { recordOnce } from './record.ts';
-import { type Alarm, startScheduler } from './scheduler.ts';
+import { storedRetries } from './run.ts';
 
 // Without Cloud Tasks, the task of a delayed message is a record among the stored retries, and a timer or a tick dispatches it.
 
@@ -23,6 +24,7 @@ export const isStoredQueue = (queue: string): boolean => queue.endsWith('/locati
 const owner = { consumer: 'ptk-release', subscription: '' };
 const leaseMs = 60_000;
 const stopMs = 3_000;
+const releasesAtOnce = 20;
 
 type Release = (task: DispatchedTask) => Promise<Released>;
 
@@ -52,55 +54,48 @@ export function createStoredTasks(given: StoredTasksParts) {
     stateOf: async () => 'running',
   };
 
-  /** A task that fails backs off. */
-  const dispatching = (release: Release) => {
+  /** Dispatches due tasks. A task that fails backs off. */
+  const sourceOf = (release: Release, timers: { readonly alarm: Alarm | undefined } | undefined): DueSource => {
     const handle = async ({ messageId: id, data }: Message, { failures = 0, checkOnly = false }): Promise<Verdict> => {
       if (checkOnly) return nack('early');
       try {
         const { kind } = await release({ id, queue: 'ptk-tick', body: Buffer.from(data).toString(), attempt: failures + 1 });
-        return kind === 'busy' ? nack('inProgress') : ack('processed');
+        return kind === 'busy' ? nack('inProgress') : ack(kind === 'published' ? 'processed' : 'skipped');
       } catch (error) {
         log.warn({ task: id, attempt: failures + 1, reason: textOf(error) }, 'not released');
         return nack('failed');
       }
     };
-    const nothing = async () => {};
     // A task names a large message by its ledger entry, so its own body is never missing.
     const deadLetters = { publish: () => Promise.reject(new Error('the body of the task is missing')) };
-    return { ...parts, handle, sweep: nothing, wake: nothing, deadLetters, leaseMs, maxRunMs: leaseMs };
-  };
-
-  return {
-    scheduler,
-    /** Dispatches the tasks that are due. @returns how many messages were published @throws STORE_UNAVAILABLE */
-    async dispatchDue(scope: Scope, release: Release): Promise<number> {
-      let published = 0;
-      const counting: Release = async (task) => {
-        const released = await release(task);
-        if (released.kind === 'published') published += 1;
-        return released;
-      };
-      await createRequestRetries(dispatching(counting)).runDue(scope);
-      return published;
-    },
-    /** Dispatches each task when it is due. `stop` waits for the dispatches that have begun. */
-    start({ atOnce, alarm }: { readonly atOnce: number; readonly alarm: Alarm | undefined }, release: Release) {
-      const limited = createLimiter(parts.system.clock, atOnce, Number.POSITIVE_INFINITY);
-      const running = new Set<Promise<unknown>>();
-      const inPlace = async (work: () => Promise<unknown>) => {
-        const one = limited(work);
-        running.add(one);
-        await one.finally(() => running.delete(one));
-      };
-      const timers = startScheduler({ ...dispatching(release), alarm, places: { signal: new AbortController().signal, inPlace } });
+    const records = storedRetries({ ...parts, handle, async sweep() {}, deadLetters, leaseMs });
+    const { clock } = parts.system;
+    const limited = createLimiter(clock, releasesAtOnce, Number.POSITIVE_INFINITY);
+    let isStopped = false;
+    const scope: Scope = {
+      signal: new AbortController().signal,
+      inPlace: async (work) => void (await limited(work)),
+      mayBegin: () => !isStopped,
+    };
+    const { source, ended } = createLeasedRunner(
+      { ...records, name: 'the release of delayed messages', countOf },
+      { inRequest: (pass) => pass({ ...scope, mayBegin: requestTimeLimit(clock) }), timers: timers && { ...timers, scope } },
+    );
+    const start = () => {
+      isStopped = false;
+      const running = source.start();
       return {
-        settle: timers.settle,
-        async stop(): Promise<void> {
-          await timers.stop();
-          await within(parts.system.clock, stopMs, 'SERVICE_UNAVAILABLE', 'a release', Promise.allSettled(running)).catch(() => {});
+        async stop() {
+          isStopped = true;
+          await running.stop();
+          await within(clock, stopMs, 'SERVICE_UNAVAILABLE', 'a release', ended()).catch(() => {});
         },
       };
-    },
-    nextDueAtMs: () => store.nextDueAtMs(owner),
+    };
+    return { ...source, counts: 'published', start };
   };
+
+  return { scheduler, sourceOf };
 }
+
+const countOf = ({ verdict }: RunEnd) => (verdict?.reason === 'processed' ? 'done' : verdict?.reason === 'failed' ? 'failed' : undefined);

@@ -40,9 +40,9 @@ export function createAsides(outstanding: { readonly messages: number; readonly 
           }),
       };
     },
-    count: () => bytesOf.size,
-    /** Returns the function that grants a slot to the longest-waiting delivery. */
-    nextReturning: () => returning.shift(),
+    waiting: bytesOf as { readonly size: number },
+    /** Each function grants a slot to a delivery, the longest-waiting first. */
+    returning,
     forget,
     /** Aborts the waiting deliveries, whose handlers have not started. */
     close(why: Error): void {

@@ -23,11 +23,11 @@ type Failed = { readonly messageId: string; readonly nextId: string | undefined;
 export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) => void) {
   const queues = new Map<string, PulledDelivery[]>();
   const failed = new Map<string, Failed>();
-  let count = 0;
+  const waiting = { size: 0 };
   let isClosed = false;
 
   const nackAll = (deliveries: readonly PulledDelivery[]) => {
-    count -= deliveries.length;
+    waiting.size -= deliveries.length;
     for (const delivery of deliveries) delivery.nack();
   };
   /**
@@ -62,7 +62,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       const behind = failed.get(key)?.late ?? queues.get(key);
       if (behind) {
         behind.push(delivery);
-        count += 1;
+        waiting.size += 1;
       } else {
         if (key !== '') queues.set(key, [delivery]);
         admit(delivery);
@@ -77,7 +77,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       const [next] = queue;
       // Protection: no message overtakes a nacked one of its ordering key.
       if (isAcked && next && !next.isSettled) {
-        count -= 1;
+        waiting.size -= 1;
         admit(next);
         return;
       }
@@ -89,7 +89,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       if (nacked) fail(key, nacked.message);
     },
     /** How many deliveries wait behind another message. */
-    count: (): number => count,
+    waiting,
     /** Ends the timers. Each queue ends with its head. */
     close(): void {
       isClosed = true;

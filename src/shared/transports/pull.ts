@@ -8,6 +8,7 @@ import { type Options, type OptionTable, readOptions } from '../core/options.ts'
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { jittered, within } from '../core/time.ts';
+import type { Scope } from '../scheduling/due-source.ts';
 import { createAsides } from './pull-aside.ts';
 import type { ClosingClient, DeliveryParts, PulledDelivery } from './pull-client.ts';
 import { checkClient, pulledDelivery } from './pull-client.ts';
@@ -87,9 +88,13 @@ export type PullRules = {
   readonly ackDelayMs?: number | undefined;
 };
 
+type Sweeper = NonNullable<PullParts['handle']['sweep']>;
+
 export type SharedPull = Pull & {
   /** For other work that counts against the concurrency, waits during a pause, and ends with the pull. */
-  readonly places: SweepPlaces;
+  readonly places: Scope;
+  /** Calls `sweep` now and about every `sweepEveryMs`, until the pull closes. */
+  startSweeps(sweep: Sweeper): void;
   /** Whether `inPlace` would begin its work at once. */
   hasFreePlace(): boolean;
   /** Closes the streams and nacks deliveries without a slot. Work that has a slot continues. */
@@ -157,7 +162,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     if (isClosing) return received.nack();
     if (ordering === 'unknown') toldOrdering ??= intake?.toldOrdering();
     unsettled += 1;
-    (isOrdered() ? keyQueues.add : admit)(pulledDelivery(received, deliveryParts));
+    (received.orderingKey && isOrdered() ? keyQueues.add : admit)(pulledDelivery(received, deliveryParts));
     fillPlaces();
   };
   const intakeParts: IntakeParts = {
@@ -191,13 +196,13 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
   /** Resolves when the pull is closing and nothing runs any more. */
   const idle = Promise.withResolvers<void>();
 
-  const taken = () => running.size - asides.count() + sweepPlaces;
+  const taken = () => running.size - asides.waiting.size + sweepPlaces;
   /** While the pull is closing, work gets a slot only to be skipped. */
   const mayBegin = () => isClosing || (!isPaused && (admission?.admits(taken()) ?? true));
   /** New deliveries alternate with resuming deliveries and sweep work, so that neither side starves the other. */
   const nextToPlace = () => {
-    if (!mayBegin()) return asides.nextReturning();
-    const toResume = () => asides.nextReturning() ?? toSweep.shift();
+    if (!mayBegin()) return asides.returning.shift();
+    const toResume = () => asides.returning.shift() ?? toSweep.shift();
     return isSweepsTurn ? (toResume() ?? waiting.shift()) : (waiting.shift() ?? toResume());
   };
   const fillPlaces = () => {
@@ -208,7 +213,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
       if (typeof next === 'function') next();
       else if (!next.isSettled) void run(next);
     }
-    const aside = asides.count() + held.size + keyQueues.count();
+    const aside = asides.waiting.size + held.size + keyQueues.waiting.size;
     const isRateUnused = waiting.length === 0 && admission !== undefined && admission.isUnused(taken());
     intake?.adjust({ aside, busy: aside + (pace?.running() ?? 0), all: unsettled, isRateUnused });
     admission?.watch(!isClosing && !isPaused && unsettled + toSweep.length > 0);
@@ -268,7 +273,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     maxExtensionMs,
     onSettled(delivery, isAcked) {
       unsettled -= 1;
-      keyQueues.settled(delivery, isAcked);
+      if (delivery.message.orderingKey !== '') keyQueues.settled(delivery, isAcked);
     },
     onLost(delivery, why, reason) {
       meter?.record('ptk.pull.extension_ended', { why });
@@ -308,21 +313,19 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
       fillPlaces();
     }
   };
-  const sweep = async () => {
-    if (isPaused) {
-      cancelSweep = sweepLater();
-      return;
-    }
-    isSweeping = true;
-    const { signal } = stopSweep;
-    await handle.sweep?.(undefined, { signal, inPlace }).catch((error: unknown) => log.warn({ reason: textOf(error) }, 'not swept'));
-    isSweeping = false;
-    if (!isClosing) cancelSweep = sweepLater();
-    fillPlaces();
+  const places: Scope = { signal: stopSweep.signal, inPlace, mayBegin: () => !isPaused && !isClosing };
+  let cancelSweep = () => {};
+  const sweepAfter = (sweep: Sweeper, delayMs = jittered(system, sweepEveryMs)) => {
+    const once = async () => {
+      isSweeping = true;
+      if (!isPaused) await sweep(undefined, places).catch((error: unknown) => log.warn({ reason: textOf(error) }, 'not swept'));
+      isSweeping = false;
+      if (!isClosing) sweepAfter(sweep);
+      fillPlaces();
+    };
+    cancelSweep = clock.after(delayMs, () => void once());
   };
-  const sweepLater = () => clock.after(jittered(system, sweepEveryMs), () => void sweep());
-  const firstSweep = () => (parts.sweepsAtStart ? clock.after(0, () => void sweep()) : sweepLater());
-  let cancelSweep = handle.sweep ? firstSweep() : () => {};
+  if (handle.sweep) sweepAfter(handle.sweep.bind(handle), parts.sweepsAtStart ? 0 : undefined);
 
   /** Closes the streams before it nacks, so that the messages go to other workers and do not come back here. */
   const stopIntake = (busyMs: number, why: string) => {
@@ -389,7 +392,8 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
 
   intake.open();
   return {
-    places: { signal: stopSweep.signal, inPlace },
+    places,
+    startSweeps: (sweep) => sweepAfter(sweep, 0),
     hasFreePlace: () => taken() < concurrency && mayBegin(),
     pause,
     resume,

@@ -1,12 +1,7 @@
 import type { Clock, SweepPlaces } from '../core/ports.ts';
 import { requestRunMs, within } from '../core/time.ts';
+import type { Scope } from '../scheduling/due-source.ts';
 import { createAdmission, type Pace } from './pull-pace.ts';
-
-/** The work of one request. */
-export type RequestScope = SweepPlaces & {
-  /** False once the request is answered or too old to begin more work, and while the receiver is paused or closing. */
-  mayBegin(): boolean;
-};
 
 export type PushPlaces = ReturnType<typeof createPushPlaces>;
 
@@ -60,7 +55,7 @@ export function createPushPlaces(concurrency: number, clock: Clock, pace?: Pace)
 
   return {
     /** Resolves once `answer` and all work that it started have ended. Work that gets no slot in time is skipped. */
-    inRequest<T>(answer: (scope: RequestScope) => Promise<T>): Promise<T> {
+    inRequest<T>(answer: (scope: Scope) => Promise<T>): Promise<T> {
       const stop = new AbortController();
       const untilMs = clock.monotonicMs() + requestRunMs;
       const started = new Set<Promise<void>>();

@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest';
-import { createRequestPasses } from '../../../src/runtime/background/request-passes.ts';
 import { createControls } from '../../../src/runtime/consume/controls.ts';
 import { pause } from '../../../src/shared/core/time.ts';
-import { createPushPlaces, type RequestScope } from '../../../src/shared/transports/push-places.ts';
+import { runSources } from '../../../src/shared/scheduling/request-driver.ts';
+import { createPushPlaces } from '../../../src/shared/transports/push-places.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
@@ -16,23 +16,16 @@ test('a request that is answered begins no more work', async () => {
 test('a pass whose sweep fails still waits for its retries', async () => {
   const system = manualSystem();
   const events: string[] = [];
-  const deadLetterRetries = (scope: RequestScope) => ({
-    system,
-    store: {
-      async due() {
-        await pause(system.clock, 1_000);
-        events.push(scope.mayBegin() ? 'may begin' : 'too late');
-        return [];
-      },
-    },
-  });
-  const consuming = { waits: { start() {}, async open() {} }, sweep: () => Promise.reject(new Error('no index')), deadLetterRetries };
-  const parts = { consuming, places: createPushPlaces(1, system.clock), wakes: { nowMs: async () => 0 } };
-  const passes = createRequestPasses({ config: { hasDatabase: true }, system, log: silentLog } as never, parts as never);
-  const ticking = passes.tick().catch((error: Error) => events.push(error.message));
+  const retries = async () => {
+    await pause(system.clock, 1_000);
+    return { done: events.push('retried'), failed: 0, more: false };
+  };
+  const ticking = runSources([{ runDue: () => Promise.reject(new Error('no index')) }, { runDue: retries }]).catch((error: Error) =>
+    events.push(error.message),
+  );
   await system.time.advance(1_000);
   await ticking;
-  expect(events).toEqual(['may begin', 'no index']);
+  expect(events).toEqual(['retried', 'no index']);
 });
 
 test('a handler does not begin once closing has aborted its signal', () => {

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { type DueWork, startDueWork } from '../../../src/shared/core/due-work.ts';
+import { type DueWork, startDueWork } from '../../../src/shared/scheduling/timer-driver.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 

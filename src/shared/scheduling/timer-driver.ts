@@ -1,5 +1,5 @@
-import { textOf } from './errors.ts';
-import type { Clock, Log } from './ports.ts';
+import { textOf } from '../core/errors.ts';
+import type { Clock, Log } from '../core/ports.ts';
 
 export type DueWork = {
   /** The worker's name in log messages, such as `the relay`. */

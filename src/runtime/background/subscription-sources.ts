@@ -1,0 +1,30 @@
+import { inTimeOf } from '../../shared/core/time.ts';
+import { deadLetterRetries } from '../../shared/dead-letters/retries.ts';
+import { startSources } from '../../shared/scheduling/due-source.ts';
+import { createLeasedRunner, type LeasedRunner } from '../../shared/scheduling/leased-runner.ts';
+import type { RetryListener } from '../consume/retries.ts';
+import type { Consuming } from '../consume/subscription.ts';
+import { parkedSource, type SweepDriver } from '../consume/sweeps.ts';
+import type { Context } from '../context/context.ts';
+
+type Transport = SweepDriver & { listenerOf(runner: LeasedRunner): RetryListener };
+
+/** Lists and starts the due work of a subscription. Stored retries join the list once there is a database. */
+export function startSubscriptionSources<Transaction>(context: Context<Transaction>, consuming: Consuming, transport: Transport) {
+  const { waits, sweep, described, deadLetterRetries: letters } = consuming;
+  const { sources, add, stop } = startSources([]);
+
+  waits.start(consuming.storedRetries, (records) => {
+    const runner = createLeasedRunner(records, transport);
+    add(runner.source);
+    return transport.listenerOf(runner);
+  });
+  const system = inTimeOf(context.store.current()?.retries ?? {}, context.system);
+  // Protection: a pass runs retried dead letters.
+  if (letters) add(createLeasedRunner(deadLetterRetries({ ...letters, system }), transport).source);
+  // Protection: a subscription sweeps its parked messages.
+  // Protection: a pass sweeps parked messages.
+  if (sweep) add(parkedSource(context, described.consumer, sweep, transport));
+
+  return { list: () => waits.open().then(() => sources), stop };
+}
