@@ -2,7 +2,7 @@ import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { realTime } from '../../src/emulator/core/time.ts';
 import type { Revised } from '../../src/shared/core/ports.ts';
 import { createKnownRecords } from '../../src/shared/firestore/known-records.ts';
-import { firestoreRecordStore, recordStoreOf } from '../../src/shared/firestore/records.ts';
+import { firestoreRecordStore, recordStoreFactory } from '../../src/shared/firestore/records.ts';
 import { sharedCallsOf } from '../../src/shared/firestore/shared-calls.ts';
 import { firestoreStreamStore } from '../../src/shared/firestore/streams.ts';
 import { planNumbers } from '../../src/shared/outbox/decide.ts';
@@ -61,7 +61,7 @@ test.each(targets)('$name: a conflict or a refused record fails no other write o
 
 test('an update sends only the changed fields if the stored record is known, and all fields after a write of another process', async () => {
   const { db, time, store: other } = opened();
-  const store = recordStoreOf<Revised & { state: string }>(db, time, 'c', { known: createKnownRecords(() => true) });
+  const store = recordStoreFactory<Revised & { state: string }>(db, time, 'c', { known: createKnownRecords(() => true) })();
   const update = vi.spyOn(Object.getPrototypeOf(db.batch()), 'update');
   onTestFinished(() => update.mockRestore());
   const first = await store.put('k', { ...record('r'), state: 'running' }, 'absent', 'forever');

@@ -1,13 +1,13 @@
 import { checkDeadLetterTopics, defaultDeadLetterSubscription, prepareImport } from '../../runtime/admin/dead-letter-topics.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { invalid } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { readDeadLetterBody } from '../../shared/dead-letters/body.ts';
 import type { Verb } from '../../shared/dead-letters/commands.ts';
 import type { Selection } from '../../shared/dead-letters/filter.ts';
 import { findGroup, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import type { GroupRange } from '../../shared/dead-letters/inspection.ts';
-import { shortNameOf } from '../../shared/redrive/decide.ts';
 import type { Queries } from '../../shared/store/inspection.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
@@ -167,7 +167,7 @@ const importing: Runner = ({ flags: { subscription: given, json } }, { print, sa
     const run = await prepareImport(runtime, name);
     const { warning, ...counts } = await run(({ imported, known }) => say(`${imported + known} imported`));
     const { imported, known, left } = counts;
-    const subscription = shortNameOf(name);
+    const subscription = shortName(name);
     if (warning !== undefined) runtime.log.warn({}, warning);
     print(
       json

@@ -1,6 +1,7 @@
 import { connect } from 'node:net';
 import type { Settings } from '../../runtime/config/settings.ts';
 import { textOf } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system, within } from '../../shared/core/time.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
@@ -77,5 +78,4 @@ function isListening(address: string, { timeoutMs }: Asking): Promise<boolean> {
 export const answers = (reach: Told<Reach>): boolean => 'value' in reach && reach.value === 'answers';
 
 /** The short name of what is in the project; the full one of what is in another. */
-export const nameIn = (full: string, { projectId }: Place): string =>
-  full.startsWith(`projects/${projectId}/`) ? full.slice(full.lastIndexOf('/') + 1) : full;
+export const nameIn = (full: string, { projectId }: Place): string => (full.startsWith(`projects/${projectId}/`) ? shortName(full) : full);

@@ -1,3 +1,4 @@
+import { shortName } from '../../shared/core/names.ts';
 import { checkFifoSubscription, checkSubscription } from '../../shared/transports/subscription.ts';
 import { quoted } from '../command-line/quoted.ts';
 import { type Shell, toolkitCommand } from './action-commands.ts';
@@ -149,7 +150,7 @@ export function topicsOf({ topics, place }: Pick<Facts, 'topics' | 'place'>): Pa
   return { findings, notChecked };
 }
 
-const shortOf = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
+const shortOf = (name: string): string => shortName(name);
 
 /** Pub/Sub's name for the topic of a subscription whose topic was deleted. */
 const deletedTopic = '_deleted-topic_';

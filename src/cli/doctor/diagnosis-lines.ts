@@ -1,5 +1,6 @@
 import type { Problem, Subject } from '../../shared/core/diagnosis.ts';
 import { type Failure, failureLine, withoutDetails } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../command-line/quoted.ts';
 import type { Commands } from './facts.ts';
 
@@ -23,7 +24,7 @@ export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
   const gaps = notChecked.map(({ what, why }) => `Not checked: ${what}: ${why}`);
   const facts = [
     consumer && `consumer ${quoted(consumer)}`,
-    topic && `topic ${topic.slice(topic.lastIndexOf('/') + 1)}`,
+    topic && `topic ${shortName(topic)}`,
     sinceMs !== undefined && `since ${instant(sinceMs)}`,
     dueAtMs !== undefined && `${state === 'retrying' ? 'next attempt' : 'due'} ${instant(dueAtMs)}`,
   ];

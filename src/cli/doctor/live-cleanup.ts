@@ -1,4 +1,4 @@
-import { shortName } from '../../runtime/context/resources.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { TaskName } from '../../shared/core/ports.ts';
 import { pause, system } from '../../shared/core/time.ts';
 import { taskNamesOf } from '../../shared/delay/entries.ts';

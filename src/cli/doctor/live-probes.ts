@@ -1,9 +1,9 @@
 import { configOf } from '../../runtime/config/config.ts';
-import { shortName } from '../../runtime/context/resources.ts';
 import { type ReleaseServer, serveReleases } from '../../runtime/delays/release-server.ts';
 import { type Given, openRuntime } from '../../runtime/open.ts';
 import { deadLetter } from '../../shared/core/delivery.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { Log, Meter, Task } from '../../shared/core/ports.ts';
 import { selectionOf } from '../../shared/dead-letters/filter.ts';
 import { dedupIdOf } from '../../shared/dead-letters/record.ts';

@@ -1,7 +1,7 @@
-import { shortName } from '../../runtime/context/resources.ts';
 import type { Given } from '../../runtime/open.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import { fullTopicName, hash } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { system } from '../../shared/core/time.ts';
 import { grpcCode } from '../../shared/google/grpc.ts';
 import { safeRetries } from '../../shared/google/safe-resources.ts';

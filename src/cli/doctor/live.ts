@@ -1,7 +1,7 @@
 import { configOf } from '../../runtime/config/config.ts';
-import { shortName } from '../../runtime/context/resources.ts';
 import { findProject, openRuntime } from '../../runtime/open.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { bare, type Environment } from '../../shared/core/options.ts';
 import { system, within } from '../../shared/core/time.ts';
 import { cloudAdmin } from '../../shared/google/admin.ts';

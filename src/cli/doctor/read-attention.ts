@@ -1,7 +1,7 @@
 import { checkDeadLetterTopics, type TopicCheck } from '../../runtime/admin/dead-letter-topics.ts';
 import { sourcesOf } from '../../runtime/admin/sources.ts';
-import { shortName } from '../../runtime/context/resources.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { type DeadLetterGroups, readDeadLetterGroups } from '../../shared/dead-letters/groups.ts';
 import { consumersIn } from '../../shared/diagnosis/read-consumers.ts';
 import { type ProblemsAnswer, readProblems, thorough } from '../../shared/diagnosis/read-problems.ts';

@@ -1,4 +1,5 @@
 import type { PubSub } from '@google-cloud/pubsub';
+import { shortName } from '../../shared/core/names.ts';
 import { grpcCode } from '../../shared/google/grpc.ts';
 import { factsOf } from '../../shared/transports/subscription.ts';
 import { type Asking, nameIn, told } from './ask.ts';
@@ -29,6 +30,6 @@ export async function readSubscription(pubsub: PubSub, name: string, place: Aski
 export type Need = Omit<Topic, 'subscriptions'>;
 
 export async function readTopic(pubsub: PubSub, need: Need, place: Asking): Promise<Topic> {
-  const names = async () => (await pubsub.topic(need.name).getSubscriptions())[0].map(({ name }) => name.slice(name.lastIndexOf('/') + 1));
+  const names = async () => (await pubsub.topic(need.name).getSubscriptions())[0].map(({ name }) => shortName(name));
   return { ...need, subscriptions: await told<readonly string[] | undefined>(place, names, [[grpcCode.notFound, undefined]]) };
 }

@@ -1,3 +1,4 @@
+import { shortName } from '../../shared/core/names.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 
 const unprintable = /[\p{C}\p{Z}]/gu;
@@ -42,7 +43,6 @@ export function jsonOf(info: DeadLetterInfo, nowMs: number, outcome?: string): s
   return JSON.stringify({ letter: fields }).replace(unprintable, (text) => (text === ' ' ? text : units(text).map(escaped).join('')));
 }
 
-const shortName = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
 const instant = (atMs: number | undefined): string | undefined => (atMs === undefined ? undefined : new Date(atMs).toISOString());
 
 const units = (text: string): number[] => Array.from({ length: text.length }, (_, index) => text.charCodeAt(index));

@@ -1,11 +1,12 @@
 import { hasDeadLetterStore, readableSubscription } from '../../runtime/admin/dead-letter-topics.ts';
 import { letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
 import { malformed } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { reasonSentence } from '../../shared/dead-letters/explanations.ts';
 import { withStoredLetters } from '../../shared/dead-letters/redriven.ts';
 import { deadLetterSubscription } from '../../shared/google/dead-letter-subscription.ts';
 import { keyOfSetting } from '../../shared/keys/keys.ts';
-import { shortNameOf, warningOfHiding } from '../../shared/redrive/decide.ts';
+import { warningOfHiding } from '../../shared/redrive/decide.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import { forEachDeadLetter } from '../../shared/redrive/scan.ts';
 import type { DeadLetterSubscription } from '../../shared/redrive/subscription.ts';
@@ -96,7 +97,7 @@ ${!evidence && html`<label>Reset the attempts of consumer <input name="consumer"
 <button class="main" name="as" value="accept-new">Send again …</button>${evidence && html`<button class="quiet" name="as" value="keep-old">Discard …</button>`}
 </form>`;
   return html`
-<h2>${source === '' ? 'Unknown source' : named(shortNameOf(source))} ${reasonBadge(reason)} <small>${plural(letters.length, 'letter')}. ${reasonSentence(reason)}</small></h2>
+<h2>${source === '' ? 'Unknown source' : named(shortName(source))} ${reasonBadge(reason)} <small>${plural(letters.length, 'letter')}. ${reasonSentence(reason)}</small></h2>
 ${view.may('letters.redrive') && decision}
 ${table(['Message id', 'Key', 'First published', numberColumn('Attempts'), 'Detail'], rows)}`;
 }

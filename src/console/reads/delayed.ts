@@ -1,5 +1,5 @@
-import { shortName } from '../../runtime/context/resources.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { countOf, hourOf, merged, quantileMs } from '../../shared/delay/status.ts';
 import { diagnose } from '../../shared/diagnosis/decide.ts';
 import { beginReading } from '../../shared/diagnosis/reading.ts';

@@ -1,5 +1,5 @@
-import { shortName } from '../../runtime/context/resources.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { failureLine } from './failure.ts';
 import { type Html, html } from './html.ts';
 import { distance, keyLink, linkTo, named, type Row, streamLink, table, topicName } from './parts.ts';

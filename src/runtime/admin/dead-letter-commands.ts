@@ -1,5 +1,6 @@
 import { lazy } from '../../shared/core/lazy.ts';
 import { encodeName, fullSubscriptionName } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { isReadable, settledGet } from '../../shared/core/records.ts';
 import { createDeadLetterCommands, type Retrier, type Verb, type Work } from '../../shared/dead-letters/commands.ts';
 import { isRunByService, type ServiceKind } from '../../shared/dead-letters/decide.ts';
@@ -14,7 +15,6 @@ import type { RegisteredSubscription, Registry } from '../../shared/services/reg
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { Context } from '../context/context.ts';
 import { deadLetterPartsOf } from '../context/dead-letters.ts';
-import { shortName } from '../context/resources.ts';
 import { redrivePartsOf } from './redrive.ts';
 
 /** Opens the commands for stored dead letters. A retry starts at once if one of `subscriptions` owns it. */

@@ -1,6 +1,8 @@
+import type { PubSub } from '@google-cloud/pubsub';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName, type Message } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { recordIdOfCopy } from '../../shared/dead-letters/copies.ts';
 import { type ImportCounts, importDeadLetters } from '../../shared/dead-letters/import.ts';
 import { deadLetterSubscription, listSubscriptions, peekAt, readSubscription } from '../../shared/google/dead-letter-subscription.ts';
@@ -9,35 +11,36 @@ import {
   ofDeadLetterTopics,
   refusalOfImport,
   refusalOfReading,
-  shortNameOf,
   warningOfHiding,
 } from '../../shared/redrive/decide.ts';
 import type { SubscriptionSetup } from '../../shared/redrive/subscription.ts';
 import type { Registry } from '../../shared/services/registry.ts';
-import { deadLetterPartsOf, namedDeadLetterTopic } from '../context/dead-letters.ts';
+import type { Context } from '../context/context.ts';
+import { type DeadLetterContext, deadLetterPartsOf, namedDeadLetterTopic } from '../context/dead-letters.ts';
 import { defaultDeadLetterTopic } from '../context/resources.ts';
-import type { OpenRuntime } from '../open.ts';
 import { registrationOf } from './dead-letter-commands.ts';
 
+type TopicContext = DeadLetterContext & Pick<Context, 'registry' | 'storeSetup'> & { pubsub(): Promise<PubSub> };
+
 /** With the keys in Redis alone, or Pub/Sub alone on an emulator, there may be no database to query. */
-export const hasDeadLetterStore = async ({ config, storeSetup }: OpenRuntime): Promise<boolean> =>
+export const hasDeadLetterStore = async ({ config, storeSetup }: TopicContext): Promise<boolean> =>
   config.database === 'postgres' ||
   ((!config.emulators.pubsub || config.emulators.firestore !== undefined) &&
     (config.keyStore !== 'redis' || storeSetup.exists().catch(() => false)));
 
 type Registered = Pick<Registry, 'subscriptions' | 'deadLetterTopics'>;
 
-const registryOf = async (runtime: OpenRuntime): Promise<Registered> =>
+const registryOf = async (runtime: TopicContext): Promise<Registered> =>
   (await hasDeadLetterStore(runtime)) ? runtime.registry() : { subscriptions: [], deadLetterTopics: [] };
 
 /** `DEAD_LETTER_TOPIC` overrides the default, and not the topics of other services. */
-const knownTopicsOf = ({ config }: OpenRuntime, registry: Registered): string[] => [
+const knownTopicsOf = ({ config }: TopicContext, registry: Registered): string[] => [
   fullTopicName(namedDeadLetterTopic(config) ?? defaultDeadLetterTopic, config.projectId),
   ...registry.deadLetterTopics,
 ];
 
 /** The subscriptions from which dead letters can be imported. @throws STORE_UNAVAILABLE, and the error of the Pub/Sub client */
-async function findDeadLetterSubscriptions(runtime: OpenRuntime, known?: Registered): Promise<readonly SubscriptionSetup[]> {
+async function findDeadLetterSubscriptions(runtime: TopicContext, known?: Registered): Promise<readonly SubscriptionSetup[]> {
   const [all, registry] = await Promise.all([runtime.pubsub().then(listSubscriptions), known ?? registryOf(runtime)]);
   const isFree = (one: SubscriptionSetup) => refusalOfImport(one, registrationOf(registry, one.name)?.consumer) === undefined;
   return ofDeadLetterTopics(all, knownTopicsOf(runtime, registry)).filter(isFree);
@@ -47,7 +50,7 @@ async function findDeadLetterSubscriptions(runtime: OpenRuntime, known?: Registe
  * The settings of a subscription from which dead letters are about to be read; `undefined`, with a warning, if this account may not read them.
  * @throws INVALID_SETTINGS if reading would harm its messages
  */
-export async function readableSubscription(runtime: OpenRuntime, name: string, force = false): Promise<SubscriptionSetup | undefined> {
+export async function readableSubscription(runtime: TopicContext, name: string, force = false): Promise<SubscriptionSetup | undefined> {
   const setup = await readSubscription(await runtime.pubsub(), name).catch((error: unknown) => {
     if (isPermissionDenied(error)) return undefined;
     throw new Error(`cannot pull dead letters from ${fullSubscriptionName(name, runtime.config.projectId)}: ${textOf(error)}`, {
@@ -72,7 +75,7 @@ export type ImportResult = ImportCounts & { readonly warning: string | undefined
  * @returns a function that runs the import; it throws INVALID_SETTINGS if the subscription turns out to hold live messages
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
-export async function prepareImport(runtime: OpenRuntime, name: string, waitMs?: number) {
+export async function prepareImport(runtime: TopicContext, name: string, waitMs?: number) {
   const { config } = runtime;
   if (!(await hasDeadLetterStore(runtime)))
     throw invalid(
@@ -92,13 +95,13 @@ export async function prepareImport(runtime: OpenRuntime, name: string, waitMs?:
     const { hasLiveMessages, ...counts } = await importDeadLetters(await deadLetterPartsOf(runtime), { ...request, onProgress });
     if (!hasLiveMessages) return { ...counts, warning: warningOfHiding(setup) };
     throw invalid(
-      `${shortNameOf(setup.name)} holds messages that are not dead letters, so the import stopped after ${counts.imported} dead letters and left the other messages in place. If ${shortNameOf(setup.topic)} is a dead-letter topic, set DEAD_LETTER_TOPIC to it`,
+      `${shortName(setup.name)} holds messages that are not dead letters, so the import stopped after ${counts.imported} dead letters and left the other messages in place. If ${shortName(setup.topic)} is a dead-letter topic, set DEAD_LETTER_TOPIC to it`,
     );
   };
 }
 
 /** The subscription of a command without `--subscription`. @throws INVALID_SETTINGS unless there is one obvious choice */
-export async function defaultDeadLetterSubscription(runtime: OpenRuntime): Promise<string> {
+export async function defaultDeadLetterSubscription(runtime: TopicContext): Promise<string> {
   const found = await findDeadLetterSubscriptions(runtime).catch((error: unknown) => {
     if (!isPermissionDenied(error)) throw error;
     throw invalid('this account may not list subscriptions: name the dead-letter subscription with --subscription');
@@ -108,7 +111,7 @@ export async function defaultDeadLetterSubscription(runtime: OpenRuntime): Promi
   throw invalid(
     found.length === 0
       ? `project ${runtime.config.projectId} has no subscription on a known dead-letter topic: name one with --subscription. \`pubsub-toolkit dead-letters groups\` shows the dead letters in the database`
-      : `several subscriptions hold dead letters: name one of ${found.map(({ name }) => shortNameOf(name)).join(', ')} with --subscription`,
+      : `several subscriptions hold dead letters: name one of ${found.map(({ name }) => shortName(name)).join(', ')} with --subscription`,
   );
 }
 
@@ -125,7 +128,7 @@ export type Peek = (subscription: string) => readonly Message['attributes'][];
 const peekedAtOnce = 100;
 
 /** A copy may outlive its record, or come from a service with another database. One read, so only the first copy is checked. */
-const lacksRecord = async (runtime: OpenRuntime, id: string | undefined): Promise<boolean> =>
+const lacksRecord = async (runtime: TopicContext, id: string | undefined): Promise<boolean> =>
   id !== undefined && (await hasDeadLetterStore(runtime)) && (await (await runtime.store()).deadLetters.get(id)) === undefined;
 
 /**
@@ -133,9 +136,9 @@ const lacksRecord = async (runtime: OpenRuntime, id: string | undefined): Promis
  * but only if that neither hides a dead letter nor uses up a delivery attempt. It never rejects; if the subscriptions cannot be listed, `subscription`
  * is empty.
  */
-export async function checkDeadLetterTopics(runtime: OpenRuntime, peek?: Peek, registry?: Registered): Promise<readonly TopicCheck[]> {
+export async function checkDeadLetterTopics(runtime: TopicContext, peek?: Peek, registry?: Registered): Promise<readonly TopicCheck[]> {
   const check = async ({ name, maxBackOffSeconds }: SubscriptionSetup): Promise<TopicCheck> => {
-    const subscription = shortNameOf(name);
+    const subscription = shortName(name);
     const notChecked = (why: string) => ({ subscription, kind: 'not-checked', why }) as const;
     if (!peek && maxBackOffSeconds !== undefined)
       return notChecked('it has a retry policy, so pulling would temporarily hide its dead letters');

@@ -1,4 +1,5 @@
 import { keyOrIdOf, type Message } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { forwarded } from '../../shared/core/onward.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { DeadLetters } from '../../shared/core/ports.ts';
@@ -10,7 +11,6 @@ import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Context } from '../context/context.ts';
 import { deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
 import { withFields } from '../context/log.ts';
-import { shortName } from '../context/resources.ts';
 import type { DelayParts } from '../delays/delays.ts';
 import { type RedriveRequest, runRedrive } from './redrive.ts';
 import { sourcesOf } from './sources.ts';

@@ -1,5 +1,6 @@
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import { checkedKey } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
 import type { RetryOwner } from '../../shared/dead-letters/store.ts';
 import type { RetryNowRequest, RetryNowResult } from '../../shared/retries/decide-now.ts';
@@ -8,7 +9,6 @@ import { createWakes } from '../background/wake-ups.ts';
 import { waitPartsOf } from '../consume/retries.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { Context } from '../context/context.ts';
-import { shortName } from '../context/resources.ts';
 import type { DelayParts } from '../delays/delays.ts';
 import { endpointOf } from '../transports/push-subscription.ts';
 

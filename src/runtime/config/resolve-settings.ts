@@ -1,11 +1,11 @@
 import { invalid } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { queueFor } from '../../shared/delay/decide.ts';
 import type { DelayRecord } from '../../shared/delay/ledger.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { isStoredQueue } from '../../shared/retries/stored-tasks.ts';
 import { releaseNameOf } from '../../shared/services/decide.ts';
 import type { RegisteredSubscription, Registry } from '../../shared/services/registry.ts';
-import { shortName } from '../context/resources.ts';
 import type { Config } from './config.ts';
 
 export type ResolvedSettings = ReturnType<typeof resolveSettings>;

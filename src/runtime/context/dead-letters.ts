@@ -4,6 +4,7 @@ import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { fullTopicName, keyOrIdOf, type Message, validSequenceRefOf } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { readOptions, storeTimeout } from '../../shared/core/options.ts';
 import type { DeadLetters, Log, RecordStore } from '../../shared/core/ports.ts';
 import { timed } from '../../shared/core/time.ts';
@@ -19,7 +20,7 @@ import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
 import { grpcCode } from '../../shared/google/grpc.ts';
 import { deadLetterCopies, rejectedDeadLetters } from '../../shared/transports/dead-letters.ts';
 import type { Context } from './context.ts';
-import { defaultDeadLetterTopic, shortName } from './resources.ts';
+import { defaultDeadLetterTopic } from './resources.ts';
 import { absentMs } from './store-setup.ts';
 
 export const noTopic = 'no dead-letter topic is configured; pass deadLetterTopic to connect';

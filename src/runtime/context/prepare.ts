@@ -7,7 +7,7 @@ import { warnOnce } from '../../shared/core/warn-once.ts';
 import type { Unnumbered } from '../../shared/outbox/decide.ts';
 import { keyed, messageBytes, plain, type SequencedDraft, sequenced } from '../../shared/outbox/outbox.ts';
 import type { Config } from '../config/config.ts';
-import { decideForward } from '../publish/decide-forwarding.ts';
+import { decideForward } from './decide-forwarding.ts';
 import type { createForwarding } from './forwarding.ts';
 import { draftOf, type Outgoing } from './message.ts';
 

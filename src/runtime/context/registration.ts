@@ -1,5 +1,6 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { Log } from '../../shared/core/ports.ts';
 import { within } from '../../shared/core/time.ts';
@@ -10,7 +11,7 @@ import { registrationKeyOf } from '../../shared/services/decide.ts';
 import { createRenewal, type RenewalParts } from '../../shared/services/renewal.ts';
 import type { KeyPlace, Registration, ServiceFacts } from '../../shared/services/store.ts';
 import type { Config } from '../config/config.ts';
-import { type KnownSubscription, shortName } from './resources.ts';
+import type { KnownSubscription } from './resources.ts';
 
 /** Checking whether a renewal is due costs no request. */
 const checkEveryMs = 60_000;

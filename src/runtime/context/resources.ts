@@ -1,6 +1,7 @@
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { grantCommand, textWithGrant } from '../../shared/core/grants.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
 import type { SubscriptionMetadata } from '../../shared/core/pubsub-client.ts';
 import { schemaSettingsOf } from '../../shared/google/broker.ts';
@@ -38,9 +39,6 @@ function pushConfigIn({ pushConfig }: SubscriptionMetadata): PushConfig | undefi
 
 /** For a receiver. `create` gives the endpoint of a missing subscription; without it none is created. `isQuiet`: its absence was reported before. */
 type ForPush = { readonly create: (() => Promise<TaskEndpoint>) | undefined; readonly isQuiet: boolean };
-
-/** The last part of a full name. */
-export const shortName = (name: string): string => name.slice(name.lastIndexOf('/') + 1);
 
 /** @throws INVALID_SETTINGS */
 export function checkTopicName(given: string): void {
@@ -211,3 +209,5 @@ export function createResources(
     },
   };
 }
+
+export { shortName };

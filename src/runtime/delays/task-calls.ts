@@ -1,4 +1,5 @@
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { Log, Meter } from '../../shared/core/ports.ts';
 import type { DispatchedTask, Released } from '../../shared/delay/dispatch.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
@@ -43,7 +44,7 @@ const headersOf = ({ headers }: TaskCall, kind: 'appengine' | 'cloudtasks'): Tas
  */
 export function createTaskCalls({ release, wake, queues, verify, log, meter }: TaskCallsParts): (call: HttpCall) => Promise<TaskAnswer> {
   const busy = verify ? 409 : 429;
-  const names = new Set(queues.map((queue) => queue.slice(queue.lastIndexOf('/') + 1)));
+  const names = new Set(queues.map(shortName));
 
   /** The task's headers, or the reason for refusing the request. */
   const authenticate = async (call: TaskCall): Promise<TaskHeaders | 'header' | 'queue' | 'token'> => {

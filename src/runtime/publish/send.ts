@@ -1,13 +1,14 @@
 import { instantOf } from '../../shared/core/due.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import { attribute, fittingKey, type Message } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import { senderNameOf, sentKeyOf } from '../../shared/dedup/senders.ts';
 import { type Counter, withSender } from '../../shared/outbox/decide.ts';
 import { type Context, releasesWithoutQueue } from '../context/context.ts';
 import { type Outgoing, withoutExtraFields } from '../context/message.ts';
 import { type Prepared, prepared } from '../context/prepare.ts';
-import { checkTopicName, shortName } from '../context/resources.ts';
+import { checkTopicName } from '../context/resources.ts';
 
 /** The argument of a handler's `send`: a message as for `publish`, with a `topic`. Without a `key`, one is derived from the incoming key. */
 export type SentMessage = Outgoing & {

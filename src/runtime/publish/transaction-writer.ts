@@ -8,9 +8,9 @@ import { type Entry, keptAttributesOf, keyedBy, numbered, type Unnumbered } from
 import { collectedIdOf, collectedIn } from '../../shared/outbox/outbox.ts';
 import { delayedIdOf } from '../../shared/outbox/store.ts';
 import type { Context } from '../context/context.ts';
+import { keyedByData } from '../context/decide-forwarding.ts';
 import type { Published } from '../context/message.ts';
 import { type Prepared, refuseSameId } from '../context/prepare.ts';
-import { keyedByData } from './decide-forwarding.ts';
 import type { OrderingKeys } from './ordering-keys.ts';
 import type { SchemaCheck } from './schemas.ts';
 import { fittedTo } from './send.ts';

@@ -6,6 +6,12 @@ export const topicName = new RegExp(`^${topicPattern}$`);
 export const queuePattern = String.raw`projects\/[^/,]+\/locations\/[^/,]+\/queues\/[A-Za-z0-9-]+`;
 export const queueName = new RegExp(`^${queuePattern}$`);
 
+/** The last part of a full resource name. */
+export const shortName = (name = ''): string => name.slice(name.lastIndexOf('/') + 1);
+
+/** Sorts after every character of an encoded name. */
+export const afterNames = '~';
+
 export const accountName = /^[^\s@]+@[^\s@]+$/;
 /** An App Engine service; empty for the default one. */
 export const releaseServiceName = /^[a-z\d-]{0,63}$/i;

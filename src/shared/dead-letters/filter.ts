@@ -1,5 +1,6 @@
 import { invalid } from '../core/errors.ts';
 import { typeNameOf } from '../core/message-limits.ts';
+import { shortName } from '../core/names.ts';
 import { checkedOptions, is, type Shape } from '../core/option-checks.ts';
 import type { Reason } from '../redrive/reasons.ts';
 import type { DeadLetterQuery } from './store.ts';
@@ -38,7 +39,7 @@ const shape: Shape<DeadLetterFilter> = {
 /** Checks and copies the argument of `list` and `count`. @throws INVALID_SETTINGS */
 export function selectionOf(call: string, filter: DeadLetterFilter | undefined): Selection {
   const { id, subscription, ...query } = checkedOptions(call, filter, shape);
-  const short = subscription !== undefined && { subscription: subscription.slice(subscription.lastIndexOf('/') + 1) };
+  const short = subscription !== undefined && { subscription: shortName(subscription) };
   return { id, query: { state: 'dead', ...query, ...short } as DeadLetterQuery };
 }
 

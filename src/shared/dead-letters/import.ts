@@ -1,6 +1,6 @@
+import { shortName } from '../core/names.ts';
 import { firstRev, isReadable, settledPut } from '../core/records.ts';
 import { atOnce } from '../core/time.ts';
-import { shortNameOf } from '../redrive/decide.ts';
 import { asDelivered, type DeadLetterInfo, isSubscription, parseDeadLetter } from '../redrive/parse.ts';
 import { batchesOf } from '../redrive/scan.ts';
 import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../redrive/subscription.ts';
@@ -102,7 +102,7 @@ async function recordOf(parts: DeadLetterParts, request: ImportRequest, id: stri
   const message = { ...asDelivered(deadLetter, source, deadLetter.messageId), publishTimeMs: deadAtMs };
   return {
     ...{ v: 1, rev: firstRev(nowMs), runId: '', opId: parts.system.randomId(), leaseMs: 0, state: 'dead', ...keyed, stream, epoch, seq },
-    subscription: isSubscription(source) ? shortNameOf(source).slice(0, longestName).toWellFormed() : '',
+    subscription: isSubscription(source) ? shortName(source).slice(0, longestName).toWellFormed() : '',
     ...{ reason, detail: storedDetail(info.detail), attempts: info.attempts ?? runs?.attempts ?? 0, failure: runs?.failure ?? null },
     ...{ firstDeadAtMs: deadAtMs, deadAtMs, retries: 0, starts: 0, dueAtMs: 0, keepMs, topic, imported: true, batch: '' },
     message: await storeMessage(parts.payloads, `dead-${id}`, message, keepMs),

@@ -1,6 +1,6 @@
 import { attribute } from '../core/message.ts';
+import { shortName } from '../core/names.ts';
 import { isReadable, settledGet } from '../core/records.ts';
-import { shortNameOf } from '../redrive/decide.ts';
 import { type DeadLetterInfo, isSubscription } from '../redrive/parse.ts';
 import type { StoredLetters } from '../redrive/redrive.ts';
 import type { AckHandle, DeadLetterMessage, DeadLetterSubscription } from '../redrive/subscription.ts';
@@ -30,7 +30,7 @@ export async function findUnmarked(
   parts: LetterStoreParts,
   { key, source, deadLetter }: DeadLetterInfo,
 ): Promise<ListedDeadLetter | undefined> {
-  const subscription = isSubscription(source) ? { subscription: shortNameOf(source) } : { consumer: '' };
+  const subscription = isSubscription(source) ? { subscription: shortName(source) } : { consumer: '' };
   for (const found of await parts.store.page({ state: 'dead', key, ...subscription }, mostPerKey)) {
     if (!isReadable(found.record) || !found.record.message || found.record.imported) continue;
     const { data, attributes } = (await loadMessage(parts.payloads, found.record.message)).message;

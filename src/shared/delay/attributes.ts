@@ -1,5 +1,6 @@
 import { malformed } from '../core/errors.ts';
 import { attribute, fingerprintOf, hash, type Message, type OutgoingMessage } from '../core/message.ts';
+import { shortName } from '../core/names.ts';
 
 type Attributes = Pick<Message, 'attributes'>;
 
@@ -14,7 +15,7 @@ export type Targets = {
 export function allowedTarget({ attributes }: Attributes, { finalTopic, targets = [] }: Targets): string | undefined {
   const named = attributes[attribute.target] ?? finalTopic;
   if (targets === 'any') return named;
-  return [finalTopic, ...targets].find((topic) => topic === named || topic.slice(topic.lastIndexOf('/') + 1) === named);
+  return [finalTopic, ...targets].find((topic) => topic === named || shortName(topic) === named);
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { dueOf } from '../core/due.ts';
 import type { SequenceRef } from '../core/message.ts';
+import { shortName } from '../core/names.ts';
 import type { QueueState, Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../dedup/retrying.ts';
@@ -9,7 +10,6 @@ import type { Cursor } from '../fifo/cursor.ts';
 import { heldMs, isUnderWay, restOfWaitMs, retryBackOffMs, triedMs } from '../fifo/decide.ts';
 import { missingMs } from '../fifo/gaps.ts';
 import type { Parked } from '../fifo/store.ts';
-import { shortNameOf } from '../redrive/decide.ts';
 import { retryNowRefusalOf } from '../retries/decide-now.ts';
 import { isStoredQueue } from '../retries/stored-tasks.ts';
 import type { DelayRow } from '../store/inspection.ts';
@@ -31,14 +31,6 @@ export function diagnose(facts: Facts): Diagnosis {
   if (facts.of === 'message') return described(ofMessage(facts));
   return described(ofQueue(facts.queue, facts.state) ?? { cause: 'running', level: 'ok', queue: facts.queue, queueState: 'running' });
 }
-
-/** The diagnosis of one row of a list of delayed messages. */
-export const diagnoseDelay = (
-  delay: DelayFacts,
-  queues: readonly { readonly queue: string; readonly state: QueueState }[],
-  nowMs: number,
-): Diagnosis =>
-  diagnose({ of: 'message', delay: { queueState: queues.find(({ queue }) => queue === delay.queue)?.state, ...delay }, nowMs });
 
 /** Whether a delayed message has yet to be published. */
 export const isWaiting = ({ state }: Pick<DelayRow, 'state'>): boolean => state === 'pending' || state === 'releasing';
@@ -172,7 +164,7 @@ function ofAbsentHead(facts: StreamFacts, seq: number): Finding | undefined {
 function isForwarded({ entry, counter, consumerTopics = [] }: StreamFacts): boolean {
   const topic = entry?.topic ?? counter?.topic;
   if (!topic || consumerTopics.length === 0) return false;
-  return consumerTopics.every((own) => own !== '' && shortNameOf(own) !== shortNameOf(topic));
+  return consumerTopics.every((own) => own !== '' && shortName(own) !== shortName(topic));
 }
 
 /** The consumer's records take precedence over the publisher's. */

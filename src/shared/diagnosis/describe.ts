@@ -1,4 +1,5 @@
 import { type Cause, type Diagnosis, stateOfCause } from '../core/diagnosis.ts';
+import { shortName } from '../core/names.ts';
 
 type Decided = Omit<Diagnosis, 'state' | 'cause' | 'level' | 'summary' | 'advice'>;
 
@@ -32,7 +33,6 @@ const printable = (text: string): string => text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu
 const times = (count = 0): string => (count === 1 ? 'once' : `${count} times`);
 /** A manually edited timestamp may not be a valid date. */
 const instant = (atMs = Number.NaN): string => new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
-const shortName = (name = ''): string => name.slice(name.lastIndexOf('/') + 1);
 
 const stalled = 'The next attempt is overdue: check that the service is running, and look for the message among the dead letters.';
 const skipping = ({ action, mayBeDelayed }: Finding) =>

@@ -9,7 +9,7 @@ import { type FifoStore, type Parked, type Place, parkedId } from '../fifo/store
 import { guarded, unlessConflict } from './errors.ts';
 import { createKnownRecords } from './known-records.ts';
 import { oldestFirst } from './oldest-first.ts';
-import { attributesOf, fieldsOf, recordStoreOf, storedAttributes, storedOf } from './records.ts';
+import { attributesOf, fieldsOf, recordStoreFactory, storedAttributes, storedOf } from './records.ts';
 import { sharedCallsOf } from './shared-calls.ts';
 import { unchangedSince } from './versions.ts';
 
@@ -25,7 +25,7 @@ const duePage = 20;
 export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): FifoStore {
   const collection = `${prefix}ptk-cursors`;
   const known = createKnownRecords<Cursor>(isSmall);
-  const cursors = recordStoreOf(db, clock, collection, { known });
+  const cursorsWith = recordStoreFactory(db, clock, collection, { known });
   const park = db.collection(`${prefix}ptk-parked`);
   const calls = sharedCallsOf(db, clock);
   const earliestOf = new Map<string, ReturnType<typeof oldestFirst>>();
@@ -33,15 +33,12 @@ export function firestoreFifoStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, p
   const ofStream = (consumer: string, stream: string) =>
     park.where('consumer', '==', consumer).where('stream', '==', stream).orderBy('epoch').orderBy('seq');
   const beside: FifoStore['beside'] = (change) =>
-    recordStoreOf(db, clock, collection, {
-      known,
-      beside(batch) {
-        for (const place of change.unpark) batch.delete(documentOf(place));
-        if (change.park) batch.set(documentOf(change.park), parkedFields(change.park, clock));
-      },
+    cursorsWith((batch) => {
+      for (const place of change.unpark) batch.delete(documentOf(place));
+      if (change.park) batch.set(documentOf(change.park), parkedFields(change.park, clock));
     });
   return {
-    ...cursors,
+    ...cursorsWith(),
     beside,
     async park(parked) {
       const document = documentOf(parked);

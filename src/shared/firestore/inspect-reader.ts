@@ -1,6 +1,8 @@
 import type { DocumentReference, DocumentSnapshot, Firestore, Query, QueryDocumentSnapshot, Timestamp } from '@google-cloud/firestore';
 import { malformed } from '../core/errors.ts';
+import { tryParseJson } from '../core/json.ts';
 import { consumerIn, encodeName } from '../core/message.ts';
+import { afterNames } from '../core/names.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
@@ -12,9 +14,6 @@ const countedPerRead = 1_000;
 
 /** The document id field as a string, because a client rejects a `FieldPath` from another copy of its package. */
 export const idField = '__name__';
-
-/** Sorts after every character of an encoded name. */
-export const afterNames = '~';
 
 export type Reader = ReturnType<typeof createReader>;
 type RowOf<Row> = (document: QueryDocumentSnapshot) => Row | undefined;
@@ -134,16 +133,8 @@ const isId = (part: unknown): boolean => typeof part === 'string' && part !== ''
 
 /** @throws MALFORMED_MESSAGE for a string that no page returned */
 function decodePageCursor(db: Firestore, after: string, length: number): unknown[] {
-  const parts = parseJson(after);
+  const parts = tryParseJson(after);
   const isCursor = Array.isArray(parts) && parts.length === length && parts.every(isValue) && isId(parts.at(-1));
   if (!isCursor) throw malformed('invalid page cursor');
   return parts.map((part) => (Array.isArray(part) ? unchangedSince(db, part[0]).lastUpdateTime : part));
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }

@@ -1,11 +1,12 @@
 import type { DocumentSnapshot, Query } from '@google-cloud/firestore';
 import { attribute, consumerIn, decodeName, encodeName } from '../core/message.ts';
+import { afterNames } from '../core/names.ts';
 import { isReadable } from '../core/records.ts';
 import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
 import { type Parked, parkedId } from '../fifo/store.ts';
 import type { Counter } from '../outbox/decide.ts';
 import type { BlockedRow, ConsumerStream, CounterRow, ParkedRow, StreamQueries } from '../store/inspection.ts';
-import { afterNames, idField, type Reader, writtenOf } from './inspect-reader.ts';
+import { idField, type Reader, writtenOf } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
 const counterFields = ['next', 'epoch', 'topic'];

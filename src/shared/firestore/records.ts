@@ -25,23 +25,22 @@ export function firestoreRecordStore<R extends Revised>(
   beside?: (batch: WriteBatch) => void,
   clearsExpiry = false,
 ): RecordStore<R> {
-  return recordStoreOf(db, clock, collection, { beside, clearsExpiry });
+  return recordStoreFactory<R>(db, clock, collection, { clearsExpiry })(beside);
 }
 
 type RecordStoreOptions<R> = {
-  readonly beside?: ((batch: WriteBatch) => void) | undefined;
   readonly clearsExpiry?: boolean;
   /** Safe only if no caller changes a record in place. */
   readonly known?: KnownRecords<R>;
 };
 
-/** `firestoreRecordStore`, with the options that only the toolkit uses. */
-export function recordStoreOf<R extends Revised>(
+/** `firestoreRecordStore`, with the options that only the toolkit uses. The setup is shared by the stores for every `beside`. */
+export function recordStoreFactory<R extends Revised>(
   db: Firestore,
   clock: Pick<Clock, 'nowMs'>,
   collection: string,
-  { beside, clearsExpiry, known }: RecordStoreOptions<R>,
-): RecordStore<R> {
+  { clearsExpiry, known }: RecordStoreOptions<R>,
+): (beside?: (batch: WriteBatch) => void) => RecordStore<R> {
   withWorkarounds(db);
   const records = db.collection(collection);
   const documentOf = (key: string) => records.doc(key);
@@ -52,7 +51,7 @@ export function recordStoreOf<R extends Revised>(
     if (stored) known?.remember(key, stored);
     return stored;
   };
-  return {
+  return (beside) => ({
     get,
     async put(key, record, expected, keepMs) {
       const ref = documentOf(key);
@@ -73,7 +72,7 @@ export function recordStoreOf<R extends Revised>(
         return { conflict: await get(key) };
       }
     },
-  };
+  });
 }
 
 /**

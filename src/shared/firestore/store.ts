@@ -1,7 +1,6 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { errorCodeOf } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
-import type { DedupRecord } from '../dedup/decide.ts';
 import { codeOf } from '../google/grpc.ts';
 import type { Store } from '../store/store.ts';
 import { firestoreDeadLetterStore } from './dead-letters.ts';
@@ -11,10 +10,10 @@ import { storeError } from './errors.ts';
 import { firestoreFifoStore } from './fifo.ts';
 import { firestoreInspection } from './inspection.ts';
 import { afterCommit } from './internals.ts';
-import { createKnownRecords } from './known-records.ts';
+import { createKnownClaims } from './known-records.ts';
 import { firestorePayloadStore } from './payloads.ts';
 import { firestoreProbeStore } from './probes.ts';
-import { firestoreRecordStore, recordStoreOf } from './records.ts';
+import { firestoreRecordStore, recordStoreFactory } from './records.ts';
 import { firestoreRetryStore } from './retries.ts';
 import { firestoreServiceStore } from './services.ts';
 import { checkFirestoreSetup } from './setup.ts';
@@ -30,7 +29,7 @@ import { runUserTransaction } from './user-transaction.ts';
 export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): Store<Transaction> {
   const keys = `${prefix}ptk-dedup`;
   return {
-    records: recordStoreOf(db, clock, keys, { known: createKnownRecords<DedupRecord>(({ state }) => state === 'running') }),
+    records: recordStoreFactory(db, clock, keys, { known: createKnownClaims() })(),
     name: 'Firestore',
     billsReads: true,
     location: `${db.databaseId}/${prefix}`,

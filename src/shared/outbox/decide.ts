@@ -2,6 +2,7 @@ import { exponentialBackOff } from '../core/back-off.ts';
 import { ToolkitError } from '../core/errors.ts';
 import { attribute, fittingKey, hash, type OutgoingMessage } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
+import { shortName } from '../core/names.ts';
 import type { Revised, Stored, Version } from '../core/ports.ts';
 import { refuseUnreadable, unreadable } from '../core/records.ts';
 
@@ -202,7 +203,7 @@ export function streamConflict(state: CounterState, group: readonly Unnumbered[]
     return `${named} has messages without sequence numbers, which would be gaps before this message; use another stream`;
   const own = topicOf(state, group);
   if (!isBound(message) || own === undefined || isSameTopic(own, topic)) return undefined;
-  const fix = `in the whole database, so give this one another name, such as ${stream.slice(0, 100)}@${topic.split('/').at(-1)}`;
+  const fix = `in the whole database, so give this one another name, such as ${stream.slice(0, 100)}@${shortName(topic)}`;
   return `${named} is numbered for topic ${own}, not ${topic}: a stream has one topic ${fix}`;
 }
 

@@ -1,3 +1,4 @@
+import { shortName } from '../core/names.ts';
 import { isOwnConsumer } from '../diagnosis/read-consumers.ts';
 import { findOverdueRetries, type OverdueRetry } from '../diagnosis/read-overdue.ts';
 import { type Answer, mostCounted, type Sources } from '../diagnosis/sources.ts';
@@ -144,7 +145,7 @@ function createRows({ queries, registry, totals, running, retrying, limit }: Row
     const { consumer, name, registered } = subject;
     const { topic = '', keys = 'database' } = registered ?? {};
     const hasRecords = keys === 'database' || keys === 'two-tier';
-    const topics = [topic, topic.slice(topic.lastIndexOf('/') + 1)];
+    const topics = [topic, shortName(topic)];
     const [retries, requested, parked, delayed, deadLetters] = await Promise.all([
       hasRecords ? countRetrying(consumer) : undefined,
       part(totals.requested, () => queries.countDeadLetters({ state: 'retrying', consumer }, limit)),

@@ -1,14 +1,13 @@
 import { errorCodeOf, malformed } from '../core/errors.ts';
+import { tryParseJson } from '../core/json.ts';
 import { consumerIn, encodeName } from '../core/message.ts';
+import { afterNames } from '../core/names.ts';
 import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
 import { nameIn, storedName } from './decide.ts';
 import type { Row } from './driver.ts';
 import type { Server } from './server.ts';
 import { joined, list, millis, raw, type Sql, sql } from './sql.ts';
 import type { Found, Table } from './table.ts';
-
-/** Sorts after every character of an encoded name. */
-export const afterNames = '~';
 
 export type Reader = ReturnType<typeof createReader>;
 type RowOf<R, Out> = (found: Found<R>) => Out | undefined;
@@ -125,7 +124,7 @@ export const writtenOf = ({ createdAtMs, writtenAtMs }: Written): Written => ({ 
 
 /** @throws MALFORMED_MESSAGE for a string that no page returned */
 function decodePageCursor(after: string, keys: Order): Sql[] {
-  const parts = parseJson(after);
+  const parts = tryParseJson(after);
   const refuse = () => {
     throw malformed('invalid page cursor');
   };
@@ -134,12 +133,4 @@ function decodePageCursor(after: string, keys: Order): Sql[] {
     const [part, { pattern, value }] = [parts[index], keyTypes[type]];
     return typeof part === 'string' && pattern.test(part) ? value(part) : refuse();
   });
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
 }

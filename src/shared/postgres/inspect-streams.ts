@@ -1,4 +1,5 @@
 import { attribute, consumerIn, decodeName, encodeName } from '../core/message.ts';
+import { afterNames } from '../core/names.ts';
 import { isReadable } from '../core/records.ts';
 import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
 import { type Parked, parkedId } from '../fifo/store.ts';
@@ -6,7 +7,7 @@ import type { Counter } from '../outbox/decide.ts';
 import type { BlockedRow, ConsumerStream, CounterRow, ParkedRow, StreamQueries } from '../store/inspection.ts';
 import { nameIn, storedName } from './decide.ts';
 import { inStream } from './fifo.ts';
-import { afterNames, type Reader, writtenOf } from './inspect-reader.ts';
+import { type Reader, writtenOf } from './inspect-reader.ts';
 import { millis, raw, type Sql, sql } from './sql.ts';
 import { type Found, storedOf, type Table } from './table.ts';
 import type { Tables } from './tables.ts';

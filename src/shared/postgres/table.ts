@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { ToolkitError } from '../core/errors.ts';
+import { tryParseJson } from '../core/json.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import type { Written } from '../store/inspection.ts';
 import { nameIn, storedName } from './decide.ts';
@@ -168,17 +169,9 @@ function encode(record: unknown): { readonly json: string; readonly body: string
 }
 
 function decode<R>(table: string, { id, record: json, body }: Row): R {
-  const record = parsed(json ?? '');
+  const record = tryParseJson(json ?? '');
   if (typeof record !== 'object' || record === null)
     throw new ToolkitError('RECORD_UNREADABLE', `the row ${id?.slice(0, 200)} of table ${table} is not a toolkit record`);
   if (typeof body === 'string') Object(record).message = { ...Object(record).message, data: Buffer.from(body, 'base64') };
   return record as R;
-}
-
-function parsed(json: string): unknown {
-  try {
-    return JSON.parse(json);
-  } catch {
-    return undefined;
-  }
 }

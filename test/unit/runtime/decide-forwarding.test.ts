@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decideForward } from '../../../src/runtime/publish/decide-forwarding.ts';
+import { decideForward } from '../../../src/runtime/context/decide-forwarding.ts';
 
 const forward = {
   source: 's',

@@ -1,4 +1,5 @@
 import { attribute, encodeName, hash } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import type { Unnumbered } from '../../shared/outbox/decide.ts';
 
 /** A message without a `stream` option whose attributes were copied from a message of `source`. */
@@ -25,7 +26,7 @@ export function decideForward(forward: Forward): { readonly stream: string } | {
   if (forward.isDelayed) return { unorderedBecause: 'it is delayed, and would hold up the messages after it' };
   if (orderingKey && orderingKey !== source) return { unorderedBecause: 'it has an orderingKey of its own' };
   if (forward.isCounterHeld) return { unorderedBecause: 'its handler also forwards to that topic in a transaction' };
-  const destination = topic.startsWith(`projects/${projectId}/`) ? topic.split('/').at(-1) : topic;
+  const destination = topic.startsWith(`projects/${projectId}/`) ? shortName(topic) : topic;
   // Two services may forward one stream to one topic, each with a counter in its own database.
   const stream = `${source}@${destination}~${hash(subscription).slice(0, 12)}`;
   return { stream: encodeName(stream, attribute.stream).length > longestEncodedName ? `forwarded-${hash(stream)}` : stream };
