@@ -7,7 +7,7 @@ import { optionTables } from './settings-read.ts';
 export const signatureOf = (declaration: Declaration): string =>
   declaredAs(declaration)
     .replace(/\breadonly (?=\w+\??:)/g, '')
-    .replace(/(\?: .*) \| undefined;$/gm, '$1;')
+    .replace(/(\?:(?: .*|(?:\n +\| .*)+))\s+\| undefined;$/gm, '$1;')
     .replace(/Partial<Options<typeof (\w+)>>/g, (_, table: string) => {
       const options = Object.keys(optionTables[table] ?? {}).map((name) => `${name}?: number`);
       return `{ ${options.join('; ')} }`;

@@ -143,7 +143,7 @@ function optionRow(call: Call, { name, types, doc }: Member, prefix = ''): reado
     call.defaults?.[path] ?? defaultIn(doc) ?? 'none',
     rangeOf(call, path),
     // The range and the default have their own columns.
-    call.descriptions?.[path] ?? summaryOf(doc).replace(/( (Range|Default): [^.]+\.)+$/, ''),
+    call.descriptions?.[path] ?? summaryOf(doc).replace(/(\s(Range|Default):\s[^.]+\.)+$/, ''),
   ];
 }
 
