@@ -45,7 +45,7 @@ export function startProgram({ host, services: { broker }, setup, isRelay, handl
   };
   if (billedBy === 'connect') {
     subscribeBilling(host, toolkit, setup, handle);
-    return { ...app, subscriberTimers: billingSubscriptions(setup).length * (setup.store === 'redis' ? 2 : 3) + 1 };
+    return { ...app, subscriberTimers: billingSubscriptions(setup).length * 3 + 1 };
   }
   const fifo = fifoFunction(host, setup, handle);
   broker.attach(subscriptions.billing, pushEndpoint(host, fifo));
