@@ -2,8 +2,8 @@ import type { Firestore, Transaction as FirestoreTransaction } from '@google-clo
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { Tick } from '../runtime/background/tick.ts';
-import type { BatchContext, BatchTransactionContext } from '../runtime/consume/batches.ts';
 import type { Health } from '../runtime/consume/health.ts';
+import type { Hooks } from '../runtime/consume/hooks.ts';
 import type { StandardSchema } from '../runtime/consume/standard-schema.ts';
 import type { HttpHandler } from '../runtime/context/http.ts';
 import type { Delivered, Outgoing, Parsed, Published } from '../runtime/context/message.ts';
@@ -27,11 +27,12 @@ import type { RetryNowResult } from '../shared/retries/decide-now.ts';
 import type { Database } from '../shared/store/database.ts';
 import type { pullOptions } from '../shared/transports/pull.ts';
 import type { AdoptionOptions } from './adoption.ts';
+import type { BatchContext, BatchTransactionContext } from './batch-api.ts';
 import type { RetryOptions } from './retry-option.ts';
 import type { PublishWithin, TopicOptions, TopicPublish } from './topic-api.ts';
 
 /** The options of `connect`. All are optional, and an option takes precedence over its environment variable. */
-export type ConnectOptions<Transaction = FirestoreTransaction> = {
+export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
   /**
    * The Google Cloud project.
    * @default `GOOGLE_CLOUD_PROJECT`, or the project that Google's clients detect
@@ -127,53 +128,60 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = {
 };
 
 /** The options of `subscribe`. All are optional. */
-export type SubscribeOptions<Value = Parsed> = AdoptionOptions & {
-  /**
-   * The topic that the subscription must belong to. It is also used to create a missing subscription.
-   * @default the subscription's name, when creating it
-   */
-  readonly topic?: string | undefined;
-  /** A Standard Schema that validates each body and produces `message.value`. An invalid message becomes a dead letter. */
-  readonly schema?: StandardSchema<unknown, Value> | undefined;
-  /**
-   * Commits the handler's writes atomically with the deduplication record. The handler's context gains `transaction` and `send`.
-   * @default `false`
-   */
-  readonly transaction?: boolean | undefined;
-  /**
-   * The deduplication scope: keys and stream positions are stored under this name.
-   * @default the subscription's name
-   */
-  readonly consumer?: string | undefined;
-  /**
-   * How many messages are handled at once. A pulling process fetches about twice as many and leaves the rest to other workers. With `batch`,
-   * this counts batches, and defaults to enough batches for 100 messages, but at least 2.
-   * @default `100`
-   */
-  readonly concurrency?: number | undefined;
-  /**
-   * The back-off and attempt limit for failed messages, with or without a stream (`docs/retries.md`).
-   * @default depends on the stream and the subscription (`docs/retries.md`)
-   */
-  readonly retry?: RetryOptions | undefined;
-  /**
-   * Whether the message and stack trace of this handler's errors are stored.
-   * @default `errorDetails` of `connect`
-   */
-  readonly errorDetails?: boolean | undefined;
-  /**
-   * Delivers messages with `ptk-deliver-at` or `ptk-delay-ms` immediately, for example to audit the delay function's input topic. Otherwise
-   * they wait for up to 10 seconds, or become dead letters.
-   * @default `false`
-   */
-  readonly deliverEarly?: boolean | undefined;
-  /** Tunes deduplication: leases, key retention and timeouts. */
-  readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
-  /** Tunes ordered delivery, and what happens when a stream cannot continue. */
-  readonly fifo?: (Partial<Options<typeof fifoOptions>> & Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>) | undefined;
-  /** Tunes the streaming pull. Not available in `receive`. */
-  readonly pull?: Partial<Options<typeof pullOptions>> | undefined;
-};
+export type SubscribeOptions<Value = Parsed> = AdoptionOptions &
+  Hooks & {
+    /**
+     * The topic that the subscription must belong to. It is also used to create a missing subscription.
+     * @default the subscription's name, when creating it
+     */
+    readonly topic?: string | undefined;
+    /** A Standard Schema that validates each body and produces `message.value`. An invalid message becomes a dead letter. */
+    readonly schema?: StandardSchema<unknown, Value> | undefined;
+    /**
+     * Commits the handler's writes atomically with the deduplication record. The handler's context gains `transaction` and `send`.
+     * @default `false`
+     */
+    readonly transaction?: boolean | undefined;
+    /**
+     * The deduplication scope: keys and stream positions are stored under this name.
+     * @default the subscription's name
+     */
+    readonly consumer?: string | undefined;
+    /**
+     * How many messages are handled at once. A pulling process fetches about twice as many and leaves the rest to other workers. With `batch`,
+     * this counts batches, and defaults to enough batches for 100 messages, but at least 2.
+     * @default `100`
+     */
+    readonly concurrency?: number | undefined;
+    /**
+     * The back-off and attempt limit for failed messages, with or without a stream (`docs/retries.md`).
+     * @default depends on the stream and the subscription (`docs/retries.md`)
+     */
+    readonly retry?: RetryOptions | undefined;
+    /**
+     * The longest time for one handler call, from 1 ms to 7 days. After it, the signal aborts, a transaction is rolled back, the attempt fails and
+     * its slot is free (`docs/handlers.md`).
+     * @default no timeout other than `dedup.maxRunMs`
+     */
+    readonly timeoutMs?: number | undefined;
+    /**
+     * Whether the message and stack trace of this handler's errors are stored.
+     * @default `errorDetails` of `connect`
+     */
+    readonly errorDetails?: boolean | undefined;
+    /**
+     * Delivers messages with `ptk-deliver-at` or `ptk-delay-ms` immediately, for example to audit the delay function's input topic. Otherwise
+     * they wait for up to 10 seconds, or become dead letters.
+     * @default `false`
+     */
+    readonly deliverEarly?: boolean | undefined;
+    /** Tunes deduplication: leases, key retention and timeouts. */
+    readonly dedup?: Partial<Options<typeof dedupOptions>> | undefined;
+    /** Tunes ordered delivery, and what happens when a stream cannot continue. */
+    readonly fifo?: (Partial<Options<typeof fifoOptions>> & Partial<Pick<FifoParts, 'onPoison' | 'onNewEpoch' | 'startAt'>>) | undefined;
+    /** Tunes the streaming pull. Not available in `receive`. */
+    readonly pull?: Partial<Options<typeof pullOptions>> | undefined;
+  };
 
 /** The options of `receive`: those of `subscribe` except `pull`, plus the push options. */
 export type ReceiveOptions<Value = Parsed> = Omit<SubscribeOptions<Value>, 'pull'> & PushOptions;

@@ -1,8 +1,5 @@
-import type { BatchConfig } from '../runtime/consume/batches.ts';
-import { type BatchOptions, batchLimitsOf, batchShape } from '../shared/batch/options.ts';
-import type { Context } from '../shared/core/delivery.ts';
+import { type BatchLimits, type BatchOptions, batchLimitsOf, batchShape } from '../shared/batch/options.ts';
 import { invalid } from '../shared/core/errors.ts';
-import type { Message } from '../shared/core/message.ts';
 import { is } from '../shared/core/option-checks.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 
@@ -12,24 +9,17 @@ export const batchRule = is.object(batchShape);
 const longestWaitSeconds = 100;
 const longestInTransactionSeconds = 20;
 
-type Call = (messages: Message[], context: Context) => Promise<unknown>;
-
 type Given = {
   readonly rate?: { readonly perSecond: number } | undefined;
   readonly transaction?: boolean | undefined;
   readonly batch?: BatchOptions | undefined;
   readonly concurrency?: number | undefined;
   readonly pull?: { readonly concurrency?: number | undefined; readonly maxExtensionMs?: number | undefined } | undefined;
-  readonly dedup?: { readonly maxRunMs?: number | undefined } | undefined;
   readonly fifo?: { readonly commitEvery?: number | undefined } | undefined;
 };
 
 /** @throws INVALID_SETTINGS */
-export function batchConfigOf(
-  { batch, concurrency, pull, dedup, fifo, rate, transaction }: Given,
-  handle: (messages: Message[], context: Context) => unknown,
-  traced: (handle: Call) => Call,
-): BatchConfig | undefined {
+export function batchConfigOf({ batch, concurrency, pull, fifo, rate, transaction }: Given): BatchLimits | undefined {
   if (!batch) return undefined;
   if (fifo?.commitEvery !== undefined)
     throw invalid(
@@ -37,10 +27,12 @@ export function batchConfigOf(
     );
   const asked = pull?.concurrency ?? concurrency;
   const limits = batchLimitsOf(batch, asked, pullOptions.concurrency);
-  // A message held longer than these limits is nacked, so it would never reach the handler.
-  for (const [name, heldMs] of Object.entries({ 'pull.maxExtensionMs': pull?.maxExtensionMs, 'dedup.maxRunMs': dedup?.maxRunMs }))
-    if (heldMs !== undefined && limits.waitMs > heldMs / 2)
-      throw invalid(`subscribe: batch.waitMs is ${limits.waitMs}; it must be from 0 to ${Math.floor(heldMs / 2)}, half of ${name}`);
+  // A message held longer than this is nacked, so it would never reach the handler.
+  const heldMs = pull?.maxExtensionMs;
+  if (heldMs !== undefined && limits.waitMs > heldMs / 2)
+    throw invalid(
+      `subscribe: batch.waitMs is ${limits.waitMs}; it must be from 0 to ${Math.floor(heldMs / 2)}, half of pull.maxExtensionMs`,
+    );
   // A call waits for the rate limit with its keys claimed or its transaction open.
   const mostCalls = Math.floor(
     (rate?.perSecond ?? Number.POSITIVE_INFINITY) * (transaction ? longestInTransactionSeconds : longestWaitSeconds),
@@ -51,8 +43,5 @@ export function batchConfigOf(
     );
   if (asked !== undefined && asked > mostCalls)
     throw invalid(`subscribe: concurrency is ${asked}; with batch at this rate.perSecond it must be from 1 to ${mostCalls}`);
-  return {
-    ...batchLimitsOf(batch, Math.min(limits.concurrency, mostCalls), pullOptions.concurrency),
-    handle: traced(async (...given) => handle(...given)),
-  };
+  return batchLimitsOf(batch, Math.min(limits.concurrency, mostCalls), pullOptions.concurrency);
 }

@@ -94,6 +94,7 @@ export async function loadConnect(replace?: (own: Handling) => Handling, needsFi
       pubsub,
       firestore,
       environment,
+      hooks: options,
       async close() {
         await Promise.all([own && closeFirestore(own), options.pubsub ?? pubsub.close()]);
         await afterClose?.();

@@ -27,6 +27,8 @@ const topic = is.matching(topicName, 'a topic name: 3 to 255 letters, digits or 
 const account = is.matching(/^[^\s@]+@[^\s@]+$/, 'the email address of a service account');
 const name = is.matching(/./s, 'a string that is not empty');
 
+const hookShape = { middleware: is.listOf(is.function), onError: is.function, onDeadLetter: is.function };
+
 const connectShape: Shape<ConnectOptions> = {
   projectId: is.string,
   emulator: is.either(is.boolean, is.having('the awaited result of startEmulator', 'env')),
@@ -54,6 +56,7 @@ const connectShape: Shape<ConnectOptions> = {
   relay: is.boolean,
   cpu: is.oneOf('always', 'requests'),
   numbering: is.oneOf('outbox', 'compact'),
+  ...hookShape,
 };
 
 const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'closeTimeoutMs'>> = {
@@ -63,6 +66,7 @@ const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'cl
   consumer: name,
   concurrency: is.integer(pullOptions.concurrency.min, pullOptions.concurrency.max),
   retry: retryRule,
+  timeoutMs: is.integer(1, dedupOptions.maxRunMs.max),
   errorDetails: is.boolean,
   deliverEarly: is.boolean,
   batch: batchRule,
@@ -78,6 +82,7 @@ const subscribeShape: Shape<Omit<AnySubscribeOptions, 'token' | 'endpoint' | 'cl
   }),
   pull: is.object(shapeOf(pullOptions)),
   ...adoptionShape,
+  ...hookShape,
 };
 
 const { pull: _, ...handlingShape } = subscribeShape;
@@ -154,6 +159,9 @@ export function checkedSubscribe(
   const lane = is.object({ divert: is.object({ publisher: is.any, topic }) });
   if (typeof fifo?.onPoison === 'object')
     checkedOptions(call, { fifo: { onPoison: fifo.onPoison } }, { fifo: is.object({ onPoison: lane }) }, {}, warn, 'fifo.onPoison.divert.');
+  const { timeoutMs = 0, dedup: { maxRunMs = timeoutMs } = {} } = options;
+  if (timeoutMs > maxRunMs)
+    throw invalid(`${call}: timeoutMs is ${timeoutMs}, but dedup.maxRunMs ends a handler after ${maxRunMs}; remove dedup.maxRunMs`);
   if (concurrency !== undefined && (pull?.concurrency ?? concurrency) !== concurrency)
     warn?.(`subscribe: pull.concurrency (${pull?.concurrency}) overrides concurrency (${concurrency}); set only one of them`);
   return options;

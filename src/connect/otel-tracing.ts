@@ -17,10 +17,12 @@ import {
 import type { Prepared } from '../runtime/context/prepare.ts';
 import { shortName } from '../runtime/context/resources.ts';
 import { type Tracing, withTraceContext } from '../runtime/context/tracing.ts';
-import { type Context, verdictOf } from '../shared/core/delivery.ts';
+import type { Context } from '../shared/core/delivery.ts';
 import { keptFailureOf } from '../shared/core/errors.ts';
 import { type Message, positionOf } from '../shared/core/message.ts';
 import { parseTraceparent, type TraceContext, traceContextIn, withoutContextsOf } from '../shared/core/trace-context.ts';
+import type { Jobs } from '../shared/execution/executor.ts';
+import type { Outcome } from '../shared/execution/job.ts';
 
 const scope = 'pubsub-toolkit';
 
@@ -72,24 +74,20 @@ export function otelTracing(projectId: string): Tracing {
       });
     },
 
-    processing: (subscription, handle) => (message, context) => {
+    processing: (subscription, isBatched) => (jobs, run) => {
       const tracer = registeredTracer();
-      if (!tracer) return handle(message, context);
-      const links = linkTo(message);
-      const attributes = { ...operation('process', subscription), ...aboutReceived(message), ...aboutRun(context) };
-      // Never use the active context: a parked message runs during another message's delivery.
-      const parent = links[0] ? trace.setSpanContext(ROOT_CONTEXT, links[0].context) : ROOT_CONTEXT;
-      const span = tracer.startSpan(`process ${shortName(subscription)}`, { kind: SpanKind.CONSUMER, attributes, links }, parent);
-      return handleIn(span, [message], () => handle(message, context));
-    },
-
-    processingBatch: (subscription, handle) => (messages, context) => {
-      const tracer = registeredTracer();
-      if (!tracer) return handle(messages, context);
-      const links = messages.flatMap((message) => linkTo(message, aboutReceived(message)));
-      const attributes = { ...operation('process', subscription), 'messaging.batch.message_count': messages.length };
-      const span = tracer.startSpan(`process ${shortName(subscription)}`, { kind: SpanKind.CONSUMER, attributes, links }, ROOT_CONTEXT);
-      return handleIn(span, messages, () => handle(messages, context));
+      if (!tracer) return run();
+      const [{ message, context }] = jobs;
+      const links = isBatched ? jobs.flatMap((job) => linkTo(job.message, aboutReceived(job.message))) : linkTo(message);
+      const about = isBatched ? { 'messaging.batch.message_count': jobs.length } : { ...aboutReceived(message), ...aboutRun(context) };
+      // Never use the active context: it is that of the push request, or of the `subscribe` call.
+      const parent = links[0] && !isBatched ? trace.setSpanContext(ROOT_CONTEXT, links[0].context) : ROOT_CONTEXT;
+      const attributes = { ...operation('process', subscription), ...about };
+      return handleIn(
+        tracer.startSpan(`process ${shortName(subscription)}`, { kind: SpanKind.CONSUMER, attributes, links }, parent),
+        jobs,
+        run,
+      );
     },
 
     withoutReceived(attributes) {
@@ -100,30 +98,36 @@ export function otelTracing(projectId: string): Tracing {
 }
 
 /** Runs a handler with its span active, and records its verdict. */
-function handleIn(span: Span, messages: readonly Message[], handle: () => Promise<unknown>): Promise<unknown> {
-  const received = messages.map(({ attributes }) => attributes);
+function handleIn(span: Span, jobs: Jobs, run: () => Promise<Outcome[]>): Promise<Outcome[]> {
+  const received = jobs.map(({ message }) => message.attributes);
   return ending(span, async () => {
-    const returned = await contexts.with(trace.setSpan(ROOT_CONTEXT, span).setValue(receivedKey, received), handle);
-    const verdict = verdictOf(returned);
-    span.setAttribute('ptk.verdict', verdict.kind);
-    if (verdict.kind === 'deadLetter') markFailed(span, verdict.reason);
-    return returned;
+    const outcomes = await contexts.with(trace.setSpan(ROOT_CONTEXT, span).setValue(receivedKey, received), run);
+    const { verdict, thrown } = outcomes.find(({ kind }) => kind !== 'done') ?? {};
+    if (thrown) recordError(span, thrown.error);
+    else span.setAttribute('ptk.verdict', verdict?.kind ?? 'ack');
+    if (!thrown && verdict?.kind === 'deadLetter') markFailed(span, verdict.reason);
+    return outcomes;
   });
 }
 
-/** Ends a span when its work finishes. An error's message is not recorded, because it may contain payload data. */
+/** Ends a span when its work finishes. */
 async function ending<T>(span: Span, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (error) {
-    const { name, code, place } = keptFailureOf(error);
-    const type = (error instanceof Error && (code || name)) || '_OTHER';
-    markFailed(span, type);
-    span.addEvent('exception', { 'exception.type': type, ...(place && { 'exception.stacktrace': `at ${place}` }) });
+    recordError(span, error);
     throw error;
   } finally {
     span.end();
   }
+}
+
+/** An error's message is not recorded, because it may contain payload data. */
+function recordError(span: Span, error: unknown): void {
+  const { name, code, place } = keptFailureOf(error);
+  const type = (error instanceof Error && (code || name)) || '_OTHER';
+  markFailed(span, type);
+  span.addEvent('exception', { 'exception.type': type, ...(place && { 'exception.stacktrace': `at ${place}` }) });
 }
 
 const markFailed = (span: Span, type: string) => span.setAttribute('error.type', type).setStatus({ code: SpanStatusCode.ERROR });

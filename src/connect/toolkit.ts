@@ -1,24 +1,21 @@
 import { type Config, configOf } from '../runtime/config/config.ts';
-import { createControls } from '../runtime/consume/controls.ts';
-import type { Sink } from '../runtime/consume/layers.ts';
+import type { Hooks } from '../runtime/consume/hooks.ts';
 import type { SubscriptionConfig } from '../runtime/consume/subscription.ts';
-import { validating } from '../runtime/consume/validation.ts';
 import { NoDeadLetterTopic, noTopic } from '../runtime/context/dead-letters.ts';
-import { asSubscriptionOf } from '../runtime/context/forwarding.ts';
 import { draftOf, type Outgoing } from '../runtime/context/message.ts';
 import { defaultDelayId } from '../runtime/context/prepare.ts';
 import { shortName } from '../runtime/context/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import type { ReceiverConfig } from '../runtime/transports/receive.ts';
-import { joinBatch } from '../shared/batch/member.ts';
 import { failOwnCall, invalid, malformed } from '../shared/core/errors.ts';
 import { checkHandler } from '../shared/core/guards.ts';
-import { attribute, fullTopicName, type Message } from '../shared/core/message.ts';
+import { attribute, fullTopicName } from '../shared/core/message.ts';
 import { checkValue, is } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { type Warn, warnOnce } from '../shared/core/warn-once.ts';
 import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
 import { createKeyedSchedules } from '../shared/delay/keyed-schedules.ts';
+import type { UserHandler } from '../shared/execution/executor.ts';
 import { adoptionOf, idleInShadow } from './adoption.ts';
 import type { AnySubscribeOptions, ConnectOptions, Toolkit } from './api.ts';
 import { batchConfigOf } from './batch-option.ts';
@@ -42,14 +39,13 @@ import { topicCallOf } from './topic.ts';
 export const configOfOptions = (options: ConnectOptions<unknown>, environment: Environment): Config =>
   configOf('connect', { ...environment, GOOGLE_CLOUD_PROJECT: options.projectId ?? environment.GOOGLE_CLOUD_PROJECT }, options);
 
-/** The clients that a toolkit exposes, and the environment that they were opened with. */
+/** The clients that a toolkit exposes, and the environment and hooks of its `connect` call. */
 export type Clients = Pick<Toolkit, 'pubsub'> & {
   firestore(): Toolkit['firestore'];
   close?(): Promise<void>;
   readonly environment?: Environment;
+  readonly hooks?: Hooks;
 };
-
-type UserHandler = (input: never, context: never) => unknown;
 
 /** The public interface of a runtime. */
 export function toolkitOf<Transaction>(
@@ -65,7 +61,7 @@ export function toolkitOf<Transaction>(
     name: string,
     handle: UserHandler,
     given?: AnySubscribeOptions,
-  ): [ReceiverConfig, Sink] => {
+  ): [ReceiverConfig, UserHandler] => {
     if (typeof given === 'function' && typeof handle !== 'function')
       throw invalid(`${call} has its arguments swapped. The handler comes before the options`);
     checkHandler(call, handle);
@@ -74,15 +70,8 @@ export function toolkitOf<Transaction>(
       runtime.log.warn({ subscription: name, variable }, `connect ignores ${variable}; give ${call} the option ${option}`);
     for (const option of idleInShadow(options))
       runtime.log.warn({ subscription: name }, `${option} has no effect until shadow is removed: shadow mode runs every message`);
-    const controls = createControls(runtime, name, options.rate?.perSecond);
-    const guarded = controls.guard((input: Message | Message[], context) =>
-      asSubscriptionOf(input, () => handle(input as never, context as never)),
-    );
-    const batch = batchConfigOf(options, guarded, (run) => runtime.tracing.processingBatch(name, run));
-    const typed = validating(options.schema, batch ? joinBatch : guarded);
-    const sink: Sink = (message, context) => runtime.forwarding.handling(message, () => typed(message, context), context.idempotencyKey);
     const { token, endpoint } = options;
-    return [{ ...subscriptionOf(name, options, batch), controls, token, endpoint }, batch ? sink : runtime.tracing.processing(name, sink)];
+    return [{ ...subscriptionOf(name, options), hooks: [clients.hooks ?? {}, options], token, endpoint }, handle];
   };
 
   const calls: Pick<
@@ -153,7 +142,8 @@ export function toolkitOf<Transaction>(
   return { toolkit, started: hasDatabase ? runtime.whileOpen(runtime.startBackground) : Promise.resolve() };
 }
 
-function subscriptionOf(name: string, options: AnySubscribeOptions, batch: SubscriptionConfig['batch']): SubscriptionConfig {
+function subscriptionOf(name: string, options: AnySubscribeOptions): SubscriptionConfig {
+  const batch = batchConfigOf(options);
   const { topic, consumer, transaction, concurrency, closeTimeoutMs, errorDetails, dedup = {} } = options;
   const pull = { ...options.pull, ...(closeTimeoutMs !== undefined && { closeTimeoutMs }) };
   const { onPoison, onNewEpoch, startAt, ...numbers } = options.fifo ?? {};
@@ -179,6 +169,9 @@ function subscriptionOf(name: string, options: AnySubscribeOptions, batch: Subsc
     pull: { ...(concurrency !== undefined && { concurrency }), ...pull, ...(batch && { concurrency: batch.deliveries }) },
     batch,
     deliverEarly: options.deliverEarly,
+    schema: options.schema,
+    timeoutMs: options.timeoutMs,
+    perSecond: options.rate?.perSecond,
   };
 }
 

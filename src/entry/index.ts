@@ -9,14 +9,15 @@ export type {
   Topic,
   TransactionHandler,
 } from '../connect/api.ts';
+export type { BatchContext, BatchTransactionContext } from '../connect/batch-api.ts';
 export { connect } from '../connect/connect.ts';
 export type { RetryOptions } from '../connect/retry-option.ts';
 export type { TopicOptions, TopicPublishOptions } from '../connect/topic-api.ts';
 export type { ProcessedEvents } from '../documents/versioned.ts';
 export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
 export type { Tick } from '../runtime/background/tick.ts';
-export type { BatchContext, BatchTransactionContext } from '../runtime/consume/batches.ts';
 export type { Health, SubscriptionHealth } from '../runtime/consume/health.ts';
+export type { Hooks, Middleware } from '../runtime/consume/hooks.ts';
 export type { StandardSchema } from '../runtime/consume/standard-schema.ts';
 export type { HttpHandler } from '../runtime/context/http.ts';
 export type { Delivered, Outgoing, Published } from '../runtime/context/message.ts';

@@ -1,4 +1,5 @@
 import { failOwnCall, ToolkitError } from '../shared/core/errors.ts';
+import { inCallersScope, type UserHandler } from '../shared/execution/executor.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 import { deadLetterCommandsOf } from './admin/dead-letter-commands.ts';
 import { createOperations } from './admin/operations.ts';
@@ -6,9 +7,9 @@ import { createRetryNow } from './admin/retry-now.ts';
 import { createBackground } from './background/background.ts';
 import { tick, workHandlerOf } from './background/tick.ts';
 import type { Config } from './config/config.ts';
-import { createHandlers } from './consume/handler.ts';
+import { executorOf } from './consume/handler.ts';
 import { healthOf } from './consume/health.ts';
-import { type ConsumerConfig, createConsumer, type Sink } from './consume/layers.ts';
+import { type ConsumerConfig, createConsumer, keyLayerOf, type Sink } from './consume/layers.ts';
 import type { ConsumingParts, RunningSubscription, SubscriptionConfig } from './consume/subscription.ts';
 import { createContext } from './context/context.ts';
 import { withFields } from './context/log.ts';
@@ -49,10 +50,10 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const callers = createCallers(context);
   const { streamCommands, redeliver, redrive } = createOperations(context, delays);
   const closeCalled = new AbortController();
-  const handlerOf = createHandlers(context, publishing.send, closeCalled.signal);
+  const runningHooks = new Set<Promise<unknown>>();
   const subscriptions = new Set<RunningSubscription>();
   const inFlight = new Set<Promise<unknown>>();
-  const settling = createSettling(context, { subscriptions, calls: inFlight, runDue: background.runDue });
+  const settling = createSettling(context, { subscriptions, calls: () => inFlight.size + runningHooks.size, runDue: background.runDue });
   let isClosed = false;
   let closing: Promise<void> | undefined;
 
@@ -80,6 +81,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     const left = settling.leave();
     // Handlers and transactions may publish until they are done.
     await Promise.all([closeSubscriptions(), commits.transactionsEnded(handlersMs ?? pullOptions.closeTimeoutMs.default)]);
+    await Promise.all(runningHooks);
     isClosed = true;
     await Promise.allSettled(inFlight);
     // A subscribe call that was in flight may have started to pull.
@@ -114,8 +116,12 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     }
   };
 
-  const partsOf = ({ name, consumer }: SubscriptionConfig, sink: Sink): ConsumingParts<Transaction> => ({
-    sink: handlerOf(consumer, settling.watching(name, sink)),
+  const partsOf = (handler: UserHandler): ConsumingParts<Transaction> => ({
+    handler,
+    waitForHook(running) {
+      runningHooks.add(running);
+      void running.then(() => runningHooks.delete(running));
+    },
     startBackground: background.start,
     closing: closeCalled.signal,
     write: publishing.send,
@@ -182,23 +188,26 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
     tick: runTick,
     work: workHandlerOf(context, callers.checkWork, runTick),
     /** Wraps a sink in the layers, for a caller that provides the transport. */
-    consumer: (consumer: ConsumerConfig, sink: Sink) => createConsumer(context, consumer, handlerOf(consumer, sink)),
+    async consumer(consumer: ConsumerConfig, handler: Sink) {
+      const executor = await executorOf(context, consumer, { handler, write: publishing.send });
+      return inCallersScope(await createConsumer(context, consumer, await keyLayerOf(context, consumer, executor)));
+    },
     /** Pulls a subscription until it is closed. */
-    subscribe: (subscription: SubscriptionConfig, sink: Sink) =>
+    subscribe: (subscription: SubscriptionConfig, handler: UserHandler) =>
       whileOpen(async () => {
         await platform.pulls(subscription);
-        return added(await subscribe(contextOf(subscription), subscription, partsOf(subscription, sink)), subscription, 'pull');
+        return added(await subscribe(contextOf(subscription), subscription, partsOf(handler)), subscription, 'pull');
       }),
     /** Handles the pushes of a subscription until it is closed. */
-    receive: (subscription: ReceiverConfig, sink: Sink) =>
+    receive: (subscription: ReceiverConfig, handler: UserHandler) =>
       whileOpen(async () => {
         const running = await receive(contextOf(subscription), subscription, {
-          ...partsOf(subscription, sink),
+          ...partsOf(handler),
           callers,
           delays,
           shared: background.sources,
           // Protection: a request waits for what its handler sent.
-          beforeAnswer: commits.ended,
+          beforeAnswer: () => Promise.all(runningHooks).then(commits.ended),
         });
         receivers.add(running);
         context.ticks.areExpected = true;

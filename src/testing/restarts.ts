@@ -1,5 +1,6 @@
 import type { Handling } from '../connect/open.ts';
 import { hashOf, seededRandom } from '../emulator/core/faults.ts';
+import type { Delivered } from '../runtime/context/message.ts';
 import { verdictOf } from '../shared/core/delivery.ts';
 import { retry } from '../shared/retries/verdict.ts';
 
@@ -25,11 +26,14 @@ export function createRestarts(seed: number) {
     // After a real crash `reconcile` decides about such a run, so it must not simply run again.
     const mayRunAgain = config.consumer.lease?.effects !== 'external';
     const seen = new Set<string>();
-    return async (message, context) => {
-      const returned = await sink(message, context);
-      const id = context.idempotencyKey ?? message.messageId;
-      if (isStopped || verdictOf(returned).kind !== 'ack' || seen.has(id)) return returned;
-      seen.add(id);
+    return async (input: Delivered | Delivered[], context) => {
+      const keys = [input].flat().map(({ key }) => key);
+      const returned = await sink(input as never, context);
+      const isSuccess = (await Promise.allSettled([returned].flat())).every(
+        (one) => one.status === 'fulfilled' && verdictOf(one.value).kind === 'ack',
+      );
+      if (isStopped || !isSuccess || keys.every((key) => seen.has(key))) return returned;
+      for (const key of keys) seen.add(key);
       // Seed 1 interrupts each message, so that a run with few seeds misses no handler.
       if (random() >= interruptedShare && seed !== 1) return returned;
       onInterrupt();

@@ -8,6 +8,8 @@ import { checkOut } from '../../examples/traced.ts';
 import { otelTracing } from '../../src/connect/otel-tracing.ts';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { type Delivered, deadLetter, type Outgoing, retry, type SubscribeOptions, type Toolkit } from '../../src/entry/index.ts';
+import { system } from '../../src/shared/core/time.ts';
+import { createExecutor } from '../../src/shared/execution/executor.ts';
 import { pubsubSettings } from '../../src/shared/google/broker.ts';
 import { silentLog, testMessage } from '../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../support/connected.ts';
@@ -264,9 +266,13 @@ test('a publish that fails has the code of its error', async () => {
 });
 
 test('a batch has one span, in a trace of its own, with a link to each message that has a context', async () => {
-  const handle = otelTracing('shop').processingBatch('rows', async () => trace.getTracer('app').startSpan('insert').end());
+  const insert = () => trace.getTracer('app').startSpan('insert').end();
+  const { execute } = createExecutor({ consumer: 'rows', system, log: console }, insert, {
+    isBatched: true,
+    trace: otelTracing('shop').processing('rows', true),
+  });
   const messages = [testMessage({ messageId: '7', attributes: { traceparent } }), testMessage({})];
-  await inTrace('other', () => handle(messages, { signal: new AbortController().signal }));
+  await inTrace('other', () => execute(messages.map((message) => ({ message, context: {}, holds: [] })) as never));
   expect(linesOf('insert')()).toEqual(['process rows > insert']);
   expect(spans('process rows')).toMatchObject([
     { attributes: { 'messaging.batch.message_count': 2 }, links: [{ context: { traceId }, attributes: { 'messaging.message.id': '7' } }] },

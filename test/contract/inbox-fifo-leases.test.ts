@@ -65,14 +65,3 @@ test('renewals while its transactions run, with their answers lost, never take t
   await expect.poll(() => lasts.at(-1)).toBe(5);
   expect([lasts.toSorted((a, b) => a - b), puts > 5, (await cursor())?.runId]).toEqual([lasts, true, '']);
 });
-
-test('after a transaction conflict, a handler that failed is called again, because its reads may be outdated', async () => {
-  const { process, cursor, fail } = inboxFifo(databases, system);
-  let runs = 0;
-  const handle = process(async () => {
-    if (++runs > 1) return;
-    fail('abort-transaction');
-    throw new Error('no such account');
-  });
-  expect([await deliverAll(handle, [1]), runs, await cursor()]).toMatchObject([[ack('processed')], 2, { last: 1, attempts: 0 }]);
-});

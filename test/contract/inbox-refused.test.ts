@@ -42,7 +42,7 @@ test('an inbox handler that took too long for its transaction is no dead letter,
     transaction.set(db.doc('accounts/a'), { balance: 1 });
     await manual.time.advance(tookMs);
   });
-  expect(await deliver()).toMatchObject({ kind: 'nack', reason: 'storeUnavailable' });
+  expect(await deliver()).toMatchObject({ kind: 'nack', reason: 'failed' });
   tookMs = 0;
   expect(await deliver()).toEqual(ack('processed'));
   expect((await db.doc('accounts/a').get()).data()).toEqual({ balance: 1 });

@@ -5,7 +5,7 @@ import { type Import, importsOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, t
 const layers = {
   core: /^src\/shared\/core\//,
   feature:
-    /^src\/shared\/(batch|dead-letters|dedup|diagnosis|fifo|delay|outbox|overview|keys|redrive|retries|scheduling|services|store|wake)\//,
+    /^src\/shared\/(batch|dead-letters|dedup|diagnosis|execution|fifo|delay|outbox|overview|keys|redrive|retries|scheduling|services|store|wake)\//,
   backend: /^src\/(shared\/((firestore|postgres|redis|google)\/|(calendar|otel|packages)\.ts)|documents\/)/,
   transport: /^src\/(shared\/transports|express)\//,
   entry: /^src\/entry\//,
@@ -91,9 +91,12 @@ describe('imports', () => {
     expect(offences(layer, (imported) => isOurs(imported.target) && !mayImport(imported))).toEqual([]);
   });
 
-  test.each(['core', 'feature'] as const)('%s files import no package and of Node only the digest and the timers', (layer) => {
+  test.each(['core', 'feature'] as const)('%s files import no package and of Node only async contexts, digests and timers', (layer) => {
     expect(
-      offences(layer, ({ target }) => !isOurs(target) && !['node:crypto', 'node:timers'].includes(target) && !noSdks.has(target)),
+      offences(
+        layer,
+        ({ target }) => !isOurs(target) && !['node:async_hooks', 'node:crypto', 'node:timers'].includes(target) && !noSdks.has(target),
+      ),
     ).toEqual([]);
   });
 

@@ -1,5 +1,8 @@
 import { createControls } from '../../src/runtime/consume/controls.ts';
-import { type Handler, verdictOf } from '../../src/shared/core/delivery.ts';
+import type { Handler } from '../../src/shared/core/delivery.ts';
+import { withoutDedup } from '../../src/shared/dedup/without-dedup.ts';
+import { createIsolation } from '../../src/shared/execution/admission.ts';
+import { createExecutor } from '../../src/shared/execution/executor.ts';
 import { type PullParts, type PullRules, startSharedPull } from '../../src/shared/transports/pull.ts';
 import { keptDeadLetters, silentLog } from '../../src/testing/doubles.ts';
 import { FakeSubscription } from './fake-subscription.ts';
@@ -20,17 +23,17 @@ export function sharedPull(sink: Handler, { perSecond, ordering = false, ...give
     return stream as never;
   };
   const fake: FakeSubscription = extraStream();
-  const made = createControls({ system, log: silentLog }, 's', perSecond);
-  const guarded = made.guard(sink);
+  const made = createControls({ system, log: silentLog, isolation: createIsolation() }, 's', perSecond);
+  const guarded = withoutDedup('s', createExecutor({ consumer: 's', system, log: silentLog }, sink, { admission: made.admission })).deliver;
   const pull = startSharedPull(
     {
       ...{ subscription: fake as never, extraStream, deadLetters: keptDeadLetters(), system, log: silentLog, ...given },
-      handle: async (message, context) => verdictOf(await guarded(message, context)),
+      handle: guarded,
     },
     { ordering, pace: made.pace },
   );
-  const controls = made.of(pull, undefined, () => undefined);
-  const close = () => Promise.all([made.close(), pull.close()]);
+  const controls = made.of(pull, { slots: 100, slowMs: 60_000, hungMs: 3_600_000 }, () => undefined);
+  const close = () => Promise.all([made.close(0), pull.close()]);
   return { fake, streams, limits, pull, controls, guarded, close, clock: system.clock, advance: (ms = 0) => system.time.advance(ms) };
 }
 

@@ -1,4 +1,4 @@
-import type { PullFault } from '../../shared/transports/pull-connection.ts';
+import type { Admission } from '../../shared/execution/admission.ts';
 
 /** What deduplication would have caught, counted by shadow mode in this process since `subscribe`. */
 export type ShadowCounts = {
@@ -13,12 +13,15 @@ export type ShadowCounts = {
 /** The state of one subscription in this process. */
 export type SubscriptionHealth = {
   readonly name: string;
-  /** True while the state is `running` or `paused`. */
+  /** True while the state is `running`, `paused` or `stalled`. */
   readonly ok: boolean;
-  /** `gone`: the subscription was deleted. `refused`: Pub/Sub does not let this account pull it. `disconnected`: Pub/Sub cannot be reached. */
-  readonly state: 'running' | 'paused' | 'gone' | 'refused' | 'disconnected';
+  /**
+   * `stalled` and `hung`: every slot has a slow or a hung handler (`docs/handlers.md`). `gone`: the subscription was deleted.
+   * `refused`: Pub/Sub does not let this account pull it. `disconnected`: Pub/Sub cannot be reached.
+   */
+  readonly state: 'running' | 'paused' | 'stalled' | 'hung' | 'gone' | 'refused' | 'disconnected';
   readonly paused: boolean;
-  /** The last error, if `ok` is false. */
+  /** What is wrong, unless the state is `running` or `paused`. */
   readonly reason?: string;
   /** Present only with `shadow: true`. */
   readonly shadow?: ShadowCounts;
@@ -32,12 +35,26 @@ export type Health = {
   readonly subscriptions: SubscriptionHealth[];
 };
 
-export const subscriptionHealthOf = (
-  name: string,
-  paused: boolean,
-  fault: PullFault | undefined,
-  shadow: ShadowCounts | undefined,
-): SubscriptionHealth => ({ name, ok: !fault, state: paused ? 'paused' : 'running', paused, ...fault, ...(shadow && { shadow }) });
+/** `slowMs`: the lease. `hungMs`: how long a delivery can be kept. */
+export type SlotLimits = { readonly slots: number; readonly slowMs: number; readonly hungMs: number };
+
+/** Slow handlers may be legitimate, and a liveness probe would kill them. So only handlers that should have stopped make a subscription unhealthy. */
+export function slotStateOf(
+  { running, abandoned }: Admission['calls'],
+  { slots, slowMs, hungMs }: SlotLimits,
+  nowMs: number,
+): Pick<SubscriptionHealth, 'ok' | 'state' | 'reason'> {
+  const calls = running.size + abandoned.size >= slots ? [...running] : [];
+  const hung = abandoned.size + calls.filter(({ sinceMs, isAborted }) => nowMs - sinceMs >= hungMs || isAborted()).length;
+  if (hung >= slots)
+    return { ok: false, state: 'hung', reason: `handler calls that should have stopped: ${hung}; pass the signal to what they await` };
+  if (calls.filter(({ sinceMs }) => nowMs - sinceMs >= slowMs).length < slots) return { ok: true, state: 'running' };
+  return {
+    ok: true,
+    state: 'stalled',
+    reason: `every slot has been busy with one call for over ${slowMs} ms; set timeoutMs if handlers can hang`,
+  };
+}
 
 /** Uses in-memory state only, and calls no service. */
 export function healthOf(

@@ -1,16 +1,22 @@
-import { type Handler, type VerdictHandler, verdictOf, verdictOfError } from '../../shared/core/delivery.ts';
+import { createBatches } from '../../shared/batch/batches.ts';
+import { createLineRun } from '../../shared/batch/line.ts';
+import type { BatchLimits } from '../../shared/batch/options.ts';
+import type { Handler, VerdictHandler } from '../../shared/core/delivery.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
-import { createDedup, type DedupParts, type KeyRules } from '../../shared/dedup/dedup.ts';
-import { createInbox } from '../../shared/dedup/inbox.ts';
+import { createTransactionalRun, strategyOf } from '../../shared/dedup/commit.ts';
+import { createKeyLayer, type DedupParts, type KeyLayerOptions, type KeyRules } from '../../shared/dedup/dedup.ts';
+import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
+import { notingOpenRuns } from '../../shared/dedup/open-runs.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { RetryFacts } from '../../shared/dedup/run.ts';
+import { withoutDedup } from '../../shared/dedup/without-dedup.ts';
+import type { Executor } from '../../shared/execution/executor.ts';
 import { retryBackOffMs } from '../../shared/fifo/decide.ts';
-import { createDedupFifo } from '../../shared/fifo/dedup-fifo.ts';
-import { createFifo, type FifoHandler } from '../../shared/fifo/fifo.ts';
-import { createInboxFifo, type InboxFifoParts } from '../../shared/fifo/inbox-fifo.ts';
+import { type FifoHandler, fifoWith } from '../../shared/fifo/fifo.ts';
+import { transactionalFifoWith } from '../../shared/fifo/inbox-fifo.ts';
 import { type FifoParts, fifoOptions, type Gaps } from '../../shared/fifo/options.ts';
-import { createOutbox } from '../../shared/outbox/outbox.ts';
+import { createRun } from '../../shared/fifo/run.ts';
 import type { Context } from '../context/context.ts';
 import { type DeadLetterRoute, deadLettersOf, loggingDeadLetters } from '../context/dead-letters.ts';
 import { gapsOf } from './gaps.ts';
@@ -40,14 +46,6 @@ export type ConsumerConfig = {
   readonly errorDetails?: boolean | undefined;
   /** Set if its subscription runs stored retries. */
   readonly retryNow?: Pick<NonNullable<RetryFacts['retryFacts']>, 'subscription' | 'keepCopy'>;
-  readonly batchLayers?: BatchLayers | undefined;
-};
-
-/** The replacement for each layer when the handler takes batches. */
-export type BatchLayers = {
-  dedup?(parts: DedupParts): (sink: Sink) => VerdictHandler;
-  dedupFifo?(fifo: FifoParts, dedup: DedupParts): (sink: Sink) => FifoHandler;
-  inboxFifo?<Transaction>(parts: InboxFifoParts<Transaction>): (sink: Sink) => FifoHandler;
 };
 
 /** The user's handler. In mode `inbox` its context also has `transaction` and `send`. */
@@ -56,30 +54,45 @@ export type Sink = Handler;
 /** `sweep` is present if the consumer keeps streams in order. */
 export type Consumer = VerdictHandler & Partial<Pick<FifoHandler, 'sweep'>>;
 
-/** Wraps a sink in the deduplication and ordering layers. @throws INVALID_SETTINGS */
-export async function createConsumer<Transaction>(
+export type LayerOptions = Omit<KeyLayerOptions, 'strategy'> & { readonly batch?: BatchLimits | undefined };
+
+/** Puts the commit strategy of a consumer in front of its executor. @throws INVALID_SETTINGS */
+export async function keyLayerOf<Transaction>(
   context: Context<Transaction>,
-  { name, mode, keys, lease, fifo, dedup, retry, retryNow, batchLayers: batch }: ConsumerConfig,
-  sink: Sink,
-  deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name, mode }),
-): Promise<Consumer> {
-  const { config, publisher, system, log, meter } = context;
+  { name: consumer, mode, keys, lease, fifo, dedup, retry, retryNow }: ConsumerConfig,
+  executor: Executor,
+  { batch, ...more }: LayerOptions = {},
+) {
+  const { config, system, log, meter } = context;
   const streamAttempts = fifo && readOptions(fifoOptions, fifo.options, config.tuning).maxAttempts;
   const retryFacts = { ...retryNow, streamAttempts, streamBackOffMs: retry?.attempts ? retry.maxMs : 0 };
-  const layer = { consumer: name, system, log, meter, retryFacts };
-  const options = readOptions(dedupOptions, dedup, config.tuning);
-  const leaseParts = async () => ({ ...layer, ...keys, ...lease, retry, options, store: await context.records() });
-  if (!fifo && mode !== 'inbox') return mode === 'off' ? withoutDedup(sink) : (batch?.dedup ?? createDedup)(await leaseParts())(sink);
+  const parts = { consumer, system, log, meter, retryFacts, ...keys, retry, options: readOptions(dedupOptions, dedup, config.tuning) };
+  if (mode === 'off') return { parts, keys: withoutDedup(consumer, executor), batches: undefined };
+  const store = mode === 'inbox' ? await context.store() : undefined;
+  const inTransaction = store && createTransactionalRun(parts, executor, store.batchTransactions);
+  const batches = batch && createBatches(parts, batch, executor, inTransaction);
+  // A transaction writes its record past any cache.
+  const rules = store
+    ? { shadow: lease?.shadow ?? false, store: notingLongRuns(store.records, system.clock, context.processName) }
+    : { ...lease, store: await context.records() };
+  const strategy = batches?.strategy ?? (inTransaction && strategyOf(inTransaction));
+  return { parts, batches, keys: createKeyLayer({ ...parts, ...rules }, executor, { ...more, strategy, storeMeter: context.userMeter }) };
+}
 
+/** Adds the ordering layer, if the consumer has one. @throws INVALID_SETTINGS */
+export async function createConsumer<Transaction>(
+  context: Context<Transaction>,
+  { name, mode, lease, fifo, retry }: ConsumerConfig,
+  { parts, keys, batches }: Awaited<ReturnType<typeof keyLayerOf>>,
+  deadLetters: DeadLetterRoute = deadLettersOf(context, { consumer: name, mode }),
+): Promise<Consumer> {
+  if (!fifo) return keys.deliver;
+  const { config, publisher, log, processName } = context;
   const store = await context.store();
-  const { inbox, cursors, cursorTransactions: transactions, streams } = store;
-  const inboxParts = { ...layer, ...keys, retry, shadow: lease?.shadow, outbox: createOutbox({ streams, system }) };
-  if (!fifo) return createInbox({ ...inboxParts, options, store: inbox })(sink);
-
+  const { cursors, records, cursorTransactions: transactions } = store;
   const { onMissing, ...rules } = fifo;
   const fifoParts: FifoParts = {
-    ...layer,
-    retry,
+    ...parts,
     backOffMs: retry?.attempts ? undefined : retryBackOffMs,
     ...rules,
     deadLetters: loggingDeadLetters(deadLetters, log),
@@ -89,20 +102,8 @@ export async function createConsumer<Transaction>(
     bursts: fifo.options?.holdMessages === undefined ? config.preset.bursts : 'park',
     options: readOptions(fifoOptions, fifo.options, config.tuning),
   };
-  if (mode === 'inbox')
-    return (batch?.inboxFifo ?? createInboxFifo)({ ...fifoParts, ...inboxParts, dedup: options, inbox, transactions })(sink);
-  return mode === 'off'
-    ? createFifo(fifoParts)(withoutDedup(sink))
-    : (batch?.dedupFifo ?? createDedupFifo)(fifoParts, await leaseParts())(sink);
+  if (batches) return fifoWith(fifoParts)((layer) => createLineRun(layer, batches), keys);
+  if (mode !== 'inbox') return fifoWith(fifoParts)(createRun, keys);
+  const watch = notingOpenRuns({ ...parts, ...parts.options, process: processName, store: async () => records });
+  return transactionalFifoWith({ ...fifoParts, shadow: lease?.shadow, dedup: parts.options, records, transactions, watch })(keys);
 }
-
-/** A module in plain JavaScript may return anything, or throw synchronously. */
-const withoutDedup =
-  (sink: Sink): VerdictHandler =>
-  async (message, context) => {
-    try {
-      return verdictOf(await sink(message, context));
-    } catch (error) {
-      return verdictOfError(error);
-    }
-  };

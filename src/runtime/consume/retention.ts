@@ -1,5 +1,4 @@
-import { deadLetter, type VerdictHandler } from '../../shared/core/delivery.ts';
-import { attribute, type Message } from '../../shared/core/message.ts';
+import type { Message } from '../../shared/core/message.ts';
 import type { Clock } from '../../shared/core/ports.ts';
 import { isNearExpiry, likelyRetention, type Retention, shortestRetention } from '../../shared/dead-letters/decide.ts';
 import type { SubscriptionFacts } from '../../shared/transports/subscription.ts';
@@ -37,15 +36,3 @@ export function expiryOf(facts: SubscriptionFacts | undefined, clock: Pick<Clock
     },
   };
 }
-
-/** Makes a nacked message a dead letter before its subscription deletes it. */
-export const guardingRetention =
-  (isExpiring: IsExpiring, handle: VerdictHandler): VerdictHandler =>
-  async (message, context) => {
-    const verdict = await handle(message, context);
-    if (verdict.kind !== 'nack') return verdict;
-    // A stream applies `onPoison` to its own failures, and may nack a message for the failure of another one.
-    const hasFailed = verdict.reason === 'failed' && message.attributes[attribute.stream] === undefined;
-    if (!isExpiring(message, hasFailed)) return verdict;
-    return deadLetter('attempts', `it was not handled (${verdict.reason}), and the retention of its subscription is about to end`);
-  };

@@ -1,13 +1,4 @@
-import {
-  ack,
-  deadLetter,
-  extendContext,
-  type DeliveryContext as Given,
-  nack,
-  type Verdict,
-  type VerdictHandler,
-  waitOf,
-} from '../../shared/core/delivery.ts';
+import { ack, type Verdict, waitOf } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { attribute, type Message, traceIdOf } from '../../shared/core/message.ts';
@@ -27,7 +18,6 @@ import { type RetryHandlers, storedRetries } from '../../shared/retries/run.ts';
 import type { Alarm, LeasedRecords } from '../../shared/scheduling/leased-runner.ts';
 import type { Context } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
-import type { Sink } from './layers.ts';
 import type { Expiry } from './retention.ts';
 import { retriesAtOnce } from './subscription-streams.ts';
 
@@ -35,7 +25,7 @@ export type RetryRules = Pick<Expiry, 'isExpiring' | 'mayExpire'> & {
   readonly owner: RetryOwner;
   /** The subscription delivers the messages of an ordering key in order, and the transport hands them over one at a time. */
   readonly isOrdered: () => boolean;
-  /** Whether the option `retry` is set. Without it a message may fail for as long as its subscription would have kept it. */
+  /** Whether the option `retry` is set. */
   readonly hasAttemptLimit: boolean;
   /** A consumer with transactions has a database, even if other consumers of its program use only Redis. */
   readonly isTransactional: boolean;
@@ -100,17 +90,11 @@ export function createRetries<Transaction>(
     const parts = await openParts();
     if (running && listeners.length === 0) {
       const { handle, replaces, schedule, ...rest } = running;
-      const run = async (message: Message, given: Given) => unlessExpired(await handle(message, given), message, given.agedFromMs);
       for (const subscription of [owner.subscription, ...replaces])
-        listeners.push(schedule(storedRetries({ ...parts, ...rest, owner: { ...owner, subscription }, handle: run })));
+        listeners.push(schedule(storedRetries({ ...parts, ...rest, owner: { ...owner, subscription }, handle })));
     }
     return parts;
   };
-
-  const unlessExpired = (verdict: Verdict, message: Message, publishTimeMs = message.publishTimeMs): Verdict =>
-    verdict.reason === 'failed' && !hasAttemptLimit && !isInStream(message) && isExpiring({ ...message, publishTimeMs }, true)
-      ? deadLetter('attempts', 'it has failed for as long as its subscription retains messages')
-      : verdict;
 
   const warnOfNoDatabase = lazy(async () =>
     log.warn(
@@ -146,11 +130,7 @@ export function createRetries<Transaction>(
     return parts && { queue, last: (await parts.store.endOf(queue, 'last'))?.record };
   };
 
-  const notStored = (message: Message, error: unknown) =>
-    log.warn(
-      { messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) },
-      'retry not stored, or its wake-up not created; the message is nacked',
-    );
+  const hasQueue = (message: Message) => message.orderingKey !== '' && isOrdered() && !isInStream(message);
 
   return {
     keepCopy: createCopies({ owner, payloads: async () => (await openParts()).payloads, clock: system.clock, log }),
@@ -163,32 +143,13 @@ export function createRetries<Transaction>(
         if (parts) await removeWait(parts, message);
       },
     }),
-    /** Runs before the layers. */
-    storing:
-      (layers: VerdictHandler): VerdictHandler =>
-      async (message, given) => {
-        try {
-          const hasQueue = message.orderingKey !== '' && isOrdered() && !isInStream(message);
-          const place = hasQueue && storesQueues ? await placeOf(message) : undefined;
-          // Protection: no delivery overtakes a stored message of its ordering key.
-          const checkOnly = place?.last !== undefined;
-          const verdict = await layers(message, checkOnly ? extendContext(given, { checkOnly }) : given);
-          if (verdict.kind !== 'nack') return verdict;
-          if (!waitOf(verdict) && !place?.last) return await keepIfMayExpire(message, verdict, place, hasQueue);
-          if (hasQueue && !place) return await warnOfNoDatabase().then(() => verdict);
-          const limited = unlessExpired(verdict, message);
-          return limited === verdict ? await store(message, verdict, place) : limited;
-        } catch (error) {
-          notStored(message, error);
-          // Protection: a message is acked only if its wait is stored.
-          return nack('storeUnavailable', 1_000);
-        }
-      },
-    /** Runs after the layers: a message does not run while an earlier one of its ordering key is stored. */
-    inTurn:
-      (sink: Sink): Sink =>
-      (message, given) =>
-        (given as Given).checkOnly ? Promise.resolve(nack('early')) : sink(message, given),
+    /** The position of a message in the stored queue of its ordering key; `undefined` if it has none. @throws STORE_UNAVAILABLE */
+    placeOf: async (message: Message) => (hasQueue(message) && storesQueues ? placeOf(message) : undefined),
+    /** Stores a nacked message that must wait, so that it can be acked. @throws STORE_UNAVAILABLE */
+    async keep(message: Message, verdict: Verdict, place: QueuePlace | undefined): Promise<Verdict> {
+      if (!waitOf(verdict) && !place?.last) return keepIfMayExpire(message, verdict, place, hasQueue(message));
+      return hasQueue(message) && !place ? warnOfNoDatabase().then(() => verdict) : store(message, verdict, place);
+    },
     /** Sets the timer of a stream, also during a pause or close. @returns whether the timer is stored */
     async wake(stream: string, wait: Wait): Promise<boolean> {
       let timer: Recorded | undefined;

@@ -1,45 +1,43 @@
-import { type DeliveryContext, failedDeadLetter, nack, type VerdictHandler } from '../../shared/core/delivery.ts';
+import type { BatchLimits } from '../../shared/batch/options.ts';
 import { invalid } from '../../shared/core/errors.ts';
-import { fullSubscriptionName, type Message, traceIdOf } from '../../shared/core/message.ts';
+import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { SweepPlaces } from '../../shared/core/ports.ts';
-import { isFailure, type RetryPolicy } from '../../shared/core/retry-policy.ts';
+import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
-import { fifoOptions } from '../../shared/fifo/options.ts';
+import type { UserHandler } from '../../shared/execution/executor.ts';
 import type { Sweep } from '../../shared/fifo/sweep.ts';
 import { longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
 import { keyingDeadLetters } from '../../shared/keys/key-rules.ts';
 import type { Pass } from '../../shared/scheduling/request-driver.ts';
-import type { pullOptions } from '../../shared/transports/pull.ts';
+import { pullOptions } from '../../shared/transports/pull.ts';
 import { checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { Context } from '../context/context.ts';
-import { deadLettersOf, markingRecords, noTopic, retryPartsOf } from '../context/dead-letters.ts';
+import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
 import { type KnownSubscription, shortName } from '../context/resources.ts';
 import type { SubscriptionWork } from '../local/settled.ts';
-import { type BatchConfig, createBatches } from './batches.ts';
 import type { Controls, createControls } from './controls.ts';
-import { refusingEarly, waitingUntilDue } from './early-messages.ts';
-import { ignoringForeignCodes, keepingDetails, type Send } from './handler.ts';
+import { createDelivery, limitsOf } from './delivery.ts';
+import { executorOf, type InputRules, inputBy, type Send } from './handler.ts';
+import { type Hooks, hooksOf } from './hooks.ts';
 import { checkKeyPlace } from './key-store-check.ts';
-import { type Consumer, type ConsumerConfig, createConsumer, type FifoConfig, type Sink } from './layers.ts';
+import { type ConsumerConfig, createConsumer, type FifoConfig, keyLayerOf } from './layers.ts';
 import { withLazyStreams } from './lazy-streams.ts';
-import { honouringWaits } from './requested-waits.ts';
-import { expiryOf, guardingRetention } from './retention.ts';
+import { expiryOf } from './retention.ts';
 import { createRetries } from './retries.ts';
-import { withShadow } from './shadow.ts';
+import { createShadow } from './shadow.ts';
 import { streamRulesOf } from './subscription-streams.ts';
 
-export type SubscriptionConfig = {
+export type SubscriptionConfig = InputRules & {
   readonly name: string;
   /** The topic that the subscription must belong to. */
   readonly topic: string | undefined;
   readonly consumer: ConsumerConfig;
   readonly pull: Partial<Options<typeof pullOptions>>;
-  /** If set, the sink ends in `joinBatch`. */
-  readonly batch?: BatchConfig | undefined;
-  readonly deliverEarly?: boolean | undefined;
-  /** The controls whose `guard` wraps the sink's handler. */
-  readonly controls?: ReturnType<typeof createControls>;
+  readonly batch?: BatchLimits | undefined;
+  readonly timeoutMs?: number | undefined;
+  readonly perSecond?: number | undefined;
+  readonly hooks?: readonly Hooks[];
 };
 
 export type RunningSubscription = {
@@ -69,7 +67,8 @@ export type RunningSubscription = {
 
 /** The runtime's dependencies for each subscription. */
 export type ConsumingParts<Transaction> = {
-  readonly sink: Sink;
+  readonly handler: UserHandler;
+  readonly waitForHook: (running: Promise<unknown>) => void;
   /** Starts the relay, which publishes what handlers send. */
   readonly startBackground: () => Promise<void>;
   /** After this signal aborts, no more messages are accepted. */
@@ -95,12 +94,13 @@ export type Consuming = Awaited<ReturnType<typeof openConsuming>>;
  */
 export async function openConsuming<Transaction>(
   context: Context<Transaction>,
-  { name, consumer, batch, deliverEarly }: SubscriptionConfig,
-  { sink, startBackground, write }: ConsumingParts<Transaction>,
+  config: SubscriptionConfig,
+  parts: ConsumingParts<Transaction>,
   given: TransportRules,
 ) {
   const { resources } = context;
-  const { known } = given;
+  const { name, consumer, batch, timeoutMs, deliverEarly } = config;
+  const { known, controls } = given;
   if (known) context.forwarding.subscribed(fullSubscriptionName(name, context.config.projectId), known.topic);
   const route = deadLettersOf(context, { consumer: consumer.name, policyTopic: known?.deadLetterTopic, mode: consumer.mode });
   if (route.topic !== undefined) await resources.topic(route.topic);
@@ -120,33 +120,50 @@ export async function openConsuming<Transaction>(
     hasAttemptLimit: consumer.retry !== undefined,
     dedup,
   });
-  const deadLetters = waits.endingWith(keyingDeadLetters(route, consumer.keys?.keyOf));
+  const hooks = hooksOf(context, controls, config.hooks ?? [], parts.waitForHook);
+  const publish: typeof route.publish = (...letter) => route.publish(...letter).then(() => hooks.onDeadLetter(...letter));
+  const deadLetters = waits.endingWith(keyingDeadLetters({ ...route, publish }, consumer.keys?.keyOf));
   const holdEnds: (() => void)[] = [];
   const onHolds = (end: () => void) => void holdEnds.push(end);
   const fifo = rules && { ...rules, wake: waits.wake, onHolds, isExpiring: (message: Message) => isExpiring(message, true) };
-  const { clock } = context.system;
-  const ownSink = honouringWaits(
-    (message, own) => sink(copyOf((own as DeliveryContext).original ?? message), own),
-    retry !== undefined,
-    context.log,
-  );
-  const dueSink = waits.inTurn(deliverEarly ? ownSink : refusingEarly(clock, ownSink));
-  const around = (call: Sink) =>
-    honouringWaits(keepingDetails(context, consumer, ignoringForeignCodes(call)), retry !== undefined, context.log);
-  const batches = batch && createBatches(context, { consumer, batch, write, around });
-  const shadow = withShadow(context, (...parts) => createConsumer(...parts, deadLetters));
-  const layersOf = (config: ConsumerConfig) => shadow.create({ ...config, batchLayers: batches?.layers }, dueSink);
-  const onDatabase = async () => void (await Promise.all([startBackground(), waits.useDatabase()]));
+  const onDatabase = async () => void (await Promise.all([parts.startBackground(), waits.useDatabase()]));
   // In shadow mode the redelivery would run again after its copy. A pull without a retry policy gets the message again at once.
   const isBackedOff = !known || known.facts.retryPolicy !== undefined || given.isPushed;
   const keepsCopies = isBackedOff && context.config.deadLetters.records && !consumer.lease?.shadow;
   const retryNow = { subscription: owner.subscription, keepCopy: keepsCopies ? waits.keepCopy : undefined };
-  const opened = await openLayers(context, { ...consumer, dedup, fifo, retry, retryNow }, layersOf, onDatabase);
-  const layers = deliverEarly ? opened : waitingUntilDue(clock, opened);
+  const shadow = consumer.lease?.shadow ? createShadow(context, consumer) : undefined;
+  const resolved = { ...consumer, dedup, fifo, retry, retryNow, ...(shadow && { keys: shadow.keys }) };
+
+  const executor = await executorOf(context, resolved, parts, {
+    ...hooks,
+    subscription: controls.subscription,
+    admission: controls.admission,
+    scope: controls.scope,
+    isBatched: batch !== undefined,
+    ...(timeoutMs !== undefined && { limit: { ms: timeoutMs, graceMs: 0, option: 'timeoutMs' } }),
+    prepare: inputBy(context, config, shadow?.checkKeys),
+    trace: context.tracing.processing(name, batch !== undefined),
+    track: context.forwarding.handling,
+  });
+  const limits = limitsOf(known?.facts, consumer.retry, isExpiring);
+  const keyed = await keyLayerOf({ ...context, meter: shadow?.meter ?? context.meter }, resolved, executor, {
+    ...limits,
+    batch,
+    comparesInShadow: true,
+  });
+  if (keyed.batches) controls.batches.add(keyed.batches);
+  const openStreams = async () => {
+    const opened = await createConsumer(context, resolved, keyed, deadLetters);
+    await onDatabase();
+    return opened;
+  };
+  const hasDatabase = context.config.hasDatabase || consumer.mode === 'inbox';
+  const layers = hasDatabase ? await openStreams() : withLazyStreams(context, keyed.keys.deliver, openStreams);
   await checkKeyPlace(context, consumer, resources.hasCreated(name));
   const { leaseMs } = readOptions(dedupOptions, dedup, context.config.tuning);
   const retryParts = await retryPartsOf(context, consumer.mode === 'inbox');
-  const keeping = (handle: VerdictHandler) => keepingDeadLetters(context, handle, route.refuses);
+  const delivery = createDelivery(context, { layers, retries: waits, deadLetters, isExpiring, deliverEarly });
+  const { concurrency, maxExtensionMs } = readOptions(pullOptions, config.pull);
   return {
     described: {
       name,
@@ -157,49 +174,29 @@ export async function openConsuming<Transaction>(
       startAt: consumer.fifo?.startAt,
     },
     /** Takes the deliveries of the transport. */
-    deliver: markingLastDeliveries(context, consumer, known, keeping(guardingRetention(isExpiring, waits.storing(layers)))),
+    deliver: delivery.fromBroker,
     sweep: layers.sweep,
     forgetRetention,
     deadLetters,
     waits,
-    batches,
-    shadowCounts: shadow.counts,
+    slotLimits: { slots: batch?.concurrency ?? concurrency, slowMs: leaseMs, hungMs: timeoutMs ?? maxExtensionMs },
+    shadowCounts: () => shadow?.counts(),
     /** Runs the messages that are waiting for a retry. */
     storedRetries: {
-      ...{ handle: keeping(layers), deadLetters, leaseMs },
+      handle: delivery.fromStore,
+      deadLetters,
+      leaseMs,
       sweep: async (stream: string, places: SweepPlaces) => layers.sweep?.(stream, places),
       replaces: rules?.receives?.membership.replaces().map(shortName) ?? [],
     },
     /** The same for dead letters whose retry was requested; `undefined` if dead letters are not stored. */
-    deadLetterRetries: retryParts && { ...retryParts, owner, handle: layers, leaseMs },
+    deadLetterRetries: retryParts && { ...retryParts, owner, handle: layers, leaseMs, onDeadLetter: hooks.onDeadLetter },
     /** Hands over a batch that is not full, and parks the early messages of streams. */
     flush(): void {
-      batches?.flush();
+      keyed.batches?.flush();
       for (const end of holdEnds) end();
     },
   };
-}
-
-/** A handler may change its message, and what is stored for a retry or as a dead letter must be what was published. */
-const copyOf = (message: Message): Message => ({ ...message, data: Buffer.from(message.data), attributes: { ...message.attributes } });
-
-/** Opens the database and starts the background work; later, if the program may have no database. */
-async function openLayers<Transaction>(
-  context: Context<Transaction>,
-  consumer: ConsumerConfig,
-  layersOf: (consumer: ConsumerConfig) => Promise<Consumer>,
-  startBackground: () => Promise<void>,
-): Promise<Consumer> {
-  const { hasDatabase, tuning } = context.config;
-  const open = async () => {
-    const layers = await layersOf(consumer);
-    await startBackground();
-    return layers;
-  };
-  if (hasDatabase || consumer.mode === 'inbox') return open();
-  // Invalid options must fail the call, and not the first message.
-  readOptions(fifoOptions, consumer.fifo?.options, tuning);
-  return withLazyStreams(context, await layersOf({ ...consumer, fifo: undefined }), open);
 }
 
 const defaults = { leaseMs: dedupOptions.leaseMs.default, ttlSeconds: dedupOptions.ttlSeconds.default };
@@ -225,43 +222,3 @@ function checkFits({ log, config }: Pick<Context, 'log' | 'config'>, name: strin
   if (!config.isLocal)
     for (const { text } of findings) log.warn({ subscription: name, reason: text }, 'subscription has incompatible settings');
 }
-
-/**
- * A subscription's dead-letter policy silently removes a message after its last delivery. If the message is redelivered after all, that run clears the
- * mark.
- */
-function markingLastDeliveries<Transaction>(
-  context: Context<Transaction>,
-  { name, keys, mode }: ConsumerConfig,
-  known: KnownSubscription | undefined,
-  handle: VerdictHandler,
-): VerdictHandler {
-  const most = known?.facts.maxDeliveryAttempts;
-  if (most === undefined) return handle;
-  const marks = keyingDeadLetters(
-    markingRecords(context, name, { isTransactional: mode === 'inbox', hasEnded: true }, { async publish() {} }),
-    keys?.keyOf,
-  );
-  return async (message, given) => {
-    const verdict = await handle(message, given);
-    if (isFailure(verdict) && (message.deliveryAttempt ?? 0) >= most)
-      await marks.publish(message, failedDeadLetter('attempts', '', undefined));
-    return verdict;
-  };
-}
-
-/** The back-off of a dead letter that has no topic to go to: it would otherwise be redelivered at once. */
-const keptMs = 60_000;
-
-const keepingDeadLetters =
-  ({ log }: Pick<Context, 'log'>, handle: VerdictHandler, refuses: () => Promise<boolean>): VerdictHandler =>
-  async (message, context) => {
-    const verdict = await handle(message, context);
-    if (verdict.kind !== 'deadLetter' || !(await refuses())) return verdict;
-    const { reason, detail } = verdict;
-    log.error(
-      { messageId: message.messageId, traceId: traceIdOf(message), reason, detail },
-      `message kept on its subscription: it can never be handled, and ${noTopic}`,
-    );
-    return nack('failed', keptMs);
-  };

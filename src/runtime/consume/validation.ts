@@ -1,9 +1,7 @@
-import { type Context, deadLetter } from '../../shared/core/delivery.ts';
+import { deadLetter, type Verdict } from '../../shared/core/delivery.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
-import { keyBehind } from '../../shared/core/onward.ts';
 import { is } from '../../shared/core/option-checks.ts';
-import { type Delivered, delivered } from '../context/message.ts';
-import type { Sink } from './layers.ts';
+import type { Delivered } from '../context/message.ts';
 import { pathsOf } from './schema-paths.ts';
 import type { SchemaResult, StandardSchema } from './standard-schema.ts';
 
@@ -37,22 +35,16 @@ async function resultOf<Value>(schema: StandardSchema<unknown, Value> & ZodSchem
   return result.success ? { value: result.data } : result.error;
 }
 
-/** Converts each message for a `subscribe` handler. A message that fails the schema becomes a dead letter, and the handler is not called. */
-export function validating<Value>(
-  schema: StandardSchema<unknown, Value> | undefined,
-  handle: (message: Delivered<Value>, context: Context) => unknown,
-): Sink {
-  return async (received, context) => {
-    const message = delivered(received, keyBehind(received, context.idempotencyKey));
-    if (!schema) return handle(message, context);
-    let json: unknown;
-    try {
-      json = message.json();
-    } catch (error) {
-      return deadLetter('malformed', textOf(error));
-    }
-    const result = await validated(schema, json);
-    if ('paths' in result) return deadLetter('malformed', `the message does not fit the schema at ${result.paths}`);
-    return handle({ ...message, value: result.value }, context);
-  };
+/** A message with its validated `value`, or the dead letter of a message that fails the schema. */
+export async function withValue(schema: StandardSchema<unknown, unknown>, message: Delivered): Promise<Delivered | Verdict> {
+  let json: unknown;
+  try {
+    json = message.json();
+  } catch (error) {
+    return deadLetter('malformed', textOf(error));
+  }
+  const result = await validated(schema, json);
+  return 'paths' in result
+    ? deadLetter('malformed', `the message does not fit the schema at ${result.paths}`)
+    : { ...message, value: result.value };
 }

@@ -8,6 +8,7 @@ import { storedDuplicates } from '../../shared/dedup/duplicates.ts';
 import { notingLongRuns } from '../../shared/dedup/long-runs.ts';
 import { checkStore } from '../../shared/dedup/store-check.ts';
 import { twoTierRecordStore } from '../../shared/dedup/two-tier.ts';
+import { createIsolation } from '../../shared/execution/admission.ts';
 import { readRegistry } from '../../shared/services/registry.ts';
 import type { KeyStore } from '../../shared/store/store.ts';
 import type { Config } from '../config/config.ts';
@@ -121,6 +122,9 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
       log,
       meter: ports.meter,
     }),
+    /** The user's own meter, for what is measured with every message. */
+    userMeter: ports.meter,
+    isolation: createIsolation(),
     storeSetup,
     registration,
     /** Reads what running services have registered. @throws STORE_UNAVAILABLE */

@@ -1,5 +1,5 @@
 import { logDeadLetter } from '../../shared/core/dead-letter-log.ts';
-import { withKey } from '../../shared/core/delivery.ts';
+import { deadLetterWith } from '../../shared/core/delivery.ts';
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
@@ -110,17 +110,14 @@ export function deadLettersOf(context: DeadLetterContext, { consumer = '', polic
   };
   const refuses = async () => needsStore && !(await stores());
   const hasRecords = consumer !== '' && (mode ?? config.settings.DEDUP_MODE) !== 'off';
-  return { ...(hasRecords ? markingRecords(context, consumer, { isTransactional }, route) : route), topic, refuses };
+  return { ...(hasRecords ? markingRecords(context, consumer, isTransactional, route) : route), topic, refuses };
 }
 
-/**
- * Marks the dedup record of each dead letter, unless a stream's transaction holds the record and marks it itself.
- * @param hasEnded the delivery is over, so no transaction is open
- */
-export function markingRecords(
+/** Marks the dedup record of each dead letter. */
+function markingRecords(
   context: DeadLetterContext,
   consumer: string,
-  { isTransactional, hasEnded = false }: { readonly isTransactional: boolean | undefined; readonly hasEnded?: boolean },
+  isTransactional: boolean | undefined,
   route: DeadLetters,
 ): DeadLetters {
   const { config, system, log } = context;
@@ -135,9 +132,8 @@ export function markingRecords(
     async publish(message, given) {
       const named = given.key ?? keyOrIdOf(message);
       const key = await readKeyOf({ store, system, storeTimeoutMs }, consumer, message, named).catch(() => named);
-      const verdict = key === named ? given : withKey(given, key);
+      const verdict = key === named ? given : deadLetterWith(given, { key });
       const stream = validSequenceRefOf(message)?.stream;
-      if (isTransactional && !hasEnded && stream !== undefined) return route.publish(message, verdict);
       const idOf = async () => {
         const round = stream === undefined || !(config.hasDatabase || isTransactional) ? 0 : await roundOf(stream);
         return dedupIdOf({ consumer, key, round });

@@ -5,10 +5,13 @@ import { onwardAttributes } from '../../shared/core/onward.ts';
 import type { Draft } from '../../shared/core/publishing.ts';
 import { isTraceAttribute } from '../../shared/core/trace-context.ts';
 import { keyUnderSender } from '../../shared/dedup/senders.ts';
+import type { Jobs } from '../../shared/execution/executor.ts';
 import type { Outgoing } from './message.ts';
 
 type Attributes = Message['attributes'];
-type Received = Pick<Message, 'data' | 'attributes'> & Partial<Pick<Message, 'subscription'>>;
+type Received = Pick<Message, 'data' | 'attributes'>;
+/** A message whose handler is running. `transactionTopics`: where it has forwarded to in its transaction. */
+type Handled = Received & { readonly subscription: string; readonly key: string; transactionTopics?: Set<string> };
 
 /** The attributes that a publisher may set on purpose. Any other `ptk-*` attribute is a stamp, which only the toolkit sets. */
 const settable: readonly string[] = [attribute.key, attribute.deliverAt, attribute.delayMs, attribute.delayId, attribute.target];
@@ -21,27 +24,20 @@ const namesIn = (attributes: Attributes): string[] => Object.keys(attributes).fi
 /** A copy of a message's attributes does not say which of several subscriptions of its topic is forwarding it. */
 const callingSubscription = new AsyncLocalStorage<string>();
 
-/** Calls a user's handler so that a stream which it forwards is attributed to its subscription. */
-export function asSubscriptionOf<T>(input: Message | readonly Message[], handle: () => T): T {
-  const inStream = [input].flat().find(({ attributes }) => attribute.stream in attributes);
-  return inStream ? callingSubscription.run(inStream.subscription, handle) : handle();
-}
-
-/** The `attributes` objects that handlers were given, by any connection. */
-const deliveredAttributes = new WeakSet<object>();
+/** The `attributes` objects that handlers were given, by any connection, with their subscriptions. Users pass them back to `publish`. */
+const deliveredAttributes = new WeakMap<object, string>();
 
 /**
  * Distinguishes the attributes of a received message from those that a publisher has set on purpose, and keeps the toolkit's own out of a new message.
  * @param withoutReceivedTrace removes the trace context that a handler passes on
  */
 export function createForwarding(withoutReceivedTrace: (attributes: Attributes) => Attributes) {
-  /** The keys of received messages whose `ptk-key` belongs to another sender. */
-  const keysUnderSender = new WeakMap<Attributes, string>();
-  const running = new Set<Received>();
-  /** The subscription of each `attributes` object that this connection has delivered. */
-  const receivedHere = new WeakMap<object, string | undefined>();
-  /** The topics to which the running handler of a message has forwarded in a transaction. */
-  const transactionTopics = new WeakMap<Received, Set<string>>();
+  const running = new Set<Handled>();
+  /** The key of a running message whose `ptk-key` belongs to another sender. */
+  const keyUnderSenderOf = (source: Attributes): string | undefined => {
+    const { [attribute.sender]: sender, [attribute.key]: key = '' } = source;
+    return [...running].find((one) => sender && one.attributes === source && one.key === keyUnderSender(sender, key))?.key;
+  };
   const runningIn = (stream: string) => [...running].filter(({ attributes }) => attributes[attribute.stream] === stream);
   /** The topic of each subscription, by full names. */
   const topics = new Map<string, string>();
@@ -65,7 +61,7 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
     subscribed: (subscription: string, topic: string): void => void topics.set(subscription, topic),
     /** Whether a handler is running for the message with this key from this topic. */
     isHandling: (key: string, topic: string): boolean =>
-      [...running].some(({ attributes, subscription = '' }) => attributes[attribute.key] === key && topics.get(subscription) === topic),
+      [...running].some(({ attributes, subscription }) => attributes[attribute.key] === key && topics.get(subscription) === topic),
 
     /** The stream that a message's attributes were copied from, if any, and what this connection's handlers are doing with it. */
     originOf({ attributes }: Outgoing, topic: string, isInTransaction: boolean) {
@@ -73,27 +69,26 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       if (!attributes || !source) return undefined;
       const handled = runningIn(source);
       const own = handled.find(({ subscription }) => subscription === callingSubscription.getStore());
-      if (isInTransaction)
-        for (const one of handled) transactionTopics.set(one, (transactionTopics.get(one) ?? new Set<string>()).add(topic));
+      if (isInTransaction) for (const one of handled) one.transactionTopics = new Set(one.transactionTopics).add(topic);
       return {
         source,
-        subscription: receivedHere.get(attributes) ?? (own ?? handled[0])?.subscription,
-        isCounterHeld: !isInTransaction && handled.some((one) => transactionTopics.get(one)?.has(topic)),
+        subscription: deliveredAttributes.get(attributes) ?? (own ?? handled[0])?.subscription,
+        isCounterHeld: !isInTransaction && handled.some((one) => one.transactionTopics?.has(topic)),
       };
     },
 
-    /** Runs a handler, and remembers its message meanwhile. */
-    async handling<T>(message: Received, handle: () => T, idempotencyKey?: string): Promise<Awaited<T>> {
-      running.add(message);
-      const { [attribute.sender]: sender, [attribute.key]: key = '' } = message.attributes;
-      if (sender && idempotencyKey === keyUnderSender(sender, key)) keysUnderSender.set(message.attributes, idempotencyKey);
-      deliveredAttributes.add(message.attributes);
-      receivedHere.set(message.attributes, message.subscription);
+    /** Runs a handler, and remembers its messages meanwhile. */
+    async handling(jobs: Jobs, handle: () => unknown): Promise<unknown> {
+      const handled = jobs.map(({ message, input: { data, attributes, subscription } = message, key = '' }): Handled => {
+        deliveredAttributes.set(attributes, subscription);
+        return { data, attributes, subscription, key };
+      });
+      for (const one of handled) running.add(one);
+      const inStream = handled.find(({ attributes }) => attribute.stream in attributes);
       try {
-        return await handle();
+        return await (inStream ? callingSubscription.run(inStream.subscription, handle) : handle());
       } finally {
-        running.delete(message);
-        transactionTopics.delete(message);
+        for (const one of handled) running.delete(one);
       }
     },
 
@@ -114,7 +109,7 @@ export function createForwarding(withoutReceivedTrace: (attributes: Attributes) 
       // A message that is delayed again continues its delay count.
       const count = when.some((one) => one !== undefined) && attributes[attribute.delayCount];
       const kept = { ...draft, attributes: { ...own, ...(count && { [attribute.delayCount]: count }) } };
-      const received = keysUnderSender.get(source) ?? attributes[attribute.key] ?? positionKeyOf(attributes);
+      const received = keyUnderSenderOf(source) ?? attributes[attribute.key] ?? positionKeyOf(attributes);
       if (!received || draft.key !== undefined || attribute.key in own) return kept;
       const content = fingerprintOf({ data: bytesOf(draft.data), attributes: own });
       const digest = hash(JSON.stringify([topic, own[attribute.target], stream, orderingKey, when, content]));

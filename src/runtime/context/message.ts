@@ -157,3 +157,10 @@ export function delivered(message: Message, key = keyOrIdOf(message)): Delivered
   const eager = { ...message, key, ...positionOf(message), text: () => decodeBody(message), json: () => parseBody(message) };
   return Object.defineProperty(eager, 'value', lazyValue) as Delivered;
 }
+
+/** A handler may change its message, and what is stored for a retry or as a dead letter must be what was published. */
+export const copyOf = (message: Message): Message => ({
+  ...message,
+  data: Buffer.from(message.data),
+  attributes: { ...message.attributes },
+});

@@ -1,12 +1,11 @@
-import type { Context } from '../../shared/core/delivery.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
 import { most, sizeOf } from '../../shared/core/message-limits.ts';
 import { ownAttributes } from '../../shared/core/publishing.ts';
 import { type TraceContext, traceAttributesFor, traceContextIn } from '../../shared/core/trace-context.ts';
+import type { ExecutorOptions } from '../../shared/execution/executor.ts';
 import type { Published } from './message.ts';
 import type { Prepared } from './prepare.ts';
 
-type Handle<Given> = (given: Given, context: Context) => Promise<unknown>;
 type Write = (messages: readonly Prepared[]) => Promise<Published[]>;
 
 /**
@@ -16,18 +15,15 @@ type Write = (messages: readonly Prepared[]) => Promise<Published[]>;
 export type Tracing = {
   /** Calls `write` at once, with the messages carrying the context of a new span, which ends with it. */
   sending(messages: readonly Prepared[], write: Write): Promise<Published[]>;
-  /** Runs each call of a handler in a span, a child of the one that sent its message. */
-  processing<M extends Message>(subscription: string, handle: Handle<M>): Handle<M>;
-  /** Runs each call of a batch handler in one span, with a link to each span that sent one of its messages. */
-  processingBatch<Batch extends readonly Message[]>(subscription: string, handle: Handle<Batch>): Handle<Batch>;
+  /** Runs each call of a handler in a span: a child of the span that sent its message, or for a batch with a link to each of those. */
+  processing(subscription: string, isBatched: boolean): ExecutorOptions['trace'];
   /** Removes the trace context of the message being handled, so that messages published by its handler continue the handler's span. */
   withoutReceived(attributes: Message['attributes']): Message['attributes'];
 };
 
 export const noTracing: Tracing = {
   sending: (messages, write) => write(messages),
-  processing: (_, handle) => handle,
-  processingBatch: (_, handle) => handle,
+  processing: () => undefined,
   withoutReceived: (attributes) => attributes,
 };
 

@@ -1,12 +1,13 @@
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
-import type { Sink } from '../consume/layers.ts';
+import type { Admission } from '../../shared/execution/admission.ts';
 import type { Context } from '../context/context.ts';
 import { type Busy, createSettlingGroup, type Member, type SettlingGroup } from './connection-group.ts';
 
 /** The interface that `settled` needs from a running subscription. */
 export type SubscriptionWork = {
+  readonly calls: Admission['calls'];
   /** Whether nothing runs, and nothing waits for a free slot outside a pause. */
   isIdle(): boolean;
   isPaused(): boolean;
@@ -18,8 +19,8 @@ export type SubscriptionWork = {
 
 type Parts = {
   readonly subscriptions: ReadonlySet<{ readonly name: string; readonly consumer: string; readonly work?: SubscriptionWork }>;
-  /** The calls in flight, such as a publish that was not awaited. */
-  readonly calls: ReadonlySet<object>;
+  /** Counts the calls in flight, such as a hook or a publish that was not awaited. */
+  calls(): number;
   /** Does the background work that is due. @returns whether some is left */
   runDue(flushes: boolean): Promise<boolean>;
 };
@@ -48,21 +49,25 @@ export function createSettling<Transaction>(
   const { projectId, emulators } = config;
   const host = emulators.pubsub;
   const fullName = (name: string) => fullSubscriptionName(name, projectId);
-  const handlers = new Set<Busy>();
-  let runs = 0;
   let group: SettlingGroup | undefined;
   let stopWaiting: (() => void) | undefined;
 
   const active = () => [...subscriptions].flatMap(({ name, work }) => (work && !work.isPaused() ? [{ name: fullName(name), work }] : []));
   const member: Member = {
     log,
-    runs: () => runs,
+    runs: () => [...subscriptions].reduce((sum, { work }) => sum + (work?.calls.endedCount ?? 0), 0),
     busy: () => [
-      ...handlers,
+      ...[...subscriptions].flatMap(({ name, work }) =>
+        [...(work?.calls.running ?? [])].map(({ messageId }) => ({
+          id: `handler ${fullName(name)} ${messageId}`,
+          what: `a handler of ${fullName(name)}`,
+          isHandler: true,
+        })),
+      ),
       ...[...subscriptions].flatMap(({ name, work }) =>
         work?.isIdle() === false ? [{ id: `work ${name}`, what: `messages in process on ${name}` }] : [],
       ),
-      ...(calls.size > 0 ? [{ id: `calls ${projectId} ${calls.size}`, what: 'a call such as publish' }] : []),
+      ...(calls() > 0 ? [{ id: `calls ${projectId} ${calls()}`, what: 'a call such as publish' }] : []),
     ],
     async unfinished() {
       const query = { project: projectId, subscriptions: active().map(({ name }) => name) };
@@ -120,21 +125,6 @@ export function createSettling<Transaction>(
       const ended = left?.remove(member);
       if (left?.isEmpty()) groups.delete(String(host));
       await ended;
-    },
-    /** The handler, with its runs recorded. */
-    watching(subscription: string, sink: Sink): Sink {
-      if (!group) return sink;
-      return async (message, context) => {
-        const name = fullName(subscription);
-        const run = { id: `handler ${name} ${message.messageId}`, what: `a handler of ${name}`, isHandler: true };
-        handlers.add(run);
-        try {
-          return await sink(message, context);
-        } finally {
-          handlers.delete(run);
-          runs += 1;
-        }
-      };
     },
     /** @throws INVALID_SETTINGS without the toolkit's emulator; SERVICE_UNAVAILABLE after the timeout, or once closed */
     async settled(options?: { readonly timeoutMs?: number | undefined }): Promise<void> {

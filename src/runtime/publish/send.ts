@@ -1,9 +1,10 @@
 import { instantOf } from '../../shared/core/due.ts';
 import { malformed } from '../../shared/core/errors.ts';
-import { attribute, fittingKey, type Message } from '../../shared/core/message.ts';
+import { attribute, fittingKey } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import { senderNameOf, sentKeyOf } from '../../shared/dedup/senders.ts';
+import type { SendSource } from '../../shared/execution/sends.ts';
 import { type Counter, withSender } from '../../shared/outbox/decide.ts';
 import { type Context, releasesWithoutQueue } from '../context/context.ts';
 import { type Outgoing, withoutExtraFields } from '../context/message.ts';
@@ -16,9 +17,6 @@ export type SentMessage = Outgoing & {
   /** @deprecated Use `deliverAt`. */
   readonly deliverAtMs?: number | undefined;
 };
-
-/** The message that a handler is answering, and how many messages it has sent for it before. */
-export type SendSource = { readonly message: Message; readonly idempotencyKey: string; readonly sentBefore: number };
 
 /** @returns a function that validates and copies a handler's message, as `prepared` does for `publish`. It also accepts the drafts of the low-level inbox. */
 export function createSentMessages(context: Pick<Context, 'config' | 'system' | 'log' | 'forwarding' | 'ticks'>) {

@@ -2,6 +2,7 @@ import { lazyContext, nack, type VerdictHandler } from '../../shared/core/delive
 import { isPermissionDenied } from '../../shared/core/denials.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
+import { captureScope } from '../../shared/execution/executor.ts';
 import { answerPush } from '../../shared/transports/push.ts';
 import type { PushPlaces } from '../../shared/transports/push-places.ts';
 import { needsCheck } from '../../shared/wake/decide.ts';
@@ -67,7 +68,7 @@ export async function openReceiving<Transaction>(
       answerPush(
         { handle, deadLetters, log },
         message,
-        lazyContext(() => signal),
+        lazyContext(() => signal, { scope: captureScope() }),
       ),
   };
 }

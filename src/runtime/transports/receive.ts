@@ -49,7 +49,8 @@ export async function receive<Transaction>(
   config: ReceiverConfig,
   parts: ReceiverParts<Transaction>,
 ): Promise<RunningReceiver> {
-  const { name, topic, endpoint, batch, controls = createControls(context, name, undefined) } = config;
+  const { name, topic, endpoint, batch } = config;
+  const controls = createControls(context, name, config.perSecond);
   const { concurrency = pullOptions.concurrency.default, closeTimeoutMs = pullOptions.closeTimeoutMs.default } = config.pull;
   const { log, system } = context;
   const { token, check: checkCaller } = parts.callers.ofReceiver(config.token);
@@ -124,9 +125,9 @@ export async function receive<Transaction>(
 
   let closing: Promise<void> | undefined;
   const shutDown = async (timeoutMs: number) => {
-    controls.close();
+    controls.close(timeoutMs);
     timers?.stop();
-    const ending = [...new Set([first, current])].flatMap(({ batches, passes }) => [batches?.close(), passes.stop()]);
+    const ending = [...new Set([first, current])].map(({ passes }) => passes.stop());
     const [left] = await Promise.all([places.close(timeoutMs), ...ending]);
     if (left > 0) log.error({ subscription: name, requests: left }, 'handler abandoned: it did not stop');
     await subscription.close();
@@ -144,7 +145,6 @@ export async function receive<Transaction>(
       );
   };
   const transport = { pause, resume: places.resume, fault: () => undefined };
-  const batches = { setPaused: (isPaused: boolean) => current.batches?.setPaused(isPaused) };
   return {
     ...first.described,
     listener: httpHandlerOf(async (call) => (await checkCaller(call)) ?? answer(call), failing),
@@ -166,7 +166,7 @@ export async function receive<Transaction>(
         return found || noSweep;
       },
     }),
-    controls: controls.of(transport, undefined, () => current.shadowCounts(), batches),
+    controls: controls.of(transport, first.slotLimits, () => current.shadowCounts()),
     // Protection: a receiver schedules a wake-up when it is offered a retry.
     offerRetry: () => wakes.orNextTick(wakes.at(0)),
     wakeNow: wakes.now,
@@ -175,7 +175,13 @@ export async function receive<Transaction>(
       await refresh(false);
       return current.passes.tick().finally(parts.beforeAnswer);
     },
-    work: { isIdle: places.isIdle, isPaused: places.isPaused, flush: () => current.flush(), runDue: () => current.passes.runDue() },
+    work: {
+      calls: controls.admission.calls,
+      isIdle: places.isIdle,
+      isPaused: places.isPaused,
+      flush: () => current.flush(),
+      runDue: () => current.passes.runDue(),
+    },
     close,
   };
 }

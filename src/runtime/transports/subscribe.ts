@@ -17,13 +17,14 @@ export async function subscribe<Transaction>(
   config: SubscriptionConfig,
   parts: ConsumingParts<Transaction>,
 ): Promise<RunningSubscription> {
-  const { name, topic, pull: options, batch, controls = createControls(context, name, undefined) } = config;
+  const { name, topic, pull: options, batch } = config;
+  const controls = createControls(context, name, config.perSecond);
   const { broker, resources, log, meter } = context;
   const { closing } = parts;
   const known = await resources.subscription(name, topic, () => storeTimeOf(context));
   const rules = { known, controls, isOrdered: (): boolean => pull.isOrdered(), defaultPolicy: defaultPolicyOf(context, known) };
   const consuming = await openConsuming(context, config, parts, rules);
-  const { described, deliver: handle, sweep, deadLetters, batches } = consuming;
+  const { described, deliver: handle, sweep, deadLetters } = consuming;
   const client = await broker.pull(name);
   // Protection: a subscription does not start after close.
   if (closing.aborted) return { ...described, controls: noControls, offerRetry() {}, tick: async () => [], async close() {} };
@@ -45,14 +46,14 @@ export async function subscribe<Transaction>(
   return {
     ...described,
     ...(sweep && { sweep: sweepingInPull(context, pull, sweep) }),
-    controls: controls.of(pull, sweep && { sweep, places }, consuming.shadowCounts, batches),
+    controls: controls.of(pull, consuming.slotLimits, consuming.shadowCounts),
     // The store reports a requested retry.
     offerRetry() {},
     tick: () => runDue().then(() => []),
-    work: { isIdle: pull.isIdle, isPaused: pull.isPaused, flush: consuming.flush, runDue },
+    work: { calls: controls.admission.calls, isIdle: pull.isIdle, isPaused: pull.isPaused, flush: consuming.flush, runDue },
     async close(atMostMs = Number.POSITIVE_INFINITY) {
       const timeoutMs = Math.min(atMostMs, options.closeTimeoutMs ?? pullOptions.closeTimeoutMs.default);
-      await Promise.all([controls.close(), batches?.close(), sources.stop(), pull.close({ timeoutMs })]);
+      await Promise.all([controls.close(timeoutMs), sources.stop(), pull.close({ timeoutMs })]);
     },
   };
 }

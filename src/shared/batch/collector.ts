@@ -3,8 +3,7 @@ import { decideBatch, type Sortable } from './decide.ts';
 import type { BatchLimits } from './options.ts';
 
 export type Collector<Entry> = {
-  readonly size: number;
-  add(entry: Entry): void;
+  add(entry: Entry, waitMs: number): void;
   /**
    * Registers a claim in flight. A batch whose wait has expired still waits for earlier claims.
    * @returns a function to call when the claim ends
@@ -16,12 +15,8 @@ export type Collector<Entry> = {
   withdraw(line: object): readonly Entry[];
   /** Ends the wait of all messages that are here now. Their batches start at once, as far as the concurrency allows. */
   flush(): void;
-  /** While paused, messages do not wait for a batch, so they are nacked promptly and other workers can take them. */
-  setPaused(isPaused: boolean): void;
-  /** Flushes, and lets no later message wait. */
-  close(): void;
-  /** How many messages wait for their batch. */
-  waiting(): number;
+  /** Removes all waiting messages, and returns them. */
+  withdrawAll(): readonly Entry[];
 };
 
 /** `lastClaim`: set when the wait expires, to the last claim that the batch still waits for. */
@@ -35,7 +30,7 @@ const longestClaimMs = 10_000;
  * @param handle ends every entry that it is given, and never rejects
  */
 export function createCollector<Entry extends Sortable>(
-  { size, waitMs, concurrency }: BatchLimits,
+  { size, concurrency }: BatchLimits,
   clock: Clock,
   handle: (batch: readonly Entry[]) => Promise<void>,
 ): Collector<Entry> {
@@ -47,8 +42,6 @@ export function createCollector<Entry extends Sortable>(
   let claimCount = 0;
   let waiting = 0;
   let running = 0;
-  let isClosed = false;
-  let isPaused = false;
   const keyOf = (entry: Entry): object => entry.line ?? entry;
 
   const remove = (key: object, count = Number.POSITIVE_INFINITY): Entry[] => {
@@ -111,14 +104,12 @@ export function createCollector<Entry extends Sortable>(
   };
 
   return {
-    size,
-    add(entry) {
+    add(entry, waitMs) {
       const key = keyOf(entry);
       const queued = queue.get(key) ?? {
         entries: [],
         isDue: false,
-        // After closing, messages that arrive together still share a batch.
-        cancel: clock.after(isClosed || isPaused ? 0 : waitMs, () => timeOut(key)),
+        cancel: clock.after(waitMs, () => timeOut(key)),
       };
       queue.set(key, queued);
       queued.entries.push(entry);
@@ -137,14 +128,6 @@ export function createCollector<Entry extends Sortable>(
     hurry: endWait,
     withdraw: (line) => remove(line),
     flush,
-    setPaused(given) {
-      isPaused = given;
-      if (isPaused) flush();
-    },
-    close() {
-      isClosed = true;
-      flush();
-    },
-    waiting: () => waiting,
+    withdrawAll: () => [...queue.keys()].flatMap((key) => remove(key)),
   };
 }

@@ -1,4 +1,4 @@
-/** `key`: the dedup key, if one was computed. `attempts`: the attempt count, if no dedup record or cursor tracks it. */
+/** `key`: the dedup key, if one was computed. `attempts`: how often a handler ran, if that is known. */
 export type DeadLetter = {
   readonly kind: 'deadLetter';
   readonly reason: DeadLetterReason;

@@ -1,14 +1,6 @@
+import type { AsyncResource } from 'node:async_hooks';
 import type { DeadLetter, DeadLetterReason } from './dead-letter.ts';
-import {
-  asHandlerFailure,
-  type ErrorCode,
-  errorCodeOf,
-  type Failure,
-  failureOf,
-  isHandlerFailure,
-  keptFailureOf,
-  textOf,
-} from './errors.ts';
+import { type ErrorCode, errorCodeOf, type Failure, failureLine, failureOf, isHandlerFailure, keptFailureOf, textOf } from './errors.ts';
 import { attribute, type Message, traceIdOf } from './message.ts';
 import type { MetricName } from './metrics.ts';
 import type { Log, Meter, System } from './ports.ts';
@@ -22,7 +14,10 @@ export type Context = {
   readonly signal: AbortSignal;
   /** The same for every delivery of a message. It is the dedup key, or a derived key if an operator let this message replace another. */
   readonly idempotencyKey?: string;
-  /** A fencing token that increases with every run of the key or stream. Store the highest value to reject writes from stale runs. */
+  /**
+   * A fencing token that increases with every run of the key. Store the highest value for each key to reject writes from stale runs. The retry of a
+   * dead letter runs outside its stream, so its token may be below those of the stream's later messages.
+   */
   readonly fence?: number;
   /** The transport's concurrency, if known. Layers that make deliveries wait use it to leave slots free for other messages. */
   readonly places?: number;
@@ -95,24 +90,34 @@ export const nack = (reason: NackReason, retryAfterMs?: number): Verdict =>
 export const waiting = (wait: Wait, reason: NackReason = 'retry', failure?: Failure): Verdict =>
   branded({ kind: 'nack', reason, retryAfterMs: wait.untilMs > 0 ? 1_000 : wait.forMs, wait }, failure);
 export const waitOf = (verdict: Verdict): Wait | undefined => (verdict.kind === 'nack' ? verdict.wait : undefined);
-export const withWait = (verdict: Verdict, wait: Wait): Verdict =>
-  verdict.kind === 'nack' ? waiting(wait, verdict.reason, failureBehind(verdict)) : verdict;
 
-const waitOfError = Symbol.for('pubsub-toolkit.wait');
-/** A copy of a handler's error, whose verdict is a failure with this wait. */
-export const errorWithWait = (error: unknown, wait: Wait): Error =>
-  Object.defineProperty(asHandlerFailure(error), waitOfError, { value: wait });
+export const verdictOfFailure = (failure: Failure | undefined): Verdict => branded({ kind: 'nack', reason: 'failed' }, failure);
 
 /** Creates a verdict that dead-letters the message: `` return deadLetter('refused', `no account ${id}`) ``. */
-export const deadLetter = (reason: DeadLetterReason, detail: string, key?: string): Verdict =>
-  branded({ kind: 'deadLetter', reason, detail, ...(key !== undefined && { key }) });
+export function deadLetter(reason: DeadLetterReason, detail: string, key?: string): Verdict {
+  // JavaScript callers pass an error, or nothing. An error's message may quote the payload.
+  const hasReason = typeof reason === 'string' && reason.length > 0;
+  const error = [reason, detail].find((one: unknown) => one instanceof Error);
+  const failure = error === undefined ? undefined : keptFailureOf(error);
+  const text = failure && typeof detail !== 'string' ? failureLine(failure) : (detail ?? '');
+  // The reason becomes an attribute and an index value.
+  const name = hasReason
+    ? reason
+        .slice(0, 100)
+        .replace(/\p{Cc}/gu, ' ')
+        .toWellFormed()
+    : 'refused';
+  return branded({ kind: 'deadLetter', reason: name, detail: text, ...(typeof key === 'string' && { key }) }, failure);
+}
 
-/** A dead letter whose last run ended with this failure. */
-export const failedDeadLetter = (reason: DeadLetterReason, detail: string, failure: Failure | undefined): DeadLetter =>
-  branded({ kind: 'deadLetter', reason, detail }, failure) as DeadLetter;
+type LetterFacts = { readonly key?: string | undefined; readonly attempts?: number | undefined; readonly failure?: Failure | undefined };
 
-/** The dead letter with the dedup key of its message. */
-export const withKey = (verdict: DeadLetter, key: string): DeadLetter => branded({ ...verdict, key }, failureBehind(verdict)) as DeadLetter;
+/** A dead letter with the dedup key of its message, the number of attempts that it had, or the failure of the last attempt. */
+export function deadLetterWith(verdict: DeadLetter, facts: LetterFacts): DeadLetter {
+  const { key, attempts = verdict.attempts, failure = failureBehind(verdict) } = facts;
+  const letter = Object.defineProperty({ ...verdict, ...(key !== undefined && { key }) }, 'attempts', { value: attempts });
+  return branded(letter, failure) as DeadLetter;
+}
 
 /** Converts a handler's return value to a verdict. Any value other than a verdict means that the message was processed. */
 export function verdictOf(returned: unknown): Verdict {
@@ -145,25 +150,26 @@ const nackReasons: Readonly<Partial<Record<ErrorCode, NackReason>>> = {
 };
 
 /** Maps an error to a verdict by its code. A handler failure always maps to `failed`. */
-export function verdictOfError(error: unknown): Verdict {
+export function verdictOfError(error: unknown, failure = keptFailureOf(error)): Verdict {
   const code = isHandlerFailure(error) ? undefined : errorCodeOf(error);
   const reason = code && deadLetterReasons[code];
-  if (reason) return failedDeadLetter(reason, textOf(error), keptFailureOf(error));
+  if (reason) return branded({ kind: 'deadLetter', reason, detail: textOf(error) }, failure);
   const known = code && nackReasons[code];
-  const wait: Wait | undefined = Object(error)[waitOfError];
-  if (wait) return waiting(wait, 'failed', keptFailureOf(error));
-  return known ? nack(known) : branded({ kind: 'nack', reason: 'failed' }, keptFailureOf(error));
+  return known ? nack(known) : verdictOfFailure(failure);
+}
+
+/** Logs an error that did not come from a handler, and maps it by its code. */
+export function notHandled(log: Log, message: Message, error: unknown): Verdict {
+  const about = { messageId: message.messageId, traceId: traceIdOf(message), stream: message.attributes[attribute.stream] };
+  log.warn({ ...about, ...failureOf(error) }, 'delivery not handled');
+  return verdictOfError(error);
 }
 
 /** Wraps a layer so that it always returns a verdict. A thrown error is logged and mapped by its code. */
 export const neverThrowing =
   (log: Log, deliver: VerdictHandler): VerdictHandler =>
   (message, context) => {
-    const judged = (error: unknown) => {
-      const about = { messageId: message.messageId, traceId: traceIdOf(message), stream: message.attributes[attribute.stream] };
-      log.warn({ ...about, ...failureOf(error) }, 'delivery not handled');
-      return verdictOfError(error);
-    };
+    const judged = (error: unknown) => notHandled(log, message, error);
     try {
       return deliver(message, context).catch(judged);
     } catch (error) {
@@ -179,6 +185,8 @@ export type DeliveryContext = Context & {
   readonly agedFromMs?: number;
   /** Set for the retry of a dead letter: the message for the handler. The layers get it without its sequence number. */
   readonly original?: Message;
+  /** The async context of the request or caller that brought this message. */
+  readonly scope?: AsyncResource;
 };
 
 type Known = { readonly [Name in Exclude<keyof DeliveryContext, 'signal'>]?: DeliveryContext[Name] | undefined };
@@ -213,12 +221,21 @@ class LazyContext implements Context {
 
 export const lazyContext = (makeSignal: () => AbortSignal, known: Known = {}): DeliveryContext => new LazyContext(makeSignal, known);
 
-/** `{ ...context, ...more }`, without creating the signal. */
-export function extendContext(context: Context, more: Known): DeliveryContext {
-  const known: Record<string, unknown> = {};
-  for (const name of Object.keys(context)) if (name !== 'signal') known[name] = Reflect.get(context, name);
-  return lazyContext(() => context.signal, Object.assign(known, more));
+function fieldsOf(context: Context, omitted: readonly string[]): Known {
+  const fields: Record<string, unknown> = {};
+  for (const name of Object.keys(context)) if (!omitted.includes(name)) fields[name] = Reflect.get(context, name);
+  return fields;
 }
+
+/** `{ ...context, ...more }`, without creating the signal. */
+export const extendContext = (context: Context, more: Known, signal = () => context.signal): DeliveryContext =>
+  lazyContext(signal, Object.assign(fieldsOf(context, ['signal']), more));
+
+const internalFields = ['signal', 'checkOnly', 'agedFromMs', 'original', 'scope'] satisfies (keyof DeliveryContext)[];
+
+/** The part of a delivery's context that its handler sees. */
+export const handlerContextOf = (context: DeliveryContext, signal: () => AbortSignal): Context =>
+  lazyContext(signal, fieldsOf(context, internalFields));
 
 const { aborted, reason } = Object.getOwnPropertyDescriptors(AbortSignal.prototype);
 const { throwIfAborted } = AbortSignal.prototype;

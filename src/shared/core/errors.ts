@@ -57,6 +57,13 @@ const handlerFailure = Symbol.for('pubsub-toolkit.handlerFailure');
 /** Whether an error counts as a failure of the handler that throws it, whatever its code. */
 export const isHandlerFailure = (error: unknown): boolean => Reflect.get(Object(error), handlerFailure) === true;
 
+/** By name too, because another copy of the package has its own class. */
+export const isToolkitError = (error: unknown): boolean => error instanceof ToolkitError || Object(error).name === 'ToolkitError';
+
+/** Whether the error of a transaction says that the store or a lease failed, as opposed to the handler's writes. */
+export const isStoreFault = (error: unknown): boolean =>
+  !isHandlerFailure(error) && ['STORE_UNAVAILABLE', 'RECORD_UNREADABLE', 'LEASE_LOST'].includes(errorCodeOf(error) ?? '');
+
 /** A copy of an error, for which `isHandlerFailure` is true. Other callers may hold the original. */
 export function asHandlerFailure(error: unknown): Error {
   const { name, message, stack, code, cause, errors } = Object(error);
@@ -65,7 +72,6 @@ export function asHandlerFailure(error: unknown): Error {
   for (const [key, value] of Object.entries({ ...Object(error), name: name ?? 'Error', code, stack }))
     Object.defineProperty(copy, key, { value, writable: true, configurable: true, enumerable: key !== 'stack' });
   if (Array.isArray(errors) && !Object.hasOwn(copy, 'errors')) Object.defineProperty(copy, 'errors', { value: errors });
-  if (details in Object(error)) Object.defineProperty(copy, details, { value: Object(error)[details] });
   return Object.defineProperty(copy, handlerFailure, { value: true });
 }
 
@@ -154,32 +160,33 @@ const storable = (text: string, length: number): string =>
     .replace(/\r/g, '')
     .replace(/[^\P{Cc}\n\t]/gu, '\uFFFD');
 
-/** A global symbol, so that other copies of this package recognise it. */
-const details = Symbol.for('pubsub-toolkit.errorDetails');
-
-/** A copy of what a handler threw, whose message and stack `keptFailureOf` keeps. The original may be shared with a subscription that did not opt in. */
-export function withDetails(error: unknown): unknown {
-  const { name, message, stack, code } = Object(error);
+/** The message and stack of an error, each followed by the messages of its causes. */
+function detailsOf(error: unknown): Pick<Failure, 'message' | 'stack'> {
+  const { message, stack } = Object(error);
   const text = typeof message === 'string' ? message : textOf(error);
-  const kept = {
-    message: storable(text, longest.message),
-    // A long message must leave room for the stack frames.
+  const causes = causesOf(error)
+    .map((cause) => `\n${cut(causeLine(cause, true), longest.inLine)}`)
+    .join('');
+  // A long message must leave room for the causes and the stack frames.
+  const followed = (head: string, length: number) => storable(cut(head, length - causes.length) + causes, length);
+  return {
+    message: followed(text, longest.message),
     ...(typeof stack === 'string' && {
-      stack: storable(
+      stack: followed(
         stack.replace(text, () => cut(text, longest.inLine)),
         longest.stack,
       ),
     }),
   };
-  const isPrimitive = typeof error !== 'object' || error === null;
-  const original: object = isPrimitive ? { message: text } : error;
-  // The original's getters, such as those of a `DOMException`, do not work on a copy.
-  const read = Object.entries({ name, message, stack, code }).flatMap(([key, value]) =>
-    value === undefined ? [] : [[key, { value, enumerable: Object.prototype.propertyIsEnumerable.call(original, key) }]],
-  );
-  const members = { ...Object.getOwnPropertyDescriptors(original), ...Object.fromEntries(read), [details]: { value: kept } };
-  return Array.isArray(error) || ArrayBuffer.isView(error) ? error : Object.create(Object.getPrototypeOf(original), members);
 }
+
+function causesOf(error: unknown): Error[] {
+  const causes: Error[] = [];
+  for (let { cause } = Object(error); cause instanceof Error && causes.length < mostCauses; cause = cause.cause) causes.push(cause);
+  return causes;
+}
+
+const causeLine = (cause: Error, hasDetails: boolean) => `caused by ${cause.name}${hasDetails ? `: ${textOf(cause)}` : ''}`;
 
 /** A name or code is a single word; anything else may be payload data. */
 const wordOf = (value: unknown = ''): string => (typeof value !== 'object' && /^[\w.-]{1,64}$/.test(String(value)) ? String(value) : '');
@@ -187,13 +194,13 @@ const wordOf = (value: unknown = ''): string => (typeof value !== 'object' && /^
 /** Matches the folder, file and line of the first stack frame outside Node and node_modules. */
 const ownCall = /^ +at (?!.*(?:node:|[/\\]node_modules[/\\])).*?((?:[^\s()<>/\\]+[/\\])?[^\s()<>/\\]+:\d+):\d+\)?$/m;
 
-export function keptFailureOf(error: unknown): Failure {
+export function keptFailureOf(error: unknown, hasDetails = false): Failure {
   const { name, code, message, stack } = Object(error);
   // The message precedes the stack frames, and may look like a frame.
   const calls = String(stack).split(`${message}\n`).slice(1).join('\n');
   const causes = causeCodesOf(error);
   const place = storable(ownCall.exec(calls)?.[1] ?? '', longest.inLine);
-  return { name: wordOf(name), code: wordOf(code), place, ...(causes.length > 0 && { causes }), ...Object(error)[details] };
+  return { name: wordOf(name), code: wordOf(code), place, ...(causes.length > 0 && { causes }), ...(hasDetails && detailsOf(error)) };
 }
 
 /** Includes the members of an `AggregateError`, which a connection to several addresses throws. Each code is listed once. */
@@ -216,9 +223,12 @@ const mostCauses = 3;
 
 /**
  * The log fields for an error. For an error from user code they include its class, its code, the codes of its causes, and `stack_trace`,
- * which Cloud Error Reporting reads. The messages of causes are omitted, because a key function's error may quote the payload.
+ * which Cloud Error Reporting reads. The messages of causes need `hasDetails`, because they may quote the payload.
  */
-export function failureOf(error: unknown): {
+export function failureOf(
+  error: unknown,
+  hasDetails = false,
+): {
   readonly reason: string;
   readonly error?: string;
   readonly code?: string;
@@ -227,11 +237,13 @@ export function failureOf(error: unknown): {
 } {
   const reason = textOf(error);
   if (!(error instanceof Error) || (errorCodeOf(error) && !isHandlerFailure(error))) return { reason };
-  const told = [[`${error.name}: ${reason}`, ...placesOf(error)].join('\n')];
-  for (let { cause } = error; cause instanceof Error && told.length <= mostCauses; cause = cause.cause)
-    told.push([`caused by ${cause.name}`, ...placesOf(cause)].join('\n'));
+  const lines = [
+    `${error.name}: ${reason}`,
+    ...placesOf(error),
+    ...causesOf(error).flatMap((one) => [causeLine(one, hasDetails), ...placesOf(one)]),
+  ];
   const [code, causes] = [wordOf(Object(error).code), causeCodesOf(error)];
-  return { reason, error: error.name, ...(code !== '' && { code }), ...(causes.length > 0 && { causes }), stack_trace: told.join('\n') };
+  return { reason, error: error.name, ...(code !== '' && { code }), ...(causes.length > 0 && { causes }), stack_trace: lines.join('\n') };
 }
 
 /** Without the head of the stack, which repeats the message. */

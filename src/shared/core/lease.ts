@@ -1,7 +1,7 @@
 import { askingSignal } from './delivery.ts';
 import { ToolkitError, textOf } from './errors.ts';
 import type { Log, RecordStore, Revised, Version } from './ports.ts';
-import { type StoreParts, settledGet, settledPut } from './records.ts';
+import { isWrite, patientGet, type StoreParts, settledGet, settledPut } from './records.ts';
 
 export type Leased = Revised & { readonly leaseMs: number };
 
@@ -20,11 +20,19 @@ export type Longest<R> = { readonly runMs: number; over(record: R): void };
 /** `recordLost`: written, but the store had lost the claim, so another run may have had the key meanwhile. */
 export type LeaseEnd = 'applied' | 'recordLost' | 'lost';
 
+/** A lease whose next write is part of the caller's transaction. Exactly one of `release` and `settle` ends the lock. */
 export type LeaseLock<R> = {
+  /** The record, with the revision for that write. */
   readonly record: R;
   readonly version: Version;
-  /** @param written the stored record, if it has changed */
-  release(written?: { readonly record: R; readonly version: Version }): void;
+  /** For a write that was not sent. */
+  release(): void;
+  /**
+   * Finds out what became of the write. `changed`: a late renewal has changed the version, so the write can be sent again.
+   * @param isFinal the write is known to be committed and ends the lease, so nothing is read
+   * @throws STORE_UNAVAILABLE
+   */
+  settle(sent: R, isFinal: boolean): Promise<'applied' | 'unchanged' | 'changed' | 'lost'>;
 };
 
 class LeaseLoss extends Error {}
@@ -57,6 +65,8 @@ export class Lease<R extends Leased> {
   #renewing: Promise<void> | undefined;
   readonly #longest: Longest<R> | undefined;
   readonly #beganAtMs: number;
+  /** A locked lease is protected by its transaction, so it does not expire locally. */
+  #isLocked = false;
   #stopBeat: () => void;
   #stopDeadline: (() => void) | undefined;
 
@@ -169,21 +179,33 @@ export class Lease<R extends Leased> {
     if (this.#state !== 'held') return undefined;
     this.#stopBeat();
     const sentAtMs = this.#parts.system.clock.monotonicMs();
-    const lease = this;
+    const version = this.#version;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#renewing = promise;
+    this.#isLocked = true;
+    const release = () => {
+      this.#renewing = undefined;
+      this.#isLocked = false;
+      resolve();
+      if (this.#state === 'held') this.#beatAfter(this.#record.leaseMs / 3);
+    };
+    const readBack: LeaseLock<R>['settle'] = async (sent, isFinal) => {
+      const found = isFinal ? { record: sent, version: '' } : await patientGet(this.#parts, this.#key);
+      if ((found?.version ?? 'absent') === version) return 'unchanged';
+      // Protection: the cursor shows whether a transaction committed.
+      const isApplied = found !== undefined && isWrite(sent, found.record);
+      const isOwn = found?.record.runId === this.#record.runId;
+      // A queued renewal must not write under another run's id, because that run would mistake the write for its own.
+      if (isOwn && !isFinal) this.#written(found.record, { version: found.version, sentAtMs }, 'applied');
+      else if (isApplied) void this.drop();
+      else this.#taken();
+      return isApplied ? 'applied' : isOwn ? 'changed' : 'lost';
+    };
     return {
-      // The caller's write takes the next revision.
-      record: { ...this.#record, rev: this.#nextRev() - 1 },
-      version: this.#version,
-      release(written) {
-        lease.#renewing = undefined;
-        resolve();
-        // A queued renewal must not write under another run's id, because that run would mistake the write for its own.
-        if (written && written.record.runId !== lease.#record.runId) lease.#givenAway(written.record);
-        else if (written) lease.#written(written.record, { version: written.version, sentAtMs }, 'applied');
-        if (lease.#state === 'held') lease.#beatAfter(lease.#record.leaseMs / 3);
-      },
+      record: { ...this.#record, rev: this.#nextRev() },
+      version,
+      release,
+      settle: (...write) => readBack(...write).finally(release),
     };
   }
 
@@ -249,15 +271,6 @@ export class Lease<R extends Leased> {
     over(this.#record);
   }
 
-  /** The caller's write released the lease, or another run holds it. */
-  #givenAway({ runId }: R): void {
-    if (runId !== '') this.#taken();
-    else {
-      this.#state = 'ended';
-      this.#stopDeadline?.();
-    }
-  }
-
   #taken(): void {
     this.#state = 'taken';
     this.#stopBeat();
@@ -296,7 +309,7 @@ export class Lease<R extends Leased> {
 
   // Protection: a signal aborts when its lease expires.
   #loseToTime(): void {
-    this.#lose(`the lease of ${this.#record.leaseMs} ms is over`);
+    if (!this.#isLocked) this.#lose(`the lease of ${this.#record.leaseMs} ms is over`);
   }
 
   #lose(reason: string): void {

@@ -13,9 +13,3 @@ export type Summary = {
   /** A list is empty because its index is missing or still being built. */
   readonly lacksIndex: boolean;
 };
-
-/** Both halves, in their order. A service that refuses a request does not say which item it refuses, so the request is bisected. */
-export function halvesOf<T>(items: readonly T[]): readonly T[][] {
-  const middle = Math.ceil(items.length / 2);
-  return [items.slice(0, middle), items.slice(middle)];
-}

@@ -76,6 +76,8 @@ export function dedupKeyOf(message: Message, keyOf?: KeyOf): string {
   return `${message.subscription}/${checkedKey(message.messageId, 'messageId')}`;
 }
 
+export const hasDueTime = ({ attributes }: Message): boolean => attribute.deliverAt in attributes || attribute.delayMs in attributes;
+
 /** A key that `send` derived: `KEY>0`, or its digest if it was too long. */
 const derivedKey = />\d+$|^sha256:/;
 

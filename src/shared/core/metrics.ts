@@ -25,7 +25,7 @@ export const metrics = {
   'ptk.dedup.in_progress': { kind: 'counter', about: 'Deliveries that arrived while another attempt held their key' },
   'ptk.dedup.conflicts': { kind: 'counter', about: 'Messages that reused a completed key with different content' },
   'ptk.dedup.lease_lost': { kind: 'counter', about: 'Attempts whose key was taken over by another attempt' },
-  'ptk.dedup.given_up': { kind: 'counter', about: 'Handlers that exceeded `maxRunMs` and had their keys released' },
+  'ptk.dedup.given_up': { kind: 'counter', about: 'Handlers that exceeded `maxRunMs`' },
   'ptk.dedup.record_lost': { kind: 'counter', about: 'Records that the store lost while their handler was running' },
   'ptk.dedup.abandoned': { kind: 'counter', about: 'Crashed attempts with external effects, by `decision`: done, run_again, escalated' },
   'ptk.dedup.unguarded': {

@@ -18,12 +18,6 @@ export function keyOnward(stamped: string, key: string): string {
   return stamped.endsWith(mark) ? stamped : fittingKey(`${stamped}${mark}`);
 }
 
-/** Recovers a message's dedup key from its idempotency key. */
-export function keyBehind(message: Message, effectKey: string | undefined): string {
-  if (effectKey === undefined) return keyOrIdOf(message);
-  return inPlace.test(effectKey) && effectKey !== keyOrIdOf(message) ? effectKey.replace(inPlace, '') : effectKey;
-}
-
 /** The prefix of Google's attributes that describe a single publish attempt or a topic's schema. */
 const ofOnePublish = 'googclient_';
 

@@ -1,6 +1,5 @@
 import { exponentialBackOff } from './back-off.ts';
-import { failedDeadLetter, failureBehind, type Verdict, waitOf, withWait } from './delivery.ts';
-import { waitFor } from './wait.ts';
+import type { Verdict } from './delivery.ts';
 
 export type RetryPolicy = {
   /** The maximum number of attempts, including the first. 0 means unlimited. */
@@ -28,17 +27,3 @@ export function backOffAfter({ minMs, maxMs }: RetryPolicy, failures: number, ra
 }
 
 export const isFailure = (verdict: Verdict): boolean => verdict.kind === 'nack' && verdict.reason === 'failed';
-
-/** Adds the back-off to a failure. A longer wait that the handler asked for stays. */
-export const withBackOff = (policy: RetryPolicy | undefined, verdict: Verdict, attempt: number, random: number): Verdict =>
-  policy && isFailure(verdict)
-    ? withWait(verdict, waitFor(Math.max(backOffAfter(policy, attempt, random), waitOf(verdict)?.forMs ?? 0)))
-    : verdict;
-
-/** What a failure means outside of a stream: a back-off, or after the last attempt a dead letter. */
-export function decideRetry(policy: RetryPolicy | undefined, verdict: Verdict, attempt: number, random: number): Verdict {
-  // Protection: a message gets all of its attempts.
-  const isLast = policy !== undefined && policy.attempts > 0 && attempt >= policy.attempts;
-  if (isLast && isFailure(verdict)) return failedDeadLetter('attempts', `${attempt} attempts failed`, failureBehind(verdict));
-  return withBackOff(policy, verdict, attempt, random);
-}

@@ -2,6 +2,7 @@ import { type DeadLetter, failureBehind } from '../core/delivery.ts';
 import type { Failure } from '../core/errors.ts';
 import { hash, keyOrIdOf, type Message, validSequenceRefOf } from '../core/message.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
+import { lastFailureOf } from '../dedup/retrying.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import { cursorKeyOf } from '../fifo/cursor.ts';
 import { deadLetterIdOf, decideRecord, type NewDeadLetter, storedDetail } from './decide.ts';
@@ -53,11 +54,10 @@ async function historyOf(parts: DeadLetterParts, identity: Identity, verdict: De
   if (identity.consumer === '') return { round: 0, attempts: verdict.attempts ?? 1, failure: null };
   const cursor = await cursorOf(parts, identity);
   const round = cursor?.round ?? 0;
-  // In a stream with transactions, the last run is not committed yet.
   const last = failureBehind(verdict);
-  const inStream = cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts + (last ? 1 : 0) : 0;
+  const inStream = cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts : 0;
   const runs = await runsOf(parts, { ...identity, round });
-  return { round, attempts: Math.max(runs?.attempts ?? 0, inStream), failure: last ?? runs?.failure ?? null };
+  return { round, attempts: verdict.attempts ?? Math.max(runs?.attempts ?? 0, inStream), failure: last ?? runs?.failure ?? null };
 }
 
 async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity) {
@@ -79,9 +79,8 @@ export const dedupIdOf = ({ consumer, key, round }: Keyed): string => recordIdOf
 export async function runsOf(parts: DeadLetterParts, keyed: Keyed): Promise<{ attempts: number; failure?: Failure } | undefined> {
   const { record } = (await settledGet({ ...parts, store: parts.records }, dedupIdOf(keyed))) ?? {};
   if (!record || record.state === 'done') return undefined;
-  // A run whose handler returned a verdict is not counted there.
-  const attempts = Math.max(record.attempts, 1);
-  if (!record.failure) return { attempts };
-  const { failedAtMs: _, ...failure } = record.failure;
+  const [{ attempts }, last] = [record, lastFailureOf(record)];
+  if (!last) return { attempts };
+  const { failedAtMs: _, ...failure } = last;
   return { attempts, failure };
 }

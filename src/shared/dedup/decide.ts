@@ -3,9 +3,11 @@ import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { firstRev, refuseUnreadable } from '../core/records.ts';
 import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
+import { crashCounts, mayHaveStarted, phaseOf, withPhase } from '../execution/decide.ts';
+import type { Phase, Phased } from '../execution/job.ts';
 
 /** The dedup record of one message for one consumer (**wire**). Timestamps end in `Ms` here and are stored in the store's native form. */
-export type DedupRecord = {
+export type DedupRecord = Phased & {
   /** The format version. */
   readonly v: 1;
   readonly rev: number;
@@ -84,6 +86,8 @@ export type Claim = Pick<DedupRecord, 'runId' | 'key' | 'seqRef' | 'messageId' |
     /** The id of a run whose claim timed out and that never started. Its key can be taken. */
     readonly forsaken?: string;
     readonly scope?: ClaimScope;
+    /** Set if an executor runs the work, and so can isolate it after a crash. `phase`: see `phaseOfClaim`. */
+    readonly execution?: { readonly phase: Phase | undefined };
   };
 
 export type ClaimDecision =
@@ -114,23 +118,31 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   const isOver = record.state !== 'running' && nowMs >= writtenAtMs + record.ttlMs;
   if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
-  const isUsedUp = claim.maxAttempts > 0 && record.attempts >= claim.maxAttempts;
+  // The failures of a dead letter say nothing about a corrected message under its key.
+  const isGivenUp = record.state === 'failed' ? record.givenUp || record.retrying === null : record.givenUp && record.leaseMs === 0;
+  const isCorrected = isGivenUp && record.attempts > 0 && !isSameContent(record, claim);
+  if (isCorrected && (record.state === 'failed' || claim.effects === 'internal'))
+    return { kind: 'run', write: running(claim, { ...leftBy(record), supersedes: record.supersedes }, 1) };
+  const isUsedUp = (attempts: number) => claim.maxAttempts > 0 && attempts >= claim.maxAttempts;
   if (record.state === 'running') {
     if (record.runId === claim.forsaken) return { kind: 'run', write: running(claim, record, record.attempts) };
     const leaseEndsAtMs = writtenAtMs + record.leaseMs;
     // Protection: a key is held until its lease expires.
     if (nowMs >= leaseEndsAtMs) {
-      if (claim.effects === 'external') return { kind: 'abandoned', record };
+      const phase = phaseOf(record);
+      if (claim.effects === 'external' && mayHaveStarted(phase)) return { kind: 'abandoned', record };
+      const counts = !claim.execution || isGivenUp || crashCounts(phase, record.attempts, claim.maxAttempts);
+      const attempts = counts ? record.attempts : Math.max(record.attempts - 1, 0);
       // Enforce the limit here, because a crashed process cannot record its own failure.
       // Protection: a crash counts as an attempt.
-      if (isUsedUp) return { kind: 'exhausted', record };
-      return { kind: 'run', write: running(claim, record, record.attempts + 1) };
+      if (isUsedUp(attempts)) return { kind: 'exhausted', record };
+      return { kind: 'run', write: running(claim, record, attempts + 1, phase !== 'waiting') };
     }
     return record.runId === claim.runId ? { kind: 'claimed', record, version } : { kind: 'busy', retryAfterMs: leaseEndsAtMs - nowMs };
   }
   // Protection: a finished key does not run again.
   if (record.state === 'done') return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
-  if (isUsedUp) return { kind: 'exhausted', record };
+  if (isUsedUp(record.attempts)) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
 
@@ -141,72 +153,31 @@ function waitingIn(current: Stored<DedupRecord>): Extract<ClaimDecision, { kind:
   return restMs > 0 ? { kind: 'waiting', wait: waitFor(restMs) } : undefined;
 }
 
-/** Adds a retry delay to a run's final record and extends the TTL by that delay, so that the attempt count survives. */
-export const withWaitRecorded = (record: DedupRecord, wait: Wait | undefined, nowMs: number): DedupRecord =>
-  wait ? { ...record, wait: { ...wait, rev: record.rev }, ttlMs: record.ttlMs + Math.ceil(endOfWait(wait, nowMs) - nowMs) } : record;
+/** What an unsuccessful run records. */
+export type Release = {
+  /** Without a failure, the attempt does not count. */
+  readonly failure?: Failure | undefined;
+  /** No delivery may run the key before this is over. */
+  readonly wait?: Wait | undefined;
+  /** Absent if what the record says of the next attempt still holds. */
+  readonly retrying?: Retrying | null | undefined;
+  readonly givenUp?: boolean;
+};
 
-export type InboxDecision =
-  | { readonly kind: 'run'; readonly write: DedupRecord }
-  /** This delivery already committed, but the response was lost. */
-  | { readonly kind: 'committed' }
-  | Extract<ClaimDecision, { kind: 'duplicate' | 'conflict' | 'unreadable' | 'busy' | 'waiting' }>;
-
-/**
- * Decides whether to run, inside the transaction that holds the handler's writes (protocol 2). A failed record does not prevent the run.
- * The lease of a running record is respected, because workers in lease mode may still exist during a migration to the inbox.
- */
-export function decideInbox(current: Stored<DedupRecord> | undefined, claim: Claim): InboxDecision {
-  if (!current) return { kind: 'run', write: { ...running(claim, undefined, 1), state: 'done' } };
-  const { record, writtenAtMs, nowMs } = current;
-  const found = formatFault(record);
-  if (found !== undefined) return { kind: 'unreadable', found };
-  if (nowMs >= writtenAtMs + record.ttlMs) return { kind: 'run', write: { ...running(claim, leftBy(record), 1), state: 'done' } };
-  if (isReplaced(record, claim)) return { kind: 'duplicate', record };
-  // Protection: a finished key does not run again in a transaction.
-  if (record.state !== 'done') {
-    const leftMs = record.state === 'running' && record.runId !== claim.runId ? writtenAtMs + record.leaseMs - nowMs : 0;
-    if (leftMs > 0) return { kind: 'busy', retryAfterMs: leftMs };
-    const write = { ...running(claim, record, Math.max(record.attempts, 1)), state: 'done' } as const;
-    // The run that wrote the wait may write it again, after a lost response.
-    return (record.runId === claim.runId ? undefined : waitingIn(current)) ?? { kind: 'run', write };
-  }
-  if (record.runId === claim.runId) return { kind: 'committed' };
-  return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
-}
-
-/** The attempt that begins with this marker. With a limit it has been counted before the run. */
-export function inboxAttemptOf(current: Stored<DedupRecord> | undefined, claim: Claim): number {
-  if (!current || current.nowMs >= current.writtenAtMs + current.record.ttlMs) return 1;
-  const { attempts, runId, state } = current.record;
-  return state === 'running' && runId === claim.runId ? attempts : attempts + 1;
-}
-
-export type AttemptDecision =
-  /** Written before the run, so that a crash also counts as an attempt. */
-  | { readonly kind: 'count'; readonly write: DedupRecord }
-  | Exclude<InboxDecision, { kind: 'run' }>
-  | Extract<ClaimDecision, { kind: 'exhausted' }>;
-
-/**
- * An update to an unfinished inbox run. 1 starts an attempt; copies then wait and do not count as attempts. The other values release the
- * key: a failure, 0 if the message was given up, or -1 if the run should not count.
- */
-export type Attempt = 1 | 0 | -1 | NonNullable<DedupRecord['failure']>;
-
-export function decideAttempt(current: Stored<DedupRecord> | undefined, claim: Claim, attempt: Attempt): AttemptDecision {
-  const decision = decideInbox(current, claim);
-  if (decision.kind !== 'run') return decision;
-  const isOver = current !== undefined && current.nowMs >= current.writtenAtMs + current.record.ttlMs;
-  const before = isOver ? undefined : current?.record;
-  const attempts = before?.attempts ?? 0;
-  if (attempt === 1 && before && attempts >= claim.maxAttempts) return { kind: 'exhausted', record: before };
-  const why = typeof attempt === 'object' && { failure: attempt };
-  // After a lost response, only the record shows whether this attempt was already counted or reverted.
-  const isCounted = before?.runId === claim.runId;
-  const ended = isCounted && before.state === 'running' ? Number(attempt) : 0;
-  const change = why ? Number(claim.maxAttempts === 0 && !isCounted) : attempt === 1 ? 1 : ended;
-  const state = attempt === 1 ? 'running' : 'failed';
-  return { kind: 'count', write: { ...decision.write, state, attempts: Math.max(attempts + change, 0), ...why } };
+/** The record that frees a key. A wait extends the TTL, so that the attempt count survives. */
+export function releasedRecord(record: DedupRecord, { failure, wait, retrying, givenUp }: Release, nowMs: number): DedupRecord {
+  // The run's transaction seemed to fail, but has committed.
+  if (record.state === 'done') return record;
+  return {
+    ...record,
+    state: 'failed',
+    // Protection: a requested wait is not an attempt.
+    attempts: failure || record.state === 'failed' ? record.attempts : record.attempts - 1,
+    ...(failure && { failure: { ...failure, failedAtMs: nowMs } }),
+    ...(retrying !== undefined && { retrying }),
+    ...(givenUp && { givenUp, retrying: null }),
+    ...(wait && { wait: { ...wait, rev: record.rev }, ttlMs: record.ttlMs + Math.ceil(endOfWait(wait, nowMs) - nowMs) }),
+  };
 }
 
 /**
@@ -225,14 +196,16 @@ export function decideSender(current: Stored<DedupRecord> | undefined, claim: Cl
 }
 
 /** What carries over from an expired record: the revision, and the markers that must be cleared. */
-const leftBy = ({ rev, givenUp, retrying }: DedupRecord): Partial<DedupRecord> => ({
+const leftBy = ({ rev, givenUp, retrying, phase }: DedupRecord): Partial<DedupRecord> => ({
   rev,
+  ...(phase && { phase }),
   ...(givenUp && { givenUp }),
   ...(retrying && { retrying: null }),
 });
 
 /** @param before the fields inherited from the key's previous record */
-function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempts: number): DedupRecord {
+function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempts: number, hasCrashed = false): DedupRecord {
+  const isSuspect = hasCrashed || (before !== undefined && phaseOf(before) === 'suspect');
   const { runId, key, seqRef, messageId, originId, leaseMs, ttlMs, seenAtMs } = claim;
   return {
     v: 1,
@@ -253,6 +226,7 @@ function running(claim: Claim, before: Partial<DedupRecord> | undefined, attempt
     firstSeenAtMs: before?.firstSeenAtMs ?? seenAtMs,
     result: null,
     ...(before && carriedOver(before, claim)),
+    ...withPhase(before, runId, claim.execution && (isSuspect ? 'suspect' : claim.execution.phase)),
   };
 }
 

@@ -1,6 +1,6 @@
-import type { Context, DeliveryContext, Handler, LayerParts, Verdict, VerdictHandler } from '../core/delivery.ts';
-import { ack, anySignal, lazyContext, nack, neverThrowing, telemetry, verdictOf, verdictOfError, waitOf } from '../core/delivery.ts';
-import { errorCodeOf, failureOf, keptFailureOf, malformed, textOf } from '../core/errors.ts';
+import type { Context, DeliveryContext, Handler, LayerParts, VerdictHandler } from '../core/delivery.ts';
+import { ack, anySignal, deadLetterWith, extendContext, nack, notHandled, telemetry, waitOf } from '../core/delivery.ts';
+import { errorCodeOf, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { hasLostLease } from '../core/lease.ts';
 import type { KeyOf, Message } from '../core/message.ts';
@@ -12,23 +12,31 @@ import {
   fingerprintOf,
   hash,
   isTombstone,
+  keyOrIdOf,
   originIdOf,
   senderOf,
   sequenceRefOf,
   traceIdOf,
 } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
-import type { RecordStore, System } from '../core/ports.ts';
+import type { Meter, RecordStore, Stored } from '../core/ports.ts';
 import { meteredStore } from '../core/records.ts';
-import { decideRetry, type RetryPolicy } from '../core/retry-policy.ts';
-import type { Claim, DedupRecord, Retrying } from './decide.ts';
+import type { RetryPolicy } from '../core/retry-policy.ts';
+import { holdOn } from '../execution/admission.ts';
+import { decideNext, notStarted, outcomeOf, type Policy } from '../execution/decide.ts';
+import { createExecutor, type Executor, inCallersScope } from '../execution/executor.ts';
+import type { Outcome } from '../execution/job.ts';
+import type { DedupRecord, Retrying } from './decide.ts';
+import { joinRun, waitForRun } from './join.ts';
 import { dedupOptions } from './options.ts';
 import type { Delivery } from './outcomes.ts';
-import { duplicateOf, isSameNumber, keptResult, numberPassedOn, type OutcomeParts, type Replay, verdictOfOutcome } from './outcomes.ts';
+import { keptResult, numberPassedOn, type OutcomeParts, type Replay, verdictOfRefusal } from './outcomes.ts';
 import { type RunEnd, retryingAfter } from './retrying.ts';
 import type { Effects, HeldKey, KeyedWork, RetryFacts, RunOutcome, StandIn, WorkEnd } from './run.ts';
-import { createClaims, createRunner } from './run.ts';
+import { consumerScope, createClaims, createRunner } from './run.ts';
 import { createSenderKeys } from './senders.ts';
+import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
+import type { KeyJob, Strategy, StreamTurn } from './strategy.ts';
 
 /** The rules that identify a message and its duplicates. */
 export type KeyRules = {
@@ -67,29 +75,45 @@ export type DedupParts = LayerParts &
 /** The minimum ack deadline is 10 s. This leaves time for the handler even if both the claim and the final write time out. */
 const openTimeoutMs = 3_000;
 
-type Begun = Delivery & { readonly standIn?: StandIn; handling?: Promise<WorkEnd<Verdict>> | undefined };
-
-/** A stream's state for the sequence number that it is running. */
-export type StreamTurn = {
-  /** When the first attempt started. */
-  readonly sinceMs: number;
-  /** Set only for the first attempt. */
-  readonly standIn: StandIn | undefined;
-  /** How much longer a run without a dedup record may still be active. */
-  readonly busyMs: number;
+/** What only the runtime sets. */
+export type KeyLayerOptions = {
+  readonly strategy?: Strategy | undefined;
+  /** In shadow mode, a copy waits for the run before it, because only a finished run tells a duplicate from a conflict. */
+  readonly comparesInShadow?: boolean;
+  /** Receives the durations of store calls. */
+  readonly storeMeter?: Meter | undefined;
+  /** Replaces `retry` for a stored retry, which its subscription's policies no longer reach. */
+  readonly storedRetry?: RetryPolicy | undefined;
+  /** Returns a policy if the source of a failed message allows no further attempt. */
+  readonly finalPolicyOf?: ((message: Message, context: DeliveryContext) => Policy | undefined) | undefined;
 };
 
-/** How a fifo layer calls dedup so that its cursor can replace the dedup record. No user code may run between the two: it could fail after dedup. */
-export type StreamDedup = { readonly consumer: string; inTurn(turn: StreamTurn): VerdictHandler };
+type Begun = Delivery & {
+  readonly turn: StreamTurn | undefined;
+  readonly standIn?: StandIn;
+  isOptimistic: boolean;
+  /** The end of the handler's run, once it has begun. */
+  running?: Promise<WorkEnd<Outcome>> | undefined;
+  job?: KeyJob;
+  onClaimed?: (() => void) | undefined;
+};
 
 /** What a fifo layer needs to tell a duplicate from a conflict. */
 export type DedupView = {
-  readonly rules: KeyRules & { readonly consumer: string };
+  readonly rules: KeyRules & Pick<DedupParts, 'consumer' | 'options'>;
   readonly store?: Pick<RecordStore<DedupRecord>, 'get'>;
 };
 
-/** Lets `createFifo` recognise a handler of `createDedup` where users write `fifo(dedup(handle))`. The runtime uses `createDedupFifo` instead. */
-export const streamDedups = new WeakMap<Handler, DedupView & { readonly inStream: StreamDedup | undefined }>();
+/** Runs messages once per key. Neither function rejects. */
+export type KeyLayer = DedupView & {
+  readonly executor: Executor;
+  readonly deliver: VerdictHandler;
+  /** Runs a message that has its turn. Unless it is done, its stream decides and reports what follows. */
+  runInStream(message: Message, context: DeliveryContext, turn: StreamTurn): Promise<Outcome>;
+};
+
+/** Lets `createFifo` find the layer behind a handler, where users write `fifo(dedup(handle))`. */
+export const keyLayers = new WeakMap<Handler, KeyLayer>();
 
 /** Whether the message comes directly from a publisher that assigns each key only one sequence number. */
 export const isNumberedOnce = ({ attributes }: Message, key: string): boolean =>
@@ -108,160 +132,217 @@ export const isNumberedOnce = ({ attributes }: Message, key: string): boolean =>
  * @throws INVALID_SETTINGS at creation, never while handling messages
  */
 export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHandler {
-  const layerOf = createDedupLayer(parts);
+  checkParts('createDedup', parts, { store: 'records', system: 'system', log: 'log' });
+  const limit = runLimitOf(parts, parts.options);
   return (handle) => {
-    const { handler, inStream } = layerOf(handle);
-    streamDedups.set(handler, { rules: parts, store: parts.store, inStream });
+    checkHandler('dedup', handle, true);
+    const layer = createKeyLayer(parts, createExecutor(parts, handle, { limit }), { storeMeter: parts.meter });
+    const handler = inCallersScope(layer.deliver);
+    keyLayers.set(handler, layer);
     return handler;
   };
 }
 
-/** `createDedup`, which also returns `inStream` where a cursor may replace the records. */
-export function createDedupLayer(parts: DedupParts): (handle: Handler) => { handler: VerdictHandler; inStream?: StreamDedup } {
-  checkParts('createDedup', parts, { store: 'records', system: 'system', log: 'log' });
+/** The deadline that `maxRunMs` sets. @throws INVALID_SETTINGS if the consumer's name or an option is invalid */
+export function runLimitOf({ consumer }: Pick<LayerParts, 'consumer'>, options: DedupParts['options']) {
+  consumerScope(consumer);
+  const { maxRunMs, leaseMs } = readOptions(dedupOptions, options);
+  return { ms: maxRunMs, graceMs: leaseMs, option: 'maxRunMs' };
+}
+
+/** Claims the key of each message, hands the message to a strategy, and records the outcome. */
+export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyLayerOptions = {}): KeyLayer {
   const { system, log, consumer, replay, tombstones, shadow = false } = parts;
-  const { maxResultBytes, maxRunMs, storeTimeoutMs: givenTimeoutMs, ...options } = readOptions(dedupOptions, parts.options);
-  const storeTimeoutMs = shadow || parts.onOutage === 'open' ? Math.min(givenTimeoutMs, openTimeoutMs) : givenTimeoutMs;
+  const { strategy = { run: async (job) => (await executor.execute([job]))[0] ?? notStarted } } = more;
+  const { maxResultBytes, storeTimeoutMs: givenTimeoutMs, ...options } = readOptions(dedupOptions, parts.options);
+  const survivesOutage = !strategy.commitsRecord && (shadow || parts.onOutage === 'open');
+  const storeTimeoutMs = survivesOutage ? Math.min(givenTimeoutMs, openTimeoutMs) : givenTimeoutMs;
   const watched = telemetry(parts);
-  const { count } = watched;
   const outcomeParts: OutcomeParts = { consumer, telemetry: watched, maxResultBytes, replay, tombstones };
-  const store = meteredStore(parts.store, parts.meter, system);
+  const store = meteredStore(parts.store, more.storeMeter, system);
   // Shadow mode stops no messages, so `reconcile` is not called either.
   const claimOf = createClaims({ ...parts, ...(shadow && { effects: 'internal' }) }, options);
-
   const senders = createSenderKeys({ store, system, storeTimeoutMs }, claimOf);
+  /** These need a record of a crashed run, or of its result. */
+  const needsRecords = shadow || replay || tombstones || parts.effects === 'external' || options.maxAttempts > 0;
 
-  /** These need a record of a run that died, or of its result. */
-  const needsRecords = shadow || replay !== undefined || parts.effects === 'external' || options.maxAttempts > 0;
+  /** A stream counts attempts and stores retry delays itself. */
+  const retryOf = (context: Context) =>
+    isInStream(context) ? undefined : (context.failures !== undefined && more.storedRetry) || parts.retry;
 
-  /** A first attempt may leave no record, so the fences of all attempts start from the stream's timestamp, regardless of local clocks. */
-  const withTurn = (delivery: Begun, { sinceMs, standIn }: StreamTurn): Begun => {
-    const { message, claim } = delivery;
+  const policyOf = (message: Message, context: DeliveryContext): Policy => {
+    const backOff = retryOf(context);
+    const onExhausted = backOff?.attempts ? 'deadLetter' : 'leaveToRedelivery';
+    return more.finalPolicyOf?.(message, context) ?? { attempts: backOff?.attempts || options.maxAttempts, backOff, onExhausted };
+  };
+
+  const deliveryOf = (work: KeyedWork, message: Message, context: DeliveryContext, turn: StreamTurn | undefined): Begun => {
+    const { documentId, keyHash, claim: base } = claimOf(work, context.round);
+    // The record enforces the limit too: a run that crashes leaves no process to apply the policy.
+    const maxAttempts = turn?.runsOnce ? 1 : retryOf(context)?.attempts || base.maxAttempts;
+    const phase = context.checkOnly ? 'waiting' : executor.phaseOfClaim(maxAttempts === 1 || base.effects === 'external');
+    const claim = { ...base, maxAttempts, execution: { phase } };
+    const delivery = {
+      documentId,
+      keyHash,
+      claim,
+      message,
+      context,
+      turn,
+      isOptimistic: strategy.readsRecord === true && maxAttempts === 0,
+    };
+    if (!turn?.cursor || needsRecords) return delivery;
+    // A first attempt may leave no record, so the fences of all attempts start from the stream's timestamp, regardless of local clocks.
+    const { sinceMs, standIn } = turn.cursor;
     if (!standIn) return { ...delivery, claim: { ...claim, seenAtMs: Math.max(claim.seenAtMs, sinceMs + 1) } };
     return isNumberedOnce(message, claim.key) ? { ...delivery, standIn, claim: { ...claim, seenAtMs: sinceMs } } : delivery;
   };
 
-  const deliverWithoutKey = async (handle: Handler, message: Message, context: Context, error: unknown): Promise<Verdict> => {
-    if (errorCodeOf(error) !== 'KEY_MISSING' || parts.onMissingKey !== 'run') throw error;
-    count('ptk.dedup.unguarded', { reason: 'key missing' });
-    log.warn({ messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) }, 'run without dedup');
-    return (await unclaimed(handle, message, context)).value;
+  const jobOf = (
+    { message, context, claim, documentId, turn }: Begun,
+    lease: HeldKey | undefined,
+    idempotencyKey: string | undefined,
+  ): KeyJob => {
+    const attempt = context.attempt ?? Math.max(lease?.record().attempts ?? 1, (context.failures ?? 0) + 1);
+    const signal = lease && (() => anySignal(context.signal, lease.signal()));
+    const own = lease ? [holdOn(lease, claim.maxAttempts > 0, attempt === claim.maxAttempts)] : [];
+    return {
+      message: context.original ?? message,
+      key: claim.key,
+      context: extendContext(context, { attempt, idempotencyKey, fence: lease?.fence ?? context.fence }, signal),
+      holds: turn ? [turn.hold, ...own] : own,
+      documentId,
+      lease,
+      turn,
+      resultOf: ({ returned }) => (replay && returned ? keptResult(outcomeParts, returned.value, claim) : null),
+    };
   };
 
-  /** A stream that counts the attempts also stores the retry delays. */
-  const afterFailure = (error: unknown, context: Context, attempt: number): WorkEnd<Verdict> => {
-    const value = decideRetry(isCountedOutside(context) ? undefined : parts.retry, verdictOfError(error), attempt, system.random());
-    return { value, state: 'failed', result: null, failure: keptFailureOf(error), wait: ownWaitOf(value, context) };
-  };
-  const unclaimed = async (handle: Handler, message: Message, context: Context): Promise<Pick<WorkEnd<Verdict>, 'value'>> => {
-    const attempt = attemptOf(context, 1);
-    try {
-      return { value: verdictOf(await handle(message, { ...context, attempt })) };
-    } catch (error) {
-      log.warn({ messageId: message.messageId, traceId: traceIdOf(message), ...failureOf(error) }, 'handler failed');
-      return afterFailure(error, context, attempt);
+  const attempt = async (delivery: Begun, lease: HeldKey | undefined, idempotencyKey: string | undefined): Promise<WorkEnd<Outcome>> => {
+    const { message, context, claim, turn } = delivery;
+    delivery.onClaimed?.();
+    if (context.checkOnly) return { value: outcomeOf(nack('early')), state: 'released' };
+    // The lease of an enclosing stream may have expired while the key was being claimed.
+    if (isInStream(context) && !turn && hasLostLease(context.signal)) return { value: notStarted, state: 'released' };
+    const job = jobOf(delivery, lease, idempotencyKey);
+    delivery.job = job;
+    const outcome = await strategy.run(job).catch((error: unknown) => outcomeOf(notHandled(log, message, error)));
+    if (outcome.kind === 'done') {
+      executor.report(outcome, 'ack');
+      return strategy.commitsRecord
+        ? { value: outcome, state: 'dropped' }
+        : { value: outcome, state: 'done', result: job.resultOf(outcome) };
     }
+
+    const number = job.context.attempt ?? 1;
+    const policy = turn ? undefined : policyOf(message, context);
+    const next = policy && decideNext(outcome, number, policy, policy.backOff ? system.random() : 0);
+    if (next) executor.report(outcome, next.kind);
+    const { verdict } = next ?? outcome;
+    const value = { ...outcome, verdict: verdict.kind === 'deadLetter' && lease ? deadLetterWith(verdict, { key: claim.key }) : verdict };
+    const { failure } = outcome.thrown ?? {};
+    const wait = isInStream(context) ? undefined : waitOf(verdict);
+    // The external effects of a handler that has not stopped are unknown, as after a crash.
+    const isUnknown = outcome.isAbandoned && claim.effects === 'external';
+    if (!lease || isUnknown || (delivery.isOptimistic && !failure && !wait)) return { value, state: 'dropped' };
+    const givenUp = next?.kind === 'deadLetter' && policy?.onExhausted === 'leaveToBroker' && !wait;
+    const retrying = await nextAttemptOf(parts, delivery, { verdict, attempt: number, hasFailed: failure !== undefined });
+    return { value, state: 'released', failure, wait, retrying, givenUp };
+  };
+  /** Runs the handler at most once per delivery, with or without a claim. */
+  const attemptOnce = (delivery: Begun, lease: HeldKey | undefined, idempotencyKey: string | undefined) => {
+    delivery.running ??= attempt(delivery, lease, idempotencyKey);
+    return delivery.running;
+  };
+  const runUnderKey = createRunner({ ...parts, store, telemetry: watched, storeTimeoutMs }, attemptOnce);
+
+  const runWithoutDedup = async (delivery: Begun, reason: 'outage' | 'key missing', error: unknown): Promise<Outcome> => {
+    const { message } = delivery;
+    const key = reason === 'outage' ? delivery.claim.key : undefined;
+    watched.count('ptk.dedup.unguarded', { reason });
+    log.warn({ key, messageId: message.messageId, traceId: traceIdOf(message), reason: textOf(error) }, 'run without dedup');
+    return (await attemptOnce(delivery, undefined, key)).value;
   };
 
-  return (handle) => {
-    checkHandler('dedup', handle, true);
+  /** @throws the store's error, unless the options let the handler run anyway */
+  const runWithoutStore = (delivery: Begun, error: unknown): Promise<Outcome> => {
+    if (!survivesOutage || (!shadow && errorCodeOf(error) !== 'STORE_UNAVAILABLE')) throw error;
+    return runWithoutDedup(delivery, 'outage', error);
+  };
 
-    /** Throwing counts as a failed attempt; returning a nack does not. */
-    const handled = async (delivery: Begun, held?: HeldKey, effectKey = delivery.claim.key): Promise<WorkEnd<Verdict>> => {
-      const { message, context, claim } = delivery;
-      // The stream's lease may have expired while the key was being claimed. With `standIn`, only a sender is recorded.
-      const hasCalledStore = !delivery.standIn || attribute.sender in message.attributes;
-      if (isCountedOutside(context) && hasCalledStore && hasLostLease(context.signal))
-        return { value: nack('inProgress'), state: 'released', result: null };
-      const { checkOnly, original }: DeliveryContext = context;
-      const signal = () => (held ? anySignal(context.signal, held.signal()) : context.signal);
-      const attempt = attemptOf(context, held?.record().attempts ?? 1);
-      const noted = async (end: WorkEnd<Verdict>): Promise<WorkEnd<Verdict>> => {
-        const hasFailed = end.failure !== undefined;
-        return held ? { ...end, retrying: await nextAttemptOf(parts, delivery, { verdict: end.value, attempt, hasFailed }) } : end;
-      };
-      try {
-        const returned = await handle(
-          message,
-          lazyContext(signal, {
-            ...(checkOnly && { checkOnly }),
-            ...(original && { original }),
-            idempotencyKey: effectKey,
-            fence: held ? held.fence : context.fence,
-            attempt,
-          }),
-        );
-        const value = verdictOf(returned);
-        if (value.kind !== 'ack') return await noted({ value, state: 'released', result: null, wait: ownWaitOf(value, context) });
-        count('ptk.dedup.handled', { outcome: 'processed' });
-        return { value, state: 'done', result: replay && returned !== value ? keptResult(outcomeParts, returned, claim) : null };
-      } catch (error) {
-        count('ptk.dedup.handled', { outcome: 'failed' });
-        log.warn({ ...about(delivery), ...failureOf(error) }, 'handler failed');
-        return noted(afterFailure(error, context, attempt));
-      }
-    };
-    /** Runs the handler at most once per delivery, with or without a claim. */
-    const handledOnce = (delivery: Begun, held?: HeldKey, effectKey?: string) => {
-      delivery.handling ??= handled(delivery, held, effectKey);
-      return delivery.handling;
-    };
-    const runUnderKey = createRunner({ ...parts, store, telemetry: watched, storeTimeoutMs, maxRunMs }, handledOnce);
+  const claimAndRun = async (delivery: Begun, seen?: Stored<DedupRecord>): Promise<Outcome> => {
+    let result: RunOutcome<Outcome>;
+    delivery.onClaimed = strategy.onClaim?.();
+    try {
+      result = await runUnderKey(delivery, seen);
+    } catch (error) {
+      return runWithoutStore(delivery, error);
+    } finally {
+      delivery.onClaimed?.();
+    }
+    const { job } = delivery;
+    if (job?.isOutdated && delivery.isOptimistic) return claimAndRun({ ...delivery, running: undefined, isOptimistic: false }, job.found);
+    if (result.kind === 'threw') throw result.error;
+    if (result.kind === 'ended') {
+      const { value } = result.ended;
+      // If another run now holds the key, that run decides the outcome, because this one may have been interrupted.
+      return result.isOutlived && value.verdict.kind === 'deadLetter' && !shadow ? outcomeOf(nack('leaseLost')) : value;
+    }
+    if (shadow && (strategy.commitsRecord ? isCaught(result) : result.kind !== 'waiting')) {
+      reportShadowed(watched, result.kind, delivery);
+      return (await attemptOnce(delivery, undefined, strategy.commitsRecord ? shadowKeyOf(delivery.claim) : delivery.claim.key)).value;
+    }
+    const outcome = outcomeOf(await verdictOfRefusal(outcomeParts, result, delivery));
+    return result.kind === 'exhausted' && delivery.turn?.runsOnce ? { ...outcome, kind: 'exhausted' } : outcome;
+  };
 
-    /** @throws the store's error, unless the options let the handler run anyway */
-    const runWithoutStore = async (delivery: Begun, error: unknown): Promise<Verdict> => {
-      if (!shadow && (parts.onOutage !== 'open' || errorCodeOf(error) !== 'STORE_UNAVAILABLE')) throw error;
-      count('ptk.dedup.unguarded', { reason: 'outage' });
-      log.warn({ ...about(delivery), reason: textOf(error) }, 'run without dedup');
-      return (await handledOnce(delivery)).value;
-    };
+  /** The runs of this process, by document id. A duplicate waits for such a run without calling the store (protocol 0.10). */
+  const runs = new Map<string, { readonly delivery: Begun; readonly outcome: Promise<Outcome> }>();
+  const runOrJoin = (delivery: Begun): Promise<Outcome> => {
+    const first = runs.get(delivery.documentId);
+    if (first && !shadow) return joinRun(outcomeParts, system.clock, first, delivery).then((outcome) => outcome ?? claimAndRun(delivery));
+    if (first && (delivery.turn || !more.comparesInShadow)) return claimAndRun(delivery);
+    if (first) return waitForRun(system.clock, delivery.context, first.outcome).then((ended) => (ended ? runOrJoin(delivery) : notStarted));
+    const outcome = claimAndRun(delivery).finally(() => runs.delete(delivery.documentId));
+    runs.set(delivery.documentId, { delivery, outcome });
+    return outcome;
+  };
 
-    const deliver = async (delivery: Begun): Promise<Verdict> => {
-      let outcome: RunOutcome<Verdict>;
-      try {
-        outcome = await runUnderKey(delivery);
-      } catch (error) {
-        return runWithoutStore(delivery, error);
-      }
-      if (outcome.kind === 'ended' && outcome.ended.value.kind === 'ack') return outcome.ended.value;
-      if (!shadow || outcome.kind === 'waiting') return verdictOfOutcome(outcomeParts, outcome, delivery);
-      if (outcome.kind !== 'ended') {
-        count('ptk.dedup.shadowed', { reason: outcome.kind });
-        log.info({ ...about(delivery), reason: outcome.kind }, 'would not have run');
-      }
-      return (await handledOnce(delivery)).value;
-    };
+  const identifyAndRun = async (message: Message, context: DeliveryContext, turn?: StreamTurn): Promise<Outcome> => {
+    if (isTombstone(message)) return outcomeOf(ack('tombstone'));
+    if (turn?.cursor && turn.cursor.busyMs > 0 && !needsRecords) return outcomeOf(nack('inProgress', turn.cursor.busyMs));
+    const begin = (work: KeyedWork) => deliveryOf(work, message, context, turn);
+    let work: KeyedWork;
+    try {
+      work = turn?.work ?? claimedBy(message, parts, context.original);
+    } catch (error) {
+      if (errorCodeOf(error) !== 'KEY_MISSING' || parts.onMissingKey !== 'run' || strategy.commitsRecord) throw error;
+      return runWithoutDedup(begin({ key: keyOrIdOf(message), fingerprint: '' }), 'key missing', error);
+    }
+    if (senderOf(message, work.key) === undefined) return runOrJoin(begin(work));
+    return senders.resolve(message, work).then(
+      (resolved) => runOrJoin(begin(resolved)),
+      (error: unknown) => runWithoutStore(begin(work), error),
+    );
+  };
 
-    const deliverOrJoin = createJoining(outcomeParts, system, maxRunMs, deliver);
-    const judge = (message: Message, context: Context, turn?: StreamTurn) => {
-      if (isTombstone(message)) return Promise.resolve(ack('tombstone'));
-      if (turn && turn.busyMs > 0) return Promise.resolve(nack('inProgress', turn.busyMs));
-      let work: KeyedWork;
-      try {
-        work = claimedBy(message, parts, (context as DeliveryContext).original);
-      } catch (error) {
-        return deliverWithoutKey(handle, message, context, error);
-      }
-      const deliveryOf = (keyed: KeyedWork): Begun => {
-        const { documentId, keyHash, claim } = claimOf(keyed, context.round);
-        return { documentId, keyHash, claim: limitedBy(parts.retry, claim, context), message, context, handling: undefined };
-      };
-      const begin = (keyed: KeyedWork) => {
-        const delivery = deliveryOf(keyed);
-        return shadow ? deliver(delivery) : deliverOrJoin(turn ? withTurn(delivery, turn) : delivery);
-      };
-      if (senderOf(message, work.key) === undefined) return begin(work);
-      return senders.resolve(message, work).then(begin, (error: unknown) => runWithoutStore(deliveryOf(work), error));
-    };
-    const judged = neverThrowing(log, judge);
-    const inTurn = (turn: StreamTurn) => neverThrowing(log, (message, context) => judge(message, context, turn));
-    if (!tombstones) return { handler: judged, ...(!needsRecords && { inStream: { consumer, inTurn } }) };
-    return { handler: neverThrowing(log, async (message, context) => numberPassedOn(tombstones, message, await judged(message, context))) };
+  const run = (message: Message, context: DeliveryContext, turn?: StreamTurn): Promise<Outcome> => {
+    const failed = (error: unknown) => outcomeOf(notHandled(log, message, error));
+    const running = identifyAndRun(message, context, turn).catch(failed);
+    return tombstones
+      ? running.then((outcome) => numberPassedOn(tombstones, message, outcome.verdict).then(() => outcome, failed))
+      : running;
+  };
+  return {
+    rules: parts,
+    store: parts.store,
+    executor,
+    runInStream: run,
+    deliver: async (message, context) => (await run(message, context)).verdict,
   };
 }
 
-const isCountedOutside = (context: Context): boolean => context.attempt !== undefined;
-const ownWaitOf = (verdict: Verdict, context: Context) => (isCountedOutside(context) ? undefined : waitOf(verdict));
+const isInStream = (context: Context): boolean => context.attempt !== undefined;
 
 /**
  * The next-attempt information to record after an unsuccessful run. A message that is nacked to Pub/Sub is copied first.
@@ -272,19 +353,11 @@ export async function nextAttemptOf(
   { claim, message, context }: Pick<Delivery, 'claim' | 'message' | 'context'>,
   end: Pick<RunEnd, 'verdict' | 'attempt' | 'hasFailed'>,
 ): Promise<Retrying | null | undefined> {
-  const isInStream = isCountedOutside(context);
   const isNacked = end.verdict.kind === 'nack' && !waitOf(end.verdict);
   if (isNacked && !end.hasFailed) return undefined;
-  const copy = isNacked && !isInStream ? await retryFacts?.keepCopy?.(message) : undefined;
-  return retryingAfter(claim, { ...end, isInStream, copy }, system.clock.nowMs());
+  const copy = isNacked && !isInStream(context) ? await retryFacts?.keepCopy?.(message) : undefined;
+  return retryingAfter(claim, { ...end, isInStream: isInStream(context), copy }, system.clock.nowMs());
 }
-
-/** @param recorded the attempt by the dedup record */
-export const attemptOf = (context: Context, recorded: number): number => context.attempt ?? Math.max(recorded, (context.failures ?? 0) + 1);
-
-/** The record enforces the policy's limit too: a run that crashes its process leaves no process to apply the policy. */
-export const limitedBy = (policy: RetryPolicy | undefined, claim: Claim, context: Context): Claim =>
-  policy?.attempts && !isCountedOutside(context) ? { ...claim, maxAttempts: policy.attempts } : claim;
 
 /**
  * What a delivery claims. It is computed before the handler runs, which may change its message.
@@ -324,55 +397,3 @@ function digestOf(fingerprint: string): string {
   if (typeof fingerprint !== 'string') throw malformed('the fingerprint made by fingerprintOf is not a string');
   return isDigest.test(fingerprint) ? fingerprint : hash(fingerprint);
 }
-
-/** Ids for the log; never the payload. */
-const about = ({ message, claim: { key } }: Delivery) => ({ key, messageId: message.messageId, traceId: traceIdOf(message) });
-
-type Deliver = (delivery: Delivery) => Promise<Verdict>;
-
-type RunningHere = { readonly delivery: Delivery; readonly verdict: Promise<Verdict>; readonly sinceMs: number };
-
-/**
- * Makes a duplicate wait for a run in the same process without calling the store (protocol 0.10). The wait ends if the duplicate's signal
- * aborts. A run that has exceeded `maxRunMs` is not joined; the store decides whether its key is free.
- */
-export function createJoining(parts: OutcomeParts, { clock }: Pick<System, 'clock'>, maxRunMs: number, deliver: Deliver): Deliver {
-  const running = new Map<string, RunningHere>();
-  const joined = async (first: RunningHere, delivery: Delivery): Promise<Verdict> => {
-    const verdict = await unlessAborted(delivery.context.signal, first.verdict);
-    // The stream counted the first run as an attempt when this delivery took over.
-    if (verdict.reason === 'failed' && isCountedOutside(delivery.context)) return nack('inProgress');
-    // Protection: a duplicate is not acked if the run that it joined failed.
-    if (verdict.kind !== 'ack') return verdict;
-    // Only the record has the result to replay.
-    if (parts.replay) return await deliver(delivery);
-    return await duplicateOf(parts, { ...first.delivery.claim, result: null, firstSeenAtMs: first.delivery.claim.seenAtMs }, delivery);
-  };
-  return (delivery) => {
-    const { documentId } = delivery;
-    const first = running.get(documentId);
-    const sinceMs = clock.monotonicMs();
-    const isHung = first !== undefined && sinceMs - first.sinceMs >= maxRunMs;
-    if (first && !isHung) return isCopy(first.delivery, delivery) ? joined(first, delivery) : deliver(delivery);
-    const verdict = deliver(delivery);
-    const mine: RunningHere = { delivery, verdict, sinceMs };
-    running.set(documentId, mine);
-    const forget = () => {
-      if (running.get(documentId) === mine) running.delete(documentId);
-    };
-    verdict.then(forget, forget);
-    return verdict;
-  };
-}
-
-const unlessAborted = (signal: AbortSignal, verdict: Promise<Verdict>): Promise<Verdict> =>
-  new Promise((resolve, reject) => {
-    const leave = () => resolve(nack('inProgress'));
-    if (signal.aborted) return leave();
-    signal.addEventListener('abort', leave, { once: true });
-    verdict.finally(() => signal.removeEventListener('abort', leave)).then(resolve, reject);
-  });
-
-/** A message with different content or a different sequence number must be checked against the record. */
-const isCopy = (first: Delivery, second: Delivery): boolean =>
-  first.claim.fingerprint === second.claim.fingerprint && isSameNumber(first.claim.seqRef, second.claim.seqRef);

@@ -1,6 +1,7 @@
 import { type Context, type LayerParts, lazyContext, telemetry } from '../core/delivery.ts';
 import { ToolkitError } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
+import type { Longest } from '../core/lease.ts';
 import { checkedKey } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
@@ -44,8 +45,16 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
   const store = meteredStore(parts.store, meter, system);
   const claimOf = createClaims(parts, options);
   type Asked = DedupClaim & { readonly work: (context: Context) => Promise<unknown> };
+  // The caller awaits its own work, so the limit only frees the key.
+  const longest: Longest<DedupRecord> = {
+    runMs: maxRunMs,
+    over({ key }) {
+      watched.count('ptk.dedup.given_up');
+      log.error({ key, runMs: maxRunMs }, 'handler exceeded maxRunMs; its key is released when the lease expires');
+    },
+  };
   const runOnce = createRunner(
-    { ...parts, store, telemetry: watched, storeTimeoutMs, maxRunMs },
+    { ...parts, store, telemetry: watched, storeTimeoutMs, longest },
     async ({ work, claim: { key } }: Asked, run): Promise<WorkEnd<unknown>> => {
       const value = await work(lazyContext(() => run.signal(), { fence: run.fence, idempotencyKey: key }));
       return { value, state: 'done', result: keptResult({ maxResultBytes, telemetry: watched }, value, { key }) };

@@ -1,14 +1,14 @@
-import type { Handler } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import { hash, validSequenceRefOf } from '../core/message.ts';
 import type { Log, RecordStore, Stored, System, Version } from '../core/ports.ts';
 import { firstRev } from '../core/records.ts';
+import type { Job } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
 import type { LongRun } from './long-runs.ts';
 import { isGivenUp } from './retrying.ts';
 import { consumerScope, recordIdOf } from './run.ts';
 
-// A transactional handler is invisible until it commits, and its dedup record is locked. A long run therefore writes a separate note.
+// A transactional handler in a stream is invisible until it commits, and its dedup record is locked. A long run therefore writes a separate note.
 
 /** A note is a long-run record with a distinct state (**wire**). It locks nothing and is valid only while it is being renewed. */
 export type OpenRun = Omit<LongRun, 'state'> & { readonly state: 'open' | 'ended' };
@@ -32,17 +32,15 @@ export type OpenRunParts = {
   store(): Promise<RecordStore<DedupRecord>>;
   readonly system: System;
   readonly log: Log;
-  /** No note is renewed after this, so that a handler that hangs does not keep its process alive. */
-  readonly closing: AbortSignal;
 };
 
 /** Writes a note while a handler runs for longer than a third of its lease. A shorter run costs one timer. */
-export function notingOpenRuns(parts: OpenRunParts, handle: Handler): Handler {
-  const { consumer, process: processName, system, log, closing } = parts;
+export function notingOpenRuns(parts: OpenRunParts): (job: Job) => () => void {
+  const { consumer, process: processName, system, log } = parts;
   const { clock } = system;
   const leaseMs = Math.min(parts.leaseMs, longestNoteLeaseMs);
 
-  return async (message, context) => {
+  return ({ message, context }) => {
     const { idempotencyKey: key = '', attempt: attempts = 1, round } = context;
     const startedAtMs = clock.nowMs();
     let noted: { readonly runId: string; version: Version | 'absent'; written: Promise<void> } | undefined;
@@ -83,18 +81,16 @@ export function notingOpenRuns(parts: OpenRunParts, handle: Handler): Handler {
     let isEnded = false;
     const beat = async () => {
       // A handler may never end, so its note ends when its message no longer waits for it.
-      if (closing.aborted || context.signal.aborted) return;
+      if (context.signal.aborted) return;
       if (noted && (await isOvertaken().catch(() => false))) return void enqueue('ended');
       if (!isEnded) await enqueue('open');
       if (!isEnded) cancel = clock.after(leaseMs / 3, () => void beat());
     };
     let cancel = clock.after(leaseMs / 3, () => void beat());
-    try {
-      return await handle(message, context);
-    } finally {
+    return () => {
       isEnded = true;
       cancel();
-      if (noted && !closing.aborted) void enqueue('ended');
-    }
+      if (noted) void enqueue('ended');
+    };
   };
 }

@@ -29,7 +29,7 @@ export const dedupOptions = {
     max: 604_800_000,
     env: 'DEDUP_MAX_RUN_MS',
     about:
-      'The maximum run time of a handler. After it, the signal aborts, an error is logged and another delivery can take the key. The deployed functions default to 3600000.',
+      'The maximum run time of a handler. After it, the signal aborts and an error is logged. Unless the handler ends within one more lease, its attempt fails and another delivery can take the key. The deployed functions default to 3600000.',
   },
   maxResultBytes: {
     default: 65_536,

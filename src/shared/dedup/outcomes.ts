@@ -1,4 +1,4 @@
-import { ack, type Context, deadLetter, nack, type Telemetry, type Verdict, waiting } from '../core/delivery.ts';
+import { ack, type DeliveryContext, deadLetter, nack, type Telemetry, type Verdict, waiting } from '../core/delivery.ts';
 import { attribute, type Message, type OutgoingMessage, type SequenceRef, traceIdOf } from '../core/message.ts';
 import { typeNameOf } from '../core/message-limits.ts';
 import { tombstoneLeft, tombstoneOf } from '../core/onward.ts';
@@ -14,7 +14,7 @@ export type Replay = (message: Message, first: FirstResult) => Promise<void>;
 type Pass = (tombstone: OutgoingMessage) => Promise<void>;
 
 /** One delivery with what it claims. */
-export type Delivery = DedupClaim & { readonly message: Message; readonly context: Context };
+export type Delivery = DedupClaim & { readonly message: Message; readonly context: DeliveryContext };
 
 export type OutcomeParts = {
   readonly consumer: string;
@@ -68,18 +68,13 @@ export function decodeResult(text: string | null): Pick<FirstResult, 'isKept' | 
   return { isKept: false, value: undefined };
 }
 
-/** Maps an outcome to a verdict, synchronously if possible. */
-export function verdictOfOutcome(parts: OutcomeParts, outcome: RunOutcome<Verdict>, delivery: Delivery): Verdict | Promise<Verdict> {
+/** Why a delivery did not get, or did not keep, its key. */
+export type Refusal = Exclude<RunOutcome<never>, { kind: 'ended' | 'threw' }>;
+
+/** The verdict on such a delivery, synchronously if possible. */
+export function verdictOfRefusal(parts: OutcomeParts, outcome: Refusal, delivery: Delivery): Verdict | Promise<Verdict> {
   const { claim } = delivery;
   switch (outcome.kind) {
-    case 'ended': {
-      const { value } = outcome.ended;
-      if (value.kind !== 'deadLetter') return value;
-      // If another run now holds the key, that run decides the outcome, because this one may have been interrupted.
-      return outcome.isOutlived ? nack('leaseLost') : deadLetter(value.reason, value.detail, claim.key);
-    }
-    case 'threw':
-      throw outcome.error;
     case 'leaseLost':
       return nack('leaseLost');
     case 'busy':

@@ -1,12 +1,11 @@
 import type { LayerParts, Telemetry } from '../core/delivery.ts';
-import { errorCodeOf, type Failure, keptFailureOf, ToolkitError, textOf } from '../core/errors.ts';
+import { errorCodeOf, keptFailureOf, ToolkitError, textOf } from '../core/errors.ts';
 import { createLateClaims, type FreeClaim } from '../core/late-claims.ts';
 import { type ClaimedRecord, Lease, type LeaseEnd, type Longest } from '../core/lease.ts';
 import { encodeName, hash, type Message } from '../core/message.ts';
 import type { Options } from '../core/options.ts';
 import type { PayloadRef, Stored } from '../core/ports.ts';
 import { type StoreParts, settledPut, writtenLater } from '../core/records.ts';
-import type { Wait } from '../core/wait.ts';
 import {
   type Claim,
   type ClaimDecision,
@@ -16,8 +15,8 @@ import {
   decideClaim,
   effectKeyOf,
   isSameContent,
-  type Retrying,
-  withWaitRecorded,
+  type Release,
+  releasedRecord,
 } from './decide.ts';
 import type { dedupOptions } from './options.ts';
 
@@ -103,19 +102,15 @@ export function consumerScope(consumer: string): string {
 }
 
 /** One run, while it holds its key. */
-export type HeldKey = Pick<Lease<DedupRecord>, 'signal' | 'fence' | 'record'>;
+export type HeldKey = Lease<DedupRecord>;
 
-/** The outcome of a run's work. `released` frees the key without counting an attempt. */
-export type WorkEnd<T> = {
-  readonly value: T;
-  readonly state: 'done' | 'failed' | 'released';
-  readonly result: string | null;
-  readonly failure?: Failure;
-  /** No delivery may run the key before this is over. */
-  readonly wait?: Wait | undefined;
-  /** Absent if what the record says of the next attempt still holds. */
-  readonly retrying?: Retrying | null | undefined;
-};
+/** How a run's work ended, and what is left to write. */
+export type WorkEnd<T> = { readonly value: T } & (
+  | { readonly state: 'done'; readonly result: string | null }
+  | ({ readonly state: 'released' } & Release)
+  /** Nothing: the work has committed the record itself, or the run is to be treated like a crash. */
+  | { readonly state: 'dropped' }
+);
 
 export type RunOutcome<T> =
   /** `isOutlived`: it did not succeed, and another run has taken its key. */
@@ -141,10 +136,10 @@ const freedClaim: FreeClaim<DedupRecord> = (record, runId) =>
  * decides again, based on the winner's record.
  * @returns a function that @throws STORE_UNAVAILABLE, RECORD_UNREADABLE, or the error from `reconcile`
  */
-export function createRunner<Asked extends DedupClaim & { readonly standIn?: StandIn | undefined }, T>(
-  parts: StoreParts<DedupRecord> & Pick<Effects, 'reconcile'> & { readonly telemetry: Telemetry; readonly maxRunMs: number },
+export function createRunner<Asked extends DedupClaim & { readonly standIn?: StandIn | undefined; readonly isOptimistic?: boolean }, T>(
+  parts: StoreParts<DedupRecord> & Pick<Effects, 'reconcile'> & { readonly telemetry: Telemetry; readonly longest?: Longest<DedupRecord> },
   work: (asked: Asked, held: HeldKey, effectKey: string) => Promise<WorkEnd<T>>,
-): (asked: Asked) => Promise<RunOutcome<T>> {
+): (asked: Asked, seen?: Stored<DedupRecord>) => Promise<RunOutcome<T>> {
   const { log, count } = parts.telemetry;
   const late = createLateClaims(parts, log, freedClaim);
 
@@ -163,15 +158,6 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     if (error) log.error({ key, reason: textOf(error) }, 'could not record a finished run; its message will run again');
   };
 
-  const longest: Longest<DedupRecord> = {
-    // Protection: a handler that hangs loses its key.
-    runMs: parts.maxRunMs,
-    over({ key, messageId }) {
-      count('ptk.dedup.given_up');
-      log.error({ key, messageId, runMs: parts.maxRunMs }, 'handler exceeded maxRunMs; its key is released when the lease expires');
-    },
-  };
-
   /** A process that was frozen after its claim may have lost the key before it begins. */
   const renewed = async (lease: Lease<DedupRecord>, { key, version }: ClaimedRecord<DedupRecord>, claim: Claim): Promise<boolean> => {
     try {
@@ -185,30 +171,28 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
 
   const held = async (asked: Asked, claimed: ClaimedRecord<DedupRecord>): Promise<RunOutcome<T>> => {
     const { claim } = asked;
-    const lease = new Lease(parts, log, claimed, longest);
+    const lease = new Lease(parts, log, claimed, parts.longest);
     // Protection: a process that was frozen renews its lease before it runs the handler.
     if (lease.isOver() && !(await renewed(lease, claimed, claim))) return { kind: 'leaseLost' };
-    const free = (attemptsBack: number, { failure: why, wait, retrying }: Pick<WorkEnd<T>, 'failure' | 'wait' | 'retrying'>) => {
+    const free = (release: Release) => {
       const nowMs = parts.system.clock.nowMs();
-      const told = { ...(why && { failure: { ...why, failedAtMs: nowMs } }), ...(retrying !== undefined && { retrying }) };
-      const freed = (record: DedupRecord) =>
-        withWaitRecorded({ ...record, state: 'failed', attempts: record.attempts - attemptsBack, ...told }, wait, nowMs);
-      return lease
-        .end(freed, freed(claimed.record).ttlMs)
-        .catch((error: unknown) => log.warn({ key: claim.key, reason: textOf(error) }, 'could not release the key; its lease will expire'));
+      const freed = (record: DedupRecord) => releasedRecord(record, release, nowMs);
+      const end = () => lease.end(freed, freed(claimed.record).ttlMs);
+      return end().catch((error: unknown) => {
+        log.warn({ key: claim.key, reason: textOf(error) }, 'could not release the key; its lease will expire');
+        // An expired lease would count as an attempt.
+        if (!release.failure) void writtenLater(parts.system, claim.leaseMs, end);
+      });
     };
     let ended: WorkEnd<T>;
     try {
       ended = await work(asked, lease, effectKeyOf(claimed.record));
     } catch (error) {
-      await free(0, { failure: keptFailureOf(error), retrying: null });
+      await free({ failure: keptFailureOf(error), retrying: null });
       return { kind: 'threw', error };
     }
-    if (ended.state !== 'done') {
-      // Protection: a requested wait is not an attempt.
-      const freed = await free(ended.state === 'released' ? 1 : 0, ended);
-      return { kind: 'ended', ended, isOutlived: freed === 'lost' };
-    }
+    if (ended.state === 'released') return { kind: 'ended', ended, isOutlived: (await free(ended)) === 'lost' };
+    if (ended.state === 'dropped') return lease.drop().then(() => ({ kind: 'ended', ended }));
     const { result } = ended;
     const finish = () => lease.end((record) => ({ ...record, state: 'done', result }), claim.ttlMs);
     if (asked.standIn && !lease.hasSent()) {
@@ -238,10 +222,10 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
     return { kind: 'ended', ended };
   };
 
-  return async (asked) => {
+  return async (asked, seen) => {
     const { documentId: key, claim } = asked;
     const keepMs = claim.ttlMs + claim.leaseMs;
-    let current: Stored<DedupRecord> | undefined;
+    let current = seen;
     let asking: Claim = claim;
     let sentAtMs = 0;
     for (;;) {
@@ -271,7 +255,8 @@ export function createRunner<Asked extends DedupClaim & { readonly standIn?: Sta
       }
       const expected = current?.version ?? 'absent';
       // The first renewal, or a failure, creates the record.
-      if (asked.standIn) return await held(asked, { key, record, version: expected, sentAtMs: parts.system.clock.monotonicMs(), keepMs });
+      if (asked.standIn || asked.isOptimistic)
+        return await held(asked, { key, record, version: expected, sentAtMs: parts.system.clock.monotonicMs(), keepMs });
       const put = await settledPut(parts, key, record, expected, keepMs).catch((error: unknown) => {
         // Protection: a claim that is applied late is released.
         if (record.state === 'running' && errorCodeOf(error) === 'STORE_UNAVAILABLE') late.forsake(key, claim, expected);

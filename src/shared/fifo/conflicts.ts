@@ -28,6 +28,22 @@ function conflict({ dedup, clock }: FifoLayer, { key, fingerprint }: KeyedWork, 
   return deadLetter('conflict', JSON.stringify(evidence), key) as DeadLetter;
 }
 
+async function readRecord(layer: FifoLayer, { round }: Cursor, message: Message, work: KeyedWork) {
+  const { rules, store } = layer.dedup;
+  const records = store && { ...layer, store };
+  const key = records ? await readKeyOf(records, rules.consumer, message, work.key) : work.key;
+  const record = records && (await settledGet(records, recordIdOf(consumerScope(rules.consumer), hash(key), round)))?.record;
+  if (record) refuseUnreadable(record, 'the dedup record');
+  return { key, record };
+}
+
+/** @throws STORE_UNAVAILABLE, RECORD_UNREADABLE */
+export async function isRecordedAsDone(layer: FifoLayer, cursor: Cursor, { message, work }: Item): Promise<boolean> {
+  if (!work) return false;
+  const { record } = await readRecord(layer, cursor, message, work);
+  return record?.state === 'done' && isSameContent(record, work);
+}
+
 /**
  * The dead letter for a message behind the cursor that differs from the message which had its sequence number. The dedup record is read only if the
  * cursor cannot confirm a duplicate.
@@ -39,16 +55,12 @@ export async function conflictWithPassed(
   place: Place,
   message: Message,
 ): Promise<DeadLetter | undefined> {
-  const { rules, store } = layer.dedup;
-  const work = validWorkOf(message, rules);
+  const work = validWorkOf(message, layer.dedup.rules);
   if (!stored || !work) return undefined;
   const cursor = cursorOf(stored, 'of the stream');
   const byCursor = compareWithRecent(cursor, place, work);
   if (byCursor === 'same') return undefined;
-  const records = store && { ...layer, store };
-  const key = records ? await readKeyOf(records, rules.consumer, message, work.key) : work.key;
-  const record = records && (await settledGet(records, recordIdOf(consumerScope(rules.consumer), hash(key), cursor.round)))?.record;
-  if (record) refuseUnreadable(record, 'the dedup record');
+  const { key, record } = await readRecord(layer, cursor, message, work);
   if (!isConflictBehind(byCursor, record, work)) return undefined;
   if (record) return conflict(layer, { ...work, key }, record, cursor.round);
   return deadLetter('conflict', `sequence number ${place.seq} was handled with other data`, key) as DeadLetter;

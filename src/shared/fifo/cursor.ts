@@ -2,6 +2,8 @@ import { type Failure, ToolkitError } from '../core/errors.ts';
 import { attribute, documentId, encodeName } from '../core/message.ts';
 import { refuseUnreadable } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';
+import { withPhase } from '../execution/decide.ts';
+import type { Phase, Phased } from '../execution/job.ts';
 
 /** Why a stream is blocked until an operator intervenes. If `lane` is set, its messages go to that diversion topic in the meantime. */
 export type Blocked = {
@@ -31,7 +33,7 @@ export type Recent = {
 };
 
 /** A consumer's position in a stream (**wire**). */
-export type Cursor = {
+export type Cursor = Phased & {
   /** Format version. */
   readonly v?: 1;
   readonly rev: number;
@@ -162,6 +164,7 @@ function remembered(before: readonly Recent[], done: readonly Recent[]): readonl
 /** Advances the cursor to `last`, and remembers the recently completed messages. */
 export const moved = (cursor: Cursor, last: number, recent: readonly Recent[]): Cursor => ({
   ...cursor,
+  ...withPhase(cursor, '', undefined),
   last,
   attempts: 0,
   recent: remembered(cursor.recent, recent).slice(-mostRecent),
@@ -193,8 +196,9 @@ export function commandedAt(cursor: Cursor, nowMs: number, heldMs: number): Pick
 }
 
 /** Keeps the lease for the next message. */
-export const keptFor = (cursor: Cursor, by: number, nowMs: number, key?: string): Cursor => ({
+export const keptFor = (cursor: Cursor, by: number, nowMs: number, key?: string, phase?: Phase): Cursor => ({
   ...cursor,
+  ...withPhase(cursor, cursor.runId, phase),
   by,
   ...tried(cursor, nowMs, key),
 });
@@ -204,13 +208,8 @@ export const released = (cursor: Cursor): Cursor => (cursor.runId === '' ? curso
 
 /** Releases the stream and counts a failed attempt. */
 export const failed = (cursor: Cursor, failure?: Failure): Cursor => ({
-  ...failedUncounted(cursor, failure),
-  attempts: cursor.attempts + 1,
-});
-
-/** Releases the stream and records the error of an attempt that will be repeated. */
-export const failedUncounted = (cursor: Cursor, failure?: Failure): Cursor => ({
   ...released(cursor),
+  attempts: cursor.attempts + 1,
   ...(failure && cursor.tried?.seq === cursor.last + 1 && { tried: { ...cursor.tried, failure } }),
 });
 

@@ -4,11 +4,17 @@ import type { Stored } from '../core/ports.ts';
 import { restOfWait } from '../core/wait.ts';
 import { anyContent, type Content, type DedupRecord, isReplaced, isSameContent } from '../dedup/decide.ts';
 import { isSameNumber } from '../dedup/outcomes.ts';
+import { crashCounts, phaseOf, withPhase } from '../execution/decide.ts';
 import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, isDiverted, type Recent, tried, withoutWait } from './cursor.ts';
 import type { Place } from './store.ts';
 
 /** One attempt to lease a stream: the run, the lease duration, and the sequence number of its delivery (0 for none). */
-export type Taking = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & { readonly nowMs?: number; readonly backOffMs?: BackOff | undefined };
+export type Taking = Pick<Cursor, 'runId' | 'leaseMs' | 'by'> & {
+  readonly nowMs?: number;
+  readonly backOffMs?: BackOff | undefined;
+  /** Set if an executor runs the message, and so can isolate it after a crash. */
+  readonly maxAttempts?: number;
+};
 
 /** Returns the back-off in milliseconds after the given number of failed attempts. */
 export type BackOff = (attempts: number) => number;
@@ -167,8 +173,11 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   const retryAfterMs = heldMs(current);
   // Protection: a stream is held until its lease expires.
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
-  const outlived = cursor.runId !== '' && cursor.started === arrival.sequence ? 1 : 0;
-  const { nowMs, backOffMs, ...holder } = taking;
+  const { nowMs, backOffMs, maxAttempts, ...holder } = taking;
+  const phase = phaseOf(cursor);
+  const hasCrashed = cursor.runId !== '' && cursor.started === arrival.sequence && phase !== 'waiting';
+  const outlived = Number(hasCrashed && crashCounts(phase, cursor.attempts + 1, maxAttempts ?? 0));
+  const isSuspect = maxAttempts !== undefined && (hasCrashed || phase === 'suspect');
   const restMs = restOfWaitMs(current);
   // Protection: a parked message waits for its retry.
   if (restMs !== undefined && restMs > 0) return { kind: 'waiting', retryAfterMs: restMs };
@@ -178,7 +187,7 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   const begun = nowMs === undefined ? { started: arrival.sequence } : tried(afterWait(cursor, nowMs), nowMs, arrival.soleKey);
   // Protection: a crash counts as an attempt in a stream.
   const write = { ...cursor, rev: cursor.rev + 1, ...holder, ...begun, ...withoutWait(cursor), attempts: cursor.attempts + outlived };
-  return { kind: 'process', write };
+  return { kind: 'process', write: { ...write, ...withPhase(cursor, holder.runId, isSuspect ? 'suspect' : undefined) } };
 }
 
 /** After a wait, the attempt time restarts. It never decreases, because fencing tokens derive from it. */

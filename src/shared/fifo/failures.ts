@@ -1,10 +1,13 @@
-import { ack, type DeadLetter, failedDeadLetter, failureBehind, nack, type Verdict, waitOf } from '../core/delivery.ts';
+import { ack, type DeadLetter, failureBehind, nack, type Verdict, verdictOfFailure, waitOf } from '../core/delivery.ts';
 import { errorCodeOf, type Failure, textOf } from '../core/errors.ts';
 import { keyOrIdOf, traceIdOf } from '../core/message.ts';
 import { forwarded } from '../core/onward.ts';
-import { withBackOff } from '../core/retry-policy.ts';
-import type { Wait } from '../core/wait.ts';
-import { type Blocked, type Cursor, failed, failedUncounted, released, stopped, waitingFor } from './cursor.ts';
+import { backOffAfter } from '../core/retry-policy.ts';
+import { type Wait, waitFor } from '../core/wait.ts';
+import { decideNext, type Policy } from '../execution/decide.ts';
+import type { Outcome } from '../execution/job.ts';
+import { isRecordedAsDone } from './conflicts.ts';
+import { type Blocked, type Cursor, failed, released, stopped, waitingFor } from './cursor.ts';
 import { isUsedUp } from './decide.ts';
 import type { FifoLayer, Lane } from './options.ts';
 import type { Item } from './waiting.ts';
@@ -25,100 +28,93 @@ export type Stops = {
   readonly wait?: Wait;
 };
 
-/** Decides what happens to a message that failed or must not run again. Only failures use up attempts; waits do not. */
+/** Carries out what `decideNext` says about a stream's message that is not done. */
 export function createFailures(layer: FifoLayer) {
-  const { clock, telemetry, deadLetters, blocksOnDeadLetter, isExpiring, maxAttempts, onPoison } = layer;
+  const { clock, system, telemetry, deadLetters, blocksOnDeadLetter, maxAttempts, onPoison, dedup } = layer;
   const { log, count } = telemetry;
-  const policy = layer.retry?.attempts ? layer.retry : undefined;
+  const backOff = layer.retry?.attempts ? layer.retry : undefined;
+  const keyAttempts = dedup.rules.options?.maxAttempts ?? 0;
 
-  const stops = (verdict: Verdict, change: (cursor: Cursor) => Cursor, parks = false): Stops => ({ kind: 'stops', verdict, change, parks });
+  const policyOf = ({ delivery, message, place }: Item, { kind, verdict }: Outcome, attempt: number): Policy => {
+    // A parked message no longer depends on its subscription.
+    const isExpiring = kind === 'failed' && delivery && !backOff && !waitOf(verdict) && layer.isExpiring?.(message);
+    const attempts = isExpiring ? attempt : maxAttempts;
+    if (kind === 'failed' && !isUsedUp(attempt, attempts)) return { attempts: keyAttempts, backOff, onExhausted: 'leaveToRedelivery' };
+    const detail = `${kind === 'failed' ? attempt : maxAttempts} runs of number ${place.seq} failed`;
+    return { attempts, backOff, detail, blocksOnDeadLetter, onExhausted: onPoison === 'deadLetter' ? onPoison : 'block' };
+  };
 
-  const waits = (wait: Wait, change: (cursor: Cursor) => Cursor): Stops => ({
-    ...stops(ack('parked'), (cursor) => waitingFor(change(cursor), wait), true),
-    wait,
-  });
+  /** With `wake`, a failed message is parked even if Pub/Sub redelivers it, so that an operator can run it at once. */
+  const stops = (verdict: Verdict, change: (cursor: Cursor) => Cursor, wait = waitOf(verdict)): Stops =>
+    wait
+      ? { kind: 'stops', verdict: ack('parked'), change: (cursor) => waitingFor(change(cursor), wait), parks: true, wait }
+      : { kind: 'stops', verdict, change, parks: verdict.kind === 'ack' || (verdict.reason === 'failed' && layer.wake !== undefined) };
 
-  /** The sequence number is done once its message is published elsewhere. */
-  const handOver = async (
-    { message, place }: Item,
-    { blocked }: Pick<HeadState, 'blocked'>,
-    what: string,
-    publish: () => Promise<unknown>,
-  ) => {
+  /** The sequence number is done once its message is published elsewhere. @returns `undefined` if that failed */
+  const handOver = async ({ message, place }: Item, blocked: Blocked | null, what: string, publish: () => Promise<unknown>) => {
     try {
       // Protection: a dead letter is saved before the cursor passes it.
       await publish();
       return { kind: 'passes', verdict: ack('skipped'), blocked } satisfies Passes;
     } catch (error) {
-      const about = { messageId: message.messageId, traceId: traceIdOf(message), stream: place.stream };
-      log.error({ ...about, reason: textOf(error) }, `${what} not published`);
-      return stops(nack('failed'), released);
+      log.error(
+        { messageId: message.messageId, traceId: traceIdOf(message), stream: place.stream, reason: textOf(error) },
+        `${what} not published`,
+      );
+      return undefined;
     }
   };
-  const bury = (item: Item, head: HeadState, letter: DeadLetter) =>
-    handOver(item, head, 'dead letter', () => deadLetters.publish(item.message, letter));
-  const toLane = (item: Item, head: Pick<HeadState, 'blocked'>, { publisher, topic }: Lane) =>
-    handOver(item, head, 'lane', () =>
+  const divert = (item: Item, blocked: Blocked | null, { publisher, topic }: Lane) =>
+    handOver(item, blocked, 'lane', () =>
       publisher.publish(topic, [forwarded(item.message, keyOrIdOf(item.message))]).catch((error: unknown) => {
         if (errorCodeOf(error) !== 'REFUSED') throw error;
         return deadLetters.publish(item.message, { kind: 'deadLetter', reason: 'refused', detail: `${topic}: ${textOf(error)}` });
       }),
     );
 
-  const usedUp = (item: Item, head: HeadState, failure?: Failure): Promise<Passes | Stops> | Stops => {
+  const block = (item: Item, failure: Failure | undefined) => {
     const { stream, epoch, seq } = item.place;
-    if (onPoison === 'deadLetter')
-      return bury(
-        item,
-        head,
-        failedDeadLetter('attempts', `${failure ? head.attempts + 1 : maxAttempts} runs of number ${seq} failed`, failure),
-      );
     const why = { sinceMs: clock.nowMs(), ...(failure && { failure }) };
     count('ptk.fifo.blocked', { reason: 'attempts' });
     const fields = { stream, epoch, seq, messageId: item.message.messageId, traceId: traceIdOf(item.message), attempts: maxAttempts };
-    if (onPoison === 'block') {
+    if (typeof onPoison !== 'object') {
       log.error(fields, 'stream blocked');
-      return stops(ack('parked'), (cursor) => stopped(cursor, why), true);
+      return stops(ack('parked'), (cursor) => stopped(cursor, why));
     }
     const { divert: lane } = onPoison;
     log.error({ ...fields, lane: lane.topic }, 'stream diverted');
-    return toLane(item, { blocked: { seq, reason: 'attempts', ...why, lane: lane.topic } }, lane);
+    return divert(item, { seq, reason: 'attempts', ...why, lane: lane.topic }, lane);
   };
 
-  const retryWaitOf = (verdict: Verdict, { attempts }: HeadState): Wait | undefined =>
-    waitOf(withBackOff(policy, verdict, attempts + 1, policy ? layer.system.random() : 0));
-
-  /**
-   * If the dead letter or diversion fails, the last attempt is repeated after its back-off. Repeating only the publish would bypass deduplication,
-   * although an operator may have retried the stored dead letter by then.
-   */
-  const lastAttemptFailed = async (item: Item, head: HeadState, verdict: Verdict): Promise<Passes | Stops> => {
-    const end = await usedUp(item, head, failureBehind(verdict));
-    const wait = end.verdict.kind === 'nack' && retryWaitOf(verdict, head);
-    return wait ? waits(wait, (cursor) => failedUncounted(cursor, failureBehind(verdict))) : end;
+  const afterRun = async (item: Item, head: HeadState, outcome: Outcome): Promise<Passes | Stops> => {
+    const attempt = head.attempts + 1;
+    const random = backOff ? system.random() : 0;
+    const { kind, verdict } = decideNext(outcome, attempt, policyOf(item, outcome, attempt), random);
+    dedup.executor.report(outcome, kind);
+    const failure = failureBehind(verdict);
+    // Protection: a requested wait is not an attempt in a stream.
+    const change = outcome.kind === 'failed' ? (cursor: Cursor) => failed(cursor, failure) : released;
+    // Protection: a stream stops at a message that waits.
+    if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change);
+    const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
+    const end = await (kind === 'block' ? block(item, failure) : handOver(item, head.blocked, 'dead letter', bury));
+    // The last attempt counts, so the next turn only repeats the publish.
+    return end ?? stops(nack('failed'), change, backOff && waitFor(Math.max(backOffAfter(backOff, attempt, random), 1_000)));
   };
 
   return {
-    /** Called instead of the handler if the stream is diverted, or if every allowed attempt crashed its process. */
-    inPlaceOfRun(item: Item, head: HeadState): Promise<Passes | Stops> | Stops {
-      const lane = head.blocked?.lane;
-      if (lane === undefined) return usedUp(item, head);
-      if (typeof onPoison === 'object') return toLane(item, head, onPoison.divert);
-      log.error({ stream: item.place.stream, lane }, 'stream goes to a lane that this process does not have');
+    afterRun,
+    /** Called instead of the handler if the stream is diverted, or if the message has no attempt left. */
+    async inPlaceOfRun(item: Item, head: HeadState, cursor: Cursor): Promise<Passes | Stops> {
+      const { blocked } = head;
+      if (blocked?.lane === undefined) {
+        // Its process may have crashed after the handler, or an operator may have retried its stored dead letter.
+        if (await isRecordedAsDone(layer, cursor, item)) return { kind: 'passes', verdict: ack('duplicate'), blocked };
+        return afterRun(item, head, { kind: 'exhausted', verdict: verdictOfFailure(cursor.tried?.failure) });
+      }
+      if (typeof onPoison === 'object') return (await divert(item, blocked, onPoison.divert)) ?? stops(nack('failed'), released);
+      log.error({ stream: item.place.stream, lane: blocked.lane }, 'stream goes to a lane that this process does not have');
       return stops(nack('blocked'), released);
-    },
-    /** @param verdict the handler's verdict, other than an ack */
-    afterRun(item: Item, head: HeadState, verdict: Exclude<Verdict, { kind: 'ack' }>): Promise<Passes | Stops> | Stops {
-      if (verdict.kind === 'deadLetter') return blocksOnDeadLetter ? usedUp(item, head) : bury(item, head, verdict);
-      // Protection: a stream stops at a message that waits.
-      // Protection: a requested wait is not an attempt in a stream.
-      if (verdict.reason !== 'failed') return verdict.wait ? waits(verdict.wait, released) : stops(verdict, released);
-      if (isUsedUp(head.attempts + 1, maxAttempts)) return lastAttemptFailed(item, head, verdict);
-      const wait = retryWaitOf(verdict, head);
-      const counted = (cursor: Cursor) => failed(cursor, failureBehind(verdict));
-      if (wait) return waits(wait, counted);
-      // A parked message no longer depends on its subscription.
-      return item.delivery && isExpiring?.(item.message) ? usedUp(item, head, failureBehind(verdict)) : stops(verdict, counted);
     },
   };
 }

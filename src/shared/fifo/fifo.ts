@@ -1,5 +1,5 @@
 import type { Context, DeadLetter, Handler, Verdict, VerdictHandler } from '../core/delivery.ts';
-import { ack, deadLetter, nack, neverThrowing, telemetry, verdictOf, waiting } from '../core/delivery.ts';
+import { ack, deadLetter, nack, neverThrowing, telemetry, waiting } from '../core/delivery.ts';
 import { errorCodeOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { type Message, sequenceRefOf } from '../core/message.ts';
@@ -7,7 +7,9 @@ import { readOptions } from '../core/options.ts';
 import type { SweepPlaces } from '../core/ports.ts';
 import { timed } from '../core/time.ts';
 import { waitFor as waitOfMs } from '../core/wait.ts';
-import { type DedupView, streamDedups } from '../dedup/dedup.ts';
+import { type KeyLayer, keyLayers } from '../dedup/dedup.ts';
+import { withoutDedup } from '../dedup/without-dedup.ts';
+import { createExecutor, inCallersScope } from '../execution/executor.ts';
 import { conflictWithParked, conflictWithPassed } from './conflicts.ts';
 import { cursorKeyOf } from './cursor.ts';
 import { earlyRetryMs, heldMs, isShortBackOff } from './decide.ts';
@@ -16,7 +18,7 @@ import { createPassOver } from './pass-over.ts';
 import { createRun, type Run } from './run.ts';
 import { type ParkReason, parkedFor } from './store.ts';
 import { clearPassed, createSweep, type Sweep } from './sweep.ts';
-import { createDrain, createTakeTurn, type TurnTaken } from './turn.ts';
+import { createDrain, createTakeTurn, type TakeTurn, type TurnTaken } from './turn.ts';
 import { createLocalDeliveries, type LocalDelivery } from './waiting.ts';
 
 export type FifoHandler = VerdictHandler & {
@@ -43,8 +45,7 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
   const withRun = fifoWith(parts);
   return (handle) => {
     checkHandler('fifo', handle);
-    const dedup = streamDedups.get(handle);
-    return withRun((layer) => createRun(layer, handle, dedup?.inStream), handle, dedup);
+    return inCallersScope(withRun(createRun, keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle))));
   };
 }
 
@@ -53,9 +54,11 @@ export function createFifo(parts: FifoParts): (handle: Handler) => FifoHandler {
  * its turn does not come, the message is parked and acked (`parkOrTake`). Otherwise it runs the stream while the next message is available,
  * and is settled when no work is left (`drain`).
  *
- * @returns a function that takes the runner for a leased stream, the handler for messages without a stream, and the rules of the dedup layer
+ * @returns a function that takes the runner for a leased stream, and the layer that runs each message
  */
-export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, alone: Handler, dedup?: DedupView) => FifoHandler {
+export function fifoWith(
+  parts: FifoParts & Pick<FifoLayer, 'fencesByCursor'>,
+): (runOf: (layer: FifoLayer) => Run, dedup: KeyLayer) => FifoHandler {
   const { consumer, system, log, receives, early = 'park', startAt = 1, onPoison = 'block' } = parts;
   const options = readOptions(fifoOptions, parts.options);
   const { holdMs, holdMessages, sweepAfterMs } = options;
@@ -64,7 +67,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
   parts.onHolds?.(deliveries.endHolds);
   const watched = telemetry(parts);
   const store = timed(parts.store, clock, options.storeTimeoutMs);
-  const base: FifoLayer = {
+  const base: Omit<FifoLayer, 'dedup'> = {
     ...parts,
     ...options,
     store,
@@ -74,10 +77,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
     early,
     startAt,
     onPoison,
-    dedup: { rules: { consumer } },
   };
-  const shared: FifoLayer = { ...base, passOver: receives && createPassOver(base, receives) };
-  const take = createTakeTurn(shared);
   // Validate the consumer name now instead of on the first message.
   cursorKeyOf(consumer, 'any');
 
@@ -86,7 +86,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
     deliveries.waiting() < Math.min(holdMessages, places - 1) && !signal.aborted;
 
   /** Waits up to `holdMs` for the delivery's turn. Meanwhile a local run may take the delivery and settle it. */
-  const takeTurnHere = async (delivery: LocalDelivery): Promise<TurnTaken | 'answered'> => {
+  const takeTurnHere = async (take: TakeTurn, delivery: LocalDelivery): Promise<TurnTaken | 'answered'> => {
     const { place, message, context } = delivery;
     const sinceMs = clock.monotonicMs();
     const aside = parts.bursts === 'wait' ? context.aside?.() : undefined;
@@ -131,6 +131,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
    */
   const parkOrTake = async (
     layer: FifoLayer,
+    take: TakeTurn,
     delivery: LocalDelivery,
     reason: ParkReason,
     delta: number,
@@ -170,24 +171,25 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
     }
   };
 
-  return (runOf, alone, dedup = shared.dedup) => {
-    const layer: FifoLayer = { ...shared, dedup };
+  return (runOf, dedup) => {
+    const layer: FifoLayer = { ...base, dedup, passOver: receives && createPassOver({ ...base, dedup }, receives) };
+    const take = createTakeTurn(layer);
     const drain = createDrain(layer, take, runOf(layer));
 
     const inTurn = async (delivery: LocalDelivery): Promise<Verdict> => {
-      let taken: TurnTaken | DeadLetter | 'answered' | 'parked' | 'passed' = await takeTurnHere(delivery);
+      let taken: TurnTaken | DeadLetter | 'answered' | 'parked' | 'passed' = await takeTurnHere(take, delivery);
       const wait = taken !== 'answered' && taken.kind === 'waiting' && waitOfMs(taken.retryAfterMs);
       const reason = taken !== 'answered' && reasonToPark(taken, delivery.message);
       if (reason && early === 'park') {
         try {
-          taken = await parkOrTake(layer, delivery, reason, typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1);
+          taken = await parkOrTake(layer, take, delivery, reason, typeof taken === 'object' && taken.kind === 'early' ? taken.delta : 1);
         } catch (error) {
           if (errorCodeOf(error) !== 'MESSAGE_TOO_LARGE') throw error;
           watched.count('ptk.fifo.not_parked');
         }
       }
       // The process that recorded the wait may have died before it set the timer.
-      if (taken === 'parked' && wait) await parts.wake?.(delivery.place.stream, wait);
+      if (taken === 'parked' && wait && (await parts.wake?.(delivery.place.stream, wait)) === false) return nack('storeUnavailable');
       if (taken === 'parked') return ack('parked');
       if (taken === 'passed') {
         // It has moved the cursor, perhaps up to a parked message.
@@ -226,7 +228,7 @@ export function fifoWith(parts: FifoParts): (runOf: (layer: FifoLayer) => Run, a
 
     const deliver = async (message: Message, context: Context): Promise<Verdict> => {
       const ref = sequenceRefOf(message);
-      if (!ref) return verdictOf(await alone(message, context));
+      if (!ref) return dedup.deliver(message, context);
       const { stream, epoch, sequence: seq } = ref;
       const delivery = deliveries.enter({ consumer, stream, epoch, seq }, message, context);
       try {

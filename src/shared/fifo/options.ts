@@ -4,7 +4,7 @@ import { type Options, type OptionTable, storeTimeout } from '../core/options.ts
 import type { Clock, DeadLetters, Publisher, Stored } from '../core/ports.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
 import type { Wait } from '../core/wait.ts';
-import type { DedupView } from '../dedup/dedup.ts';
+import type { KeyLayer } from '../dedup/dedup.ts';
 import type { DelayRecord } from '../delay/ledger.ts';
 import type { Entry } from '../outbox/decide.ts';
 import type { StreamStore } from '../outbox/store.ts';
@@ -111,7 +111,7 @@ export type FifoParts = LayerParts & {
   readonly backOffMs?: BackOff | undefined;
   /** If it has an attempt limit, which should be `maxAttempts`, a failed message is parked for its back-off. Messages without a stream always follow it. */
   readonly retry?: RetryPolicy | undefined;
-  /** Schedules a sweep of the stream for the end of a wait; must not reject. Without it, the retry runs with the next periodic sweep. */
+  /** Schedules a sweep of the stream for the end of a wait; must not reject, and may resolve to `false` if it failed. Without it, the retry runs with the next periodic sweep. */
   readonly wake?: ((stream: string, wait: Wait) => Promise<unknown>) | undefined;
   /** Set by `connect` for `settled`: receives a function that parks the early messages now, without waiting for `holdMs`. */
   readonly onHolds?: ((end: () => void) => void) | undefined;
@@ -175,7 +175,9 @@ export type FifoLayer = Options<typeof fifoOptions> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;
-    readonly dedup: DedupView;
+    readonly dedup: KeyLayer;
+    /** Set if handlers get the cursor's revision as their fence. */
+    readonly fencesByCursor?: boolean;
     readonly deliveries: LocalDeliveries;
     readonly passOver?: PassOver | undefined;
   };

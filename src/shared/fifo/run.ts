@@ -1,12 +1,17 @@
-import type { Context, Handler, Verdict } from '../core/delivery.ts';
-import { ack, anySignal, lazyContext, nack, verdictOf, verdictOfError, waiting } from '../core/delivery.ts';
-import { errorCodeOf, failureOf, ToolkitError, textOf } from '../core/errors.ts';
+import type { DeliveryContext, Verdict } from '../core/delivery.ts';
+import { ack, anySignal, lazyContext, nack, verdictOfError, waiting } from '../core/delivery.ts';
+import { errorCodeOf, ToolkitError, textOf } from '../core/errors.ts';
 import type { Lease } from '../core/lease.ts';
-import { attribute, type Message, traceIdOf } from '../core/message.ts';
-import { writtenLater } from '../core/records.ts';
-import { type StreamDedup, type StreamTurn, validWorkOf } from '../dedup/dedup.ts';
+import { attribute, type Message } from '../core/message.ts';
+import { firstRev, writtenLater } from '../core/records.ts';
+import { waitFor } from '../core/wait.ts';
+import { validWorkOf } from '../dedup/dedup.ts';
+import type { CursorTurn, StreamTurn } from '../dedup/strategy.ts';
+import { holdOn } from '../execution/admission.ts';
+import { phaseOf } from '../execution/decide.ts';
+import type { Hold, Outcome } from '../execution/job.ts';
 import { withoutConflicts } from './conflicts.ts';
-import { type Cursor, failed, keptFor, moved, released } from './cursor.ts';
+import { type Cursor, cursorKeyOf, failed, keptFor, moved, released } from './cursor.ts';
 import { arrivalOf, isRedrivenForOther, isUsedUp, recentOf, shortFingerprintOf } from './decide.ts';
 import { createFailures, type HeadState, type Passes, type Stops } from './failures.ts';
 import type { FifoLayer } from './options.ts';
@@ -41,15 +46,15 @@ export type Group = HeadState & {
   /** The message at this index of the group; `undefined` if it is not available. */
   item(index: number): Promise<Item | undefined>;
   peek(place: Place): Message | undefined;
-  /** Marks a message as started, and returns its handler context. */
-  begin(item: Item): Context;
-  /** The dedup state for a message that is starting; `undefined` if the cursor is not saved after each message. */
-  turnOf(item: Item): StreamTurn | undefined;
+  /** The stream's lease, as the first message holds it. */
+  readonly hold: Hold;
+  /** Marks a message as started, and returns the arguments for `runInStream`. */
+  begin(item: Item): readonly [DeliveryContext, StreamTurn];
   /** Whether the message completed without a dedup record. */
   isUnrecorded(): boolean;
 };
 
-type Performed = { readonly passed: readonly (Passes & { readonly item: Item })[]; readonly stops: Stops | undefined };
+export type Performed = { readonly passed: readonly (Passes & { readonly item: Item })[]; readonly stops: Stops | undefined };
 
 /** `isHeld`: the lease is kept because the next message is available. Otherwise the lease has been released. */
 export type GroupEnd = Performed & { readonly guard: Guard; readonly isHeld: boolean };
@@ -64,7 +69,7 @@ export type Commit = (group: Group) => Promise<GroupEnd | undefined>;
 export const lost = () => new ToolkitError('LEASE_LOST', 'another run took the stream');
 
 /** A process that was frozen may have lost the stream before the next handler begins. */
-async function holdOn(lease: Lease<Cursor>): Promise<void> {
+async function checkLease(lease: Lease<Cursor>): Promise<void> {
   try {
     if (lease.isOver() && !(await lease.regain())) throw lost();
   } catch (error) {
@@ -73,55 +78,63 @@ async function holdOn(lease: Lease<Cursor>): Promise<void> {
   }
 }
 
-/** Runs the handler for one message, unless the stream is diverted or the message has exhausted its attempts. */
-export function createPerform(layer: FifoLayer) {
-  const failures = createFailures(layer);
-  return async (handle: Handler, item: Item, head: HeadState, context: Context): Promise<Passes | Stops> => {
-    const { message } = item;
-    const { attempts, blocked } = head;
-    if (blocked?.lane !== undefined || isUsedUp(attempts, layer.maxAttempts)) return await failures.inPlaceOfRun(item, head);
-    let verdict = ack('tombstone');
-    try {
-      if (message.attributes[attribute.tombstone] === undefined) verdict = verdictOf(await handle(message, context));
-    } catch (error) {
-      verdict = verdictOfError(error);
-      const about = { messageId: message.messageId, traceId: traceIdOf(message), stream: item.place.stream, seq: item.place.seq };
-      layer.log.warn({ ...about, ...failureOf(error) }, verdict.reason === 'storeUnavailable' ? 'delivery not handled' : 'handler failed');
-    }
-    return verdict.kind === 'ack' ? { kind: 'passes', verdict, blocked } : await failures.afterRun(item, head, verdict);
-  };
-}
+export const phaseOfNextRun = ({ dedup, maxAttempts }: FifoLayer) => dedup.executor.phaseOfClaim(maxAttempts === 1);
 
-/** A message that this consumer has handled under another sequence number only takes up its new one, as a tombstone does. */
-function toPerform(item: Item, cursor: Cursor): Item {
-  const { message } = item;
-  if (!isRedrivenForOther(cursor, message)) return item;
-  return { ...item, message: { ...message, attributes: { ...message.attributes, [attribute.tombstone]: 'duplicate' } } };
-}
+/** A cursor that provides fences keeps up with the clock, from which the fences of dedup records start. */
+export const withClockRevision = ({ fencesByCursor, clock }: FifoLayer, cursor: Cursor): Cursor =>
+  fencesByCursor ? { ...cursor, rev: Math.max(cursor.rev, firstRev(clock.nowMs())) } : cursor;
 
-/** Runs a group's messages in order until one stops the stream, or `perform` returns `undefined` to defer it to the next commit. */
+/** Whether a message only takes up its sequence number: a tombstone, or a message that this consumer has handled under another number. */
+export const isPlaceholder = ({ lease }: Group, { message }: Item): boolean =>
+  message.attributes[attribute.tombstone] !== undefined || isRedrivenForOther(lease.record(), message);
+
+/** False if the stream is diverted, or the message has no attempt left. */
+export const mayRun = ({ maxAttempts }: FifoLayer, { attempts, blocked }: HeadState): boolean =>
+  blocked?.lane === undefined && !isUsedUp(attempts, maxAttempts);
+
+/**
+ * Takes a group's messages in order until one stops the stream.
+ * @param run may return `undefined` to leave its message to the next group
+ * @param onEnd called once the stream has passed a message or stopped at it
+ */
 export async function performGroup(
+  layer: FifoLayer,
   group: Group,
-  perform: (item: Item, head: HeadState) => Promise<Passes | Stops | undefined>,
+  run: (item: Item) => Promise<Outcome | undefined>,
+  onEnd?: (item: Item, end: Passes | Stops) => void,
 ): Promise<Performed> {
+  const perform = async (item: Item, head: HeadState): Promise<Passes | Stops | undefined> => {
+    const isEmpty = isPlaceholder(group, item);
+    if (!mayRun(layer, head)) return createFailures(layer).inPlaceOfRun(isEmpty ? asTombstone(item) : item, head, group.lease.record());
+    if (isEmpty) return { kind: 'passes', verdict: ack('tombstone'), blocked: head.blocked };
+    const outcome = await run(item);
+    if (outcome?.kind === 'done') return { kind: 'passes', verdict: outcome.verdict, blocked: head.blocked };
+    return outcome && createFailures(layer).afterRun(item, head, outcome);
+  };
   const passed: Performed['passed'][number][] = [];
   let { attempts, blocked } = group;
   while (passed.length < group.size) {
     const item = await group.item(passed.length);
-    if (item) await holdOn(group.lease);
-    const end = item && (await perform(toPerform(item, group.lease.record()), { attempts, blocked }));
+    if (item) await checkLease(group.lease);
+    const end = item && (await perform(item, { attempts, blocked }));
     if (!end) break;
+    onEnd?.(item, end);
     if (end.kind === 'stops') return { passed, stops: end };
     passed.push({ ...end, item });
     ({ blocked } = end);
     attempts = 0;
-    if (group.lease.signal().aborted) break;
+    if (passed.length < group.size && group.lease.signal().aborted) break;
   }
   return { passed, stops: undefined };
 }
 
+const asTombstone = ({ message, ...item }: Item): Item => ({
+  ...item,
+  message: { ...message, attributes: { [attribute.tombstone]: 'duplicate', ...message.attributes } },
+});
+
 /** Plans a group's commit: the new cursor, the messages to unpark and the message to park. */
-export async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Performed) {
+async function planCommit(layer: FifoLayer, group: Group, { passed, stops }: Performed) {
   const { clock, sweepAfterMs, deliveries, passOver } = layer;
   const next = await group.item(passed.length);
   const guard = next?.delivery ?? passed.findLast(({ item }) => item.delivery)?.item.delivery ?? group.guard;
@@ -133,14 +146,20 @@ export async function planCommit(layer: FifoLayer, group: Group, { passed, stops
     return done ? { ...done, ...(work && { content: shortFingerprintOf(work.fingerprint) }) } : [];
   });
   const alone = last && group.isUnrecorded() && { unrecorded: last.item.place.seq };
-  const change = (held: Cursor): Cursor => {
+  const phase = isHeld ? phaseOfNextRun(layer) : undefined;
+  const change = (before: Cursor): Cursor => {
+    const held = withClockRevision(layer, before);
+    // A batch's transaction that seemed to fail has moved the cursor further.
+    if (next && held.last >= next.place.seq) return released(held);
     const behind = last ? { ...moved(held, last.item.place.seq, recent), ...alone, blocked: last.blocked } : held;
     return isHeld
-      ? keptFor(behind, guard.place.seq, clock.nowMs(), arrivalOf(next.message, next.place).soleKey)
+      ? keptFor(behind, guard.place.seq, clock.nowMs(), arrivalOf(next.message, next.place).soleKey, phase)
       : released(stops ? stops.change(behind) : behind);
   };
   const park =
-    stops?.parks && next ? parkedFor(next.place, next.message, stops.wait ? 'busy' : 'blocked', clock.nowMs(), sweepAfterMs) : undefined;
+    stops?.parks && next
+      ? parkedFor(next.place, next.message, stops.wait || stops.verdict.kind === 'nack' ? 'busy' : 'blocked', clock.nowMs(), sweepAfterMs)
+      : undefined;
   const end: GroupEnd = { passed, stops, guard, isHeld };
   // The sweep removes parked copies that are unknown to this run.
   const parked = passed.flatMap(({ item }) => (item.mayBeParked || deliveries.mayHaveParked(item.place) ? [item] : []));
@@ -149,16 +168,23 @@ export async function planCommit(layer: FifoLayer, group: Group, { passed, stops
 }
 
 /** The result if the message that stopped the group is too large to park: it is nacked and redelivered. */
-export const notParked = (end: GroupEnd): GroupEnd =>
-  end.stops?.parks ? { ...end, stops: { ...end.stops, verdict: end.stops.wait ? waiting(end.stops.wait) : nack('blocked') } } : end;
+const notParked = (end: GroupEnd): GroupEnd =>
+  end.stops?.verdict.kind === 'ack'
+    ? { ...end, stops: { ...end.stops, verdict: end.stops.wait ? waiting(end.stops.wait) : nack('blocked') } }
+    : end;
 
-/** Runs the handlers, then saves the cursor in a separate write. After a crash in between, the group runs again. */
-function createCursorCommit(layer: FifoLayer, handle: Handler, dedup: StreamDedup | undefined): Commit {
-  const perform = createPerform(layer);
-  const handlerFor = (turn: StreamTurn | undefined) => (turn && dedup?.consumer === layer.consumer ? dedup.inTurn(turn) : handle);
-  return async (group) => {
-    const performed = await performGroup(group, (item, head) => perform(handlerFor(group.turnOf(item)), item, head, group.begin(item)));
-    return commitCursor(layer, group, performed);
+/** Plans the cursor's write for a handler's transaction. The lease is not renewed until it is settled. @returns `undefined` if the lease is lost */
+export async function planCursorMove(layer: FifoLayer, group: Group, passed: Performed['passed']) {
+  const { end, change, unpark } = await planCommit(layer, group, { passed, stops: undefined });
+  const lock = await group.lease.lock();
+  if (!lock) return undefined;
+  const cursor = change(lock.record);
+  return {
+    end,
+    write: { key: cursorKeyOf(layer.consumer, group.guard.place.stream), cursor, expected: lock.version, unpark },
+    release: lock.release,
+    // Once a commit has released the stream, the next run may overwrite the cursor at any time.
+    settle: (isCommitted: boolean) => lock.settle(cursor, isCommitted && !end.isHeld),
   };
 }
 
@@ -182,21 +208,21 @@ export async function commitCursor(layer: FifoLayer, group: Group, performed: Pe
 }
 
 /** Lets the first attempt at each message use the cursor instead of a dedup record (protocol 6.5). */
-function createStandIns({ commitEvery }: FifoLayer, { lease, touched, readAtMs }: Turn) {
+function createStandIns({ commitEvery, consumer, dedup }: FifoLayer, { lease, touched, readAtMs }: Turn) {
   let begun = touched;
   let unrecorded: { readonly record: (() => Promise<unknown>) | undefined } | undefined;
-  const standIn: StreamTurn['standIn'] = (record) => {
+  const standIn: CursorTurn['standIn'] = (record) => {
     unrecorded = { record };
   };
   return {
-    turnOf({ message, place }: Item): StreamTurn | undefined {
+    turnOf({ message, place }: Item): CursorTurn | undefined {
       const { seq } = place;
       // Protection: the cursor replaces the dedup record only for the first run.
       const isFirst = seq > begun;
       begun = Math.max(begun, seq);
       unrecorded = undefined;
       const { tried, ousted } = lease.record();
-      if (commitEvery > 1 || tried?.seq !== seq) return undefined;
+      if (commitEvery > 1 || dedup.executor.isBatched || dedup.rules.consumer !== consumer || tried?.seq !== seq) return undefined;
       const other = ousted?.findLast(({ key }) => key === arrivalOf(message, place).key);
       return { sinceMs: tried.sinceMs, standIn: isFirst ? standIn : undefined, busyMs: other ? other.untilMs - readAtMs : 0 };
     },
@@ -206,8 +232,11 @@ function createStandIns({ commitEvery }: FifoLayer, { lease, touched, readAtMs }
   };
 }
 
-export const createRun = (layer: FifoLayer, handle: Handler, dedup: StreamDedup | undefined): Run =>
-  createRunBy(layer, createCursorCommit(layer, handle, dedup));
+/** Runs the handlers, then saves the cursor in a separate write. After a crash in between, the group runs again. */
+export const createRun = (layer: FifoLayer): Run =>
+  createRunBy(layer, async (group) =>
+    commitCursor(layer, group, await performGroup(layer, group, (item) => layer.dedup.runInStream(item.message, ...group.begin(item)))),
+  );
 
 /**
  * Runs a stream's messages in order under one lease, while the next message is waiting in this process or parked. Messages run in groups of
@@ -217,16 +246,20 @@ export const createRun = (layer: FifoLayer, handle: Handler, dedup: StreamDedup 
  * change after each commit. If the process crashes, Pub/Sub redelivers the guard, which resumes the stream.
  */
 export function createRunBy(layer: FifoLayer, commit: Commit): Run {
-  const { deliveries, telemetry } = layer;
+  const { deliveries, telemetry, maxAttempts } = layer;
+  const { executor } = layer.dedup;
+  // A write for each message that waits for a connection would slow down every busy stream.
+  const recordsStart = executor.isBatched && Boolean(layer.retry?.attempts);
   return async (turn, first) => {
     const { lease, cursor } = turn;
     const { round } = cursor;
     let { attempts, blocked } = cursor;
     // After a crash, run one message at a time, so that a crash is not blamed on the first message of the group.
-    let size = attempts > 0 ? 1 : layer.commitEvery;
+    let size = attempts > 0 || phaseOf(cursor) === 'suspect' ? 1 : layer.commitEvery;
     let guard = first;
     let count = 0;
     let begun = 0;
+    let hold: Hold;
     const following = createFollowing(layer, turn.isParked);
     const mayBeParked = turn.isParked || turn.place.seq <= turn.touched;
     const identified = (one: Item): Item => ({ ...one, work: validWorkOf(one.message, layer.dedup.rules) });
@@ -239,13 +272,19 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
       if (next) items.push(identified(next));
       return items[index];
     };
-    const begin = (one: Item): Context => {
+    const begin: Group['begin'] = (one) => {
       begun = Math.max(begun, items.indexOf(one) + 1);
       following.prefetch(after(one));
       const { context } = one.delivery ?? guard;
-      const attempt = one === items[0] ? attempts + 1 : 1;
-      // Protection: a replay uses new dedup keys.
-      return lazyContext(() => anySignal(context.signal, lease.signal()), { fence: lease.fence, attempt, ...(round > 0 && { round }) });
+      const isHead = one === items[0];
+      const known = { fence: lease.record().rev, attempt: isHead ? attempts + 1 : 1, scope: one.delivery?.context.scope };
+      // The cursor counts only the crashes of its head. After an operator's command, that message has a new attempt.
+      const runsOnce = maxAttempts === 1 && executor.isBatched && (cursor.commanded ?? 0) < one.place.seq;
+      return [
+        // Protection: a replay uses new dedup keys.
+        lazyContext(() => anySignal(context.signal, lease.signal()), { ...known, ...(round > 0 && { round }) }),
+        { hold: isHead ? hold : { ...hold, phase: undefined, isLastAttempt: false }, work: one.work, runsOnce, cursor: turnOf(one) },
+      ];
     };
     const { turnOf, isUnrecorded, record } = createStandIns(layer, turn);
     const giveBack = (left: readonly Item[], verdict: Verdict): void => {
@@ -258,7 +297,8 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
     try {
       for (;;) {
         begun = 0;
-        const end = await commit({ lease, attempts, blocked, size, guard, item, begin, turnOf, isUnrecorded, peek: following.peek });
+        hold = holdOn(lease, recordsStart, attempts + 1 === maxAttempts);
+        const end = await commit({ lease, attempts, blocked, size, guard, hold, item, begin, isUnrecorded, peek: following.peek });
         if (!end) {
           size = 1;
           continue;
@@ -280,8 +320,12 @@ export function createRunBy(layer: FifoLayer, commit: Commit): Run {
         const [stopped, ...rest] = items;
         giveBack(rest, nack('inProgress'));
         if (!stops || !stopped) return { last: place, guard, count, stop: undefined };
+        // No delivery may come for a parked message that a pause or close has left.
+        const wait = stops.wait ?? (!stopped.delivery && stops.verdict.reason === 'inProgress' && executor.isStopped() && waitFor(0));
         // Protection: a timer ends the wait of a stream.
-        if (stops.wait) await layer.wake?.(place.stream, stops.wait);
+        const isTimerSet = wait && (await layer.wake?.(place.stream, wait));
+        // The redelivery sets the timer.
+        if (wait && isTimerSet === false) return { last: stopped.place, guard, count, stop: nack('storeUnavailable') };
         // A guard whose own message is done is acked if the message that stopped the stream is safely parked.
         const stop = stops.verdict.kind === 'nack' || guard === stopped.delivery ? stops.verdict : guard.verdict;
         return { last: stopped.place, guard, count, stop };

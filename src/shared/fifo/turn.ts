@@ -6,11 +6,13 @@ import type { Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
 import { refuseUnreadable, settledGet, settledPut } from '../core/records.ts';
 import { pause } from '../core/time.ts';
+import { phaseOf, withPhase } from '../execution/decide.ts';
 import { type Cursor, cursorKeyOf, cursorOf, freshCursor, isSmall, released, touchedIn } from './cursor.ts';
 import { arrivalOf, decideNewEpoch, decideSequence, type FifoDecision, guardedMs, isShortBackOff } from './decide.ts';
 import type { FifoLayer } from './options.ts';
 import { schemaAttribute, skipRefused } from './refused.ts';
 import type { Run, Turn } from './run.ts';
+import { phaseOfNextRun, withClockRevision } from './run.ts';
 import { type Place, parkedFor } from './store.ts';
 import type { Guard } from './waiting.ts';
 
@@ -75,7 +77,14 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
 
   return async (place, message, by, seen) => {
     const key = cursorKeyOf(consumer, place.stream);
-    const taking = { runId: system.randomId(), leaseMs, by, nowMs: clock.nowMs(), backOffMs: layer.backOffMs };
+    const taking = {
+      runId: system.randomId(),
+      leaseMs,
+      by,
+      nowMs: clock.nowMs(),
+      backOffMs: layer.backOffMs,
+      maxAttempts: layer.maxAttempts,
+    };
     let current = seen ? seen.cursor : (layer.deliveries.lastCursorFor(place) ?? (await settledGet(layer, key)));
     let hasPassed = false;
     for (;;) {
@@ -88,7 +97,8 @@ export function createTakeTurn(layer: FifoLayer): TakeTurn {
       }
       switch (decision.kind) {
         case 'process': {
-          const cursor = decision.write;
+          const { write } = decision;
+          const cursor = withClockRevision(layer, { ...write, ...withPhase(write, write.runId, phaseOf(write) ?? phaseOfNextRun(layer)) });
           const expected = current?.version ?? 'absent';
           const put = await settledPut(layer, key, cursor, expected, 'forever').catch((error: unknown) => {
             if (errorCodeOf(error) === 'STORE_UNAVAILABLE') late.forsake(key, cursor, expected);

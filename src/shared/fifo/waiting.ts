@@ -1,11 +1,12 @@
 import { BoundedCache } from '../core/bounded-cache.ts';
-import { type Aside, type Context, nack, type Verdict } from '../core/delivery.ts';
+import { type Aside, type Context, type DeliveryContext, nack, type Verdict } from '../core/delivery.ts';
 import { textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import { sizeOf } from '../core/message-limits.ts';
 import type { Clock, Log, Stored } from '../core/ports.ts';
 import { requestRunMs } from '../core/time.ts';
 import type { KeyedWork } from '../dedup/run.ts';
+import type { Outcome } from '../execution/job.ts';
 import type { Cursor } from './cursor.ts';
 import { isNextAtRest } from './decide.ts';
 import type { FifoStore, Place } from './store.ts';
@@ -16,7 +17,7 @@ import type { FifoStore, Place } from './store.ts';
  */
 export type Guard = {
   readonly place: Place;
-  readonly context: Context;
+  readonly context: DeliveryContext;
   /** Whether another parked message may start. Work that outlasts a push request may be frozen. */
   mayContinue(): boolean;
   /** The delivery's verdict, unless the run that it guards fails. */
@@ -33,6 +34,8 @@ export type Item = {
   readonly mayBeParked: boolean;
   /** Computed before the handler runs, which may change its message. */
   readonly work?: KeyedWork | undefined;
+  /** Set if its handler has already run without success, in the transaction of earlier messages. Records and returns that outcome. */
+  unsuccessful?: (() => Promise<Outcome>) | undefined;
 };
 
 /** A delivery of a numbered message, from its arrival until it has its verdict. */

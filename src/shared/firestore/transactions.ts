@@ -61,7 +61,7 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
       } catch (error) {
         if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
         if (error === nothing) return 'nothing';
-        if (isConflict(error) || isHandling) throw error;
+        if (isConflict(error) || isHandling || (codeOf(error) === grpcCode.invalidArgument && !refusal(error))) throw error;
         // Firestore does not say which write it rejected, and it may be what the handler published.
         if (hasPublished) failOwnWrite(writeError(error));
         throw writeError(error);
@@ -70,12 +70,13 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
   };
 }
 
-/** One transaction for the handler of a batch, with the dedup records of its messages and the cursors of their streams. */
+/** One transaction for a handler call, with the dedup records of its messages and the cursors of their streams. */
 export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): BatchTransactions<Transaction> {
   withWorkarounds(db);
   const documentIn = (collection: string, id: string) => db.collection(`${prefix}${collection}`).doc(id);
   const nothing = rollback('nothing to commit');
   return {
+    allowsRenewals: true,
     async transact(documentIds, work) {
       let isWorking = false;
       const reads: Reads = { areLost: false };
@@ -83,7 +84,7 @@ export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'no
         await db.runTransaction(
           async (transaction) => {
             const ids = [...new Set(documentIds)];
-            const found = await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id)));
+            const found = ids.length > 0 ? await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id))) : [];
             const markers = new Map(found.map((snapshot) => [snapshot.id, storedOf<DedupRecord>(snapshot)]));
             isWorking = true;
             const attempt = attemptIn(transaction, reads);
@@ -100,8 +101,11 @@ export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'no
             // The handler may have caught the error of an aborted read, and continued without its data.
             if (!writes || reads.areLost) throw nothing;
             for (const one of attempt.end()) writeTo(transaction, one);
-            for (const { documentId, record, keepMs } of writes.records)
-              transaction.set(documentIn('ptk-dedup', documentId), fieldsOf(record, clock, keepMs));
+            for (const { documentId, record, keepMs, expected } of writes.records) {
+              const [ref, fields] = [documentIn('ptk-dedup', documentId), fieldsOf(record, clock, keepMs)];
+              if (expected === undefined) transaction.set(ref, fields);
+              else transaction.update(ref, fields, unchangedSince(db, expected));
+            }
             for (const { key, cursor, expected, unpark } of writes.cursors) {
               transaction.update(documentIn('ptk-cursors', key), fieldsOf(cursor, clock, 'forever'), unchangedSince(db, expected));
               for (const place of unpark) transaction.delete(documentIn('ptk-parked', parkedId(place)));
@@ -114,7 +118,7 @@ export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'no
       } catch (error) {
         if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
         if (error === nothing) return 'nothing';
-        // A transaction that was too large, or took too long, is an invalid argument. Its halves may succeed.
+        // A transaction that was too large, or took too long, is an invalid argument.
         throw isWorking || isConflict(error) || codeOf(error) === grpcCode.invalidArgument ? error : storeError(error);
       }
     },
@@ -165,8 +169,8 @@ export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'now
         return 'committed';
       } catch (error) {
         if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
-        // Like a conflict, a permanently rejected write is a failure of the message whose handler wrote it.
-        throw isConflict(error) || refusal(error) || isWorking ? error : storeError(error);
+        // Like a conflict, a rejected write or an expired transaction is a failure of the handler.
+        throw isConflict(error) || codeOf(error) === grpcCode.invalidArgument || isWorking ? error : storeError(error);
       }
     },
   };

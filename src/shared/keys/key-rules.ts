@@ -1,4 +1,4 @@
-import { type DeadLetter, withKey } from '../core/delivery.ts';
+import { type DeadLetter, deadLetterWith } from '../core/delivery.ts';
 import { errorCodeOf, malformed } from '../core/errors.ts';
 import { checkedKey, dataFingerprintOf, dedupKeyOf, fingerprintOf, type KeyOf, type Message } from '../core/message.ts';
 import type { DeadLetters } from '../core/ports.ts';
@@ -79,7 +79,7 @@ export function keyingDeadLetters<Route extends DeadLetters>(route: Route, keyOf
   const storedKeyOf = (message: Message) => attempted(() => dedupKeyOf(message, keyOf));
   const keyed = (message: Message, verdict: DeadLetter): DeadLetter => {
     const value = verdict.key ?? storedKeyOf(message);
-    return value === undefined ? verdict : withKey(verdict, value);
+    return value === undefined ? verdict : deadLetterWith(verdict, { key: value });
   };
   return { ...route, storedKeyOf, publish: (message: Message, verdict: DeadLetter) => route.publish(message, keyed(message, verdict)) };
 }

@@ -1,3 +1,5 @@
+import { createSemaphore, type Semaphore } from '../execution/semaphore.ts';
+
 /** Every column is selected as text, so a client's type parsers change nothing. */
 export type Row = Readonly<Record<string, string | null>>;
 
@@ -30,10 +32,18 @@ export interface Driver<Client extends Queryable = Queryable> {
    *   For the owner `user`, such an error has `committed: 'unknown'`
    */
   transaction<T>(owner: Owner, work: (session: Session<Client>) => Promise<T>, opening?: string): Promise<T>;
-  /** Whether handlers are using the connections, so that waiting for a connection is not a sign of an outage. */
-  isBusy?(): boolean;
+  readonly handlerSlots: Semaphore;
   /** Reports the payloads of a channel until `close`, and `undefined` whenever some may have been missed. Called at most once. */
   listen(channel: string, onPayload: (payload: string | undefined) => void): void;
   /** Closes the connections that the driver has opened. */
   close(): Promise<void>;
+}
+
+const slotsByPool = new WeakMap<object, Semaphore>();
+
+/** The permits for handlers' transactions, shared by all connections of the toolkit that use a pool. */
+export function handlerSlotsOf(pool: object, count: number): Semaphore {
+  const slots = slotsByPool.get(pool) ?? createSemaphore(count);
+  slotsByPool.set(pool, slots);
+  return slots;
 }

@@ -3,6 +3,7 @@ import { callsIn } from '../outbox/calls.ts';
 import type { DatabaseParts, OpenedStore } from '../store/database.ts';
 import { storeError } from './decide.ts';
 import type { Driver, Queryable, Row, Session } from './driver.ts';
+import { handlerSlotsOf } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
 import { watchScript } from './pglite-journal.ts';
 import type { PGliteConnection } from './pglite-protocol.ts';
@@ -47,6 +48,7 @@ export function pgliteDriver<Client extends PGliteTransaction>(
 
   return {
     query: sessions.query,
+    handlerSlots: handlerSlotsOf(db, 1),
     transaction(owner, work, opening) {
       const opened = async (session: Session<Client>) => {
         if (opening) await session.script(opening);

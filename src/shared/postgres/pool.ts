@@ -7,7 +7,7 @@ import type { DatabaseParts } from '../store/database.ts';
 import { commitStatusOf, identifyTransaction } from './commit-status.ts';
 import { isContention, isOutage, sqlState, sqlStateOf, storeError } from './decide.ts';
 import type { Driver, Row, Session, Statement } from './driver.ts';
-import { handlerSlotsOf } from './handler-slots.ts';
+import { handlerSlotsOf } from './driver.ts';
 import { startListener } from './listener.ts';
 import type { PostgresSettings } from './options.ts';
 import { createPreparedStatements } from './prepared.ts';
@@ -43,7 +43,6 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
   const ownPool = (max: number) => poolLike(pool, max).on('error', onIdleError).on('connect', keepSocket);
   const own = ownPool(connections);
   pool.setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1).on('error', onIdleError);
-  const handlers = handlerSlotsOf(pool, clock);
   const execute = createPreparedStatements(clock, log, settings.prepare);
   const tuned = new WeakSet<PoolClient>();
   let listener: ReturnType<typeof startListener> | undefined;
@@ -83,23 +82,24 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     }
   };
 
-  /** @param onReleased called once the transaction no longer holds a connection */
-  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>, onReleased = () => {}) {
+  /** @param stopsAtLoss whether it stops waiting for `work` once the connection is lost */
+  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>, stopsAtLoss = false) {
     /** Why the connection cannot be used any more. */
     let loss: unknown;
     const onError = (error: unknown) => {
       loss ??= error;
       // At once: `work` may be waiting for another connection of a full pool.
       release();
+      stop(error);
     };
     let release = () => {};
+    let stop = (_: unknown) => {};
     const client = await acquire(from, onError);
     release = () => {
       release = () => {};
       // A lost connection may report a second error, so it keeps the listener.
       if (!loss) client.off('error', onError);
       client.release(loss !== undefined);
-      onReleased();
     };
     const send = async (statement: Statement | string, timeoutMs = sessionTimeoutMs) => {
       if (loss) throw loss;
@@ -114,7 +114,10 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     try {
       await script(beginning);
       phase = 'work';
-      const result = await work({ client, script, query: async (statement) => (await send(statement)).rows });
+      const result = await new Promise<T>((resolve, reject) => {
+        if (stopsAtLoss) stop = reject;
+        work({ client, script, query: async (statement) => (await send(statement)).rows }).then(resolve, reject);
+      });
       phase = 'commit';
       // COMMIT alone would roll an aborted transaction back, and report no error.
       await script('SELECT 1; COMMIT');
@@ -158,9 +161,10 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       const beginning = `${owner === 'toolkit' ? begin.toolkit : begin.user}${opening ? `; ${opening}` : ''}`;
       if (owner === 'toolkit') return limited(() => transact(own, beginning, work));
       if (owner === 'user') return transactForUser(beginning, work);
-      return handlers.inSlot((free) => transact(pool, beginning, (session) => handlers.counted(() => work(session)), free));
+      return transact(pool, beginning, work, true);
     },
-    isBusy: handlers.isBusy,
+    // Handlers leave one connection free, if there are two: for the rest of the program, and for a handler that also queries the pool.
+    handlerSlots: handlerSlotsOf(pool, Math.max(pool.options.max - 1, 1)),
     listen(channel, onPayload) {
       listener = startListener(ownPool(1), channel, onPayload, { clock, log });
     },

@@ -33,6 +33,7 @@ export function postgresStore<Client extends Queryable>(
     records: postgresRecordStore(server, tables.dedup),
     duplicates: postgresDuplicates(server, tables),
     inbox: postgresInbox(server, tables),
+    handlerSlots: driver.handlerSlots,
     cursors: postgresFifoStore(server, tables),
     consumers: postgresRecordStore(server, tables.consumers),
     cursorTransactions: postgresFifoTransactions(server, tables),

@@ -52,14 +52,14 @@ export const postgresTransaction =
     }
   };
 
-/** The inbox: a dedup record and the user's rows in one transaction. */
+/** The store for `createInbox`: a dedup record and the user's rows in one transaction. */
 export function postgresInbox<Client extends Queryable>(server: Server<Client>, tables: Tables): InboxStore<Client> {
-  const { dedup } = tables;
+  const [{ dedup }, slots] = [tables, server.driver.handlerSlots];
   const { get, put } = postgresRecordStore(server, dedup);
   return {
     get,
     put,
-    isBusy: () => server.driver.isBusy?.() ?? false,
+    isBusy: () => slots.free() === 0,
     async transact(key, work, keepMs, isOwn) {
       const once = async ({ run, withLoan }: Attempt<Client>) => {
         // The lock only keeps a concurrent duplicate from running needlessly; correctness depends on `writeCommit`.
@@ -74,18 +74,21 @@ export function postgresInbox<Client extends Queryable>(server: Server<Client>, 
         if (!record) throw nothing;
         return writeCommit(server, tables, run, { records: [{ documentId: key, record, keepMs }], read: new Map([[key, marker]]) }, []);
       };
-      return transact(server, tables, once, { owner: isOwn ? 'toolkit' : 'handler' });
+      if (isOwn) return transact(server, tables, once, { owner: 'toolkit' });
+      await new Promise<void>((grant) => slots.acquire(dedup, grant));
+      return transact(server, tables, once).finally(slots.release);
     },
   };
 }
 
-/** One transaction for the handler of a batch, with the dedup records of its messages and the cursors of their streams. */
+/** One transaction for a handler call, with the dedup records of its messages and the cursors of their streams. */
 export function postgresBatchTransactions<Client extends Queryable>(server: Server<Client>, tables: Tables): BatchTransactions<Client> {
   return {
-    isBusy: () => server.driver.isBusy?.() ?? false,
+    // Above READ COMMITTED, a transaction cannot write a row that has changed since its snapshot.
+    allowsRenewals: (server.settings.isolation ?? 'read committed') === 'read committed',
     async transact(ids, work) {
       const once = async ({ run, withLoan }: Attempt<Client>) => {
-        const markers = await tables.dedup.read(ids, run);
+        const markers = ids.length > 0 ? await tables.dedup.read(ids, (select) => run(sql`${select} FOR UPDATE OF t`)) : [];
         const writes = await withLoan((transaction) => work(markers, transaction));
         if (!writes) throw nothing;
         const read = new Map(ids.map((id, index) => [id, markers[index]]));

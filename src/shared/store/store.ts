@@ -8,6 +8,7 @@ import type { DelayLedger } from '../delay/ledger.ts';
 import type { ReleaseRecord } from '../delay/release-record.ts';
 import type { LatenessStore } from '../delay/status.ts';
 import type { DelayTransactions } from '../delay/transactional.ts';
+import type { Semaphore } from '../execution/semaphore.ts';
 import type { ConsumerRecord } from '../fifo/consumers.ts';
 import type { FifoStore, FifoTransactions } from '../fifo/store.ts';
 import type { RelayLease } from '../outbox/decide.ts';
@@ -41,6 +42,8 @@ export interface Store<Transaction> extends KeyStore {
   /** Whether each read costs money, also one that a listener reports. Relays then stand by while other processes publish their own entries. */
   readonly billsReads?: boolean;
   readonly inbox: InboxStore<Transaction>;
+  /** Limits how many handlers have a transaction at once. */
+  readonly handlerSlots?: Semaphore;
   readonly cursors: FifoStore;
   readonly consumers: RecordStore<ConsumerRecord>;
   readonly cursorTransactions: FifoTransactions<Transaction>;

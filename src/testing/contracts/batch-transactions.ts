@@ -75,6 +75,21 @@ export function batchTransactionsContract<Transaction>({ test }: ContractHooks, 
     assert.deepEqual(await applied(), [false]);
   });
 
+  test('a store that allows renewals writes a record that it has not read only at its expected version', async () => {
+    const { store, write, isWritten } = await open();
+    const documentId = `contract-${system.randomId()}`;
+    const claimed = written(await store.records.put(documentId, dedupRecordOf('a', 1), 'absent', 60_000));
+    const renewed = written(await store.records.put(documentId, dedupRecordOf('a', 2), claimed, 60_000));
+    for (const expected of store.batchTransactions.allowsRenewals ? [claimed, renewed] : []) {
+      const work = async (_: unknown, transaction: Transaction) => {
+        await write(transaction, documentId);
+        return { records: [{ documentId, record: dedupRecordOf('a', 3), keepMs: 60_000, expected }], cursors: [] };
+      };
+      await store.batchTransactions.transact([], work).catch(() => {});
+      assert.equal(await isWritten(documentId), expected === renewed);
+    }
+  });
+
   test('nothing is written if one of the cursors has changed', async () => {
     const { store, cursors, writes, transact, applied } = await begin();
     for (const { key, expected } of cursors.slice(1)) await store.cursors.put(key, cursorOf(2), expected, 'forever');

@@ -1,8 +1,8 @@
 import { describe, expect, expectTypeOf, test } from 'vitest';
 import { z } from 'zod';
 import type { AnySubscribeOptions, Toolkit } from '../../../src/connect/api.ts';
+import type { BatchTransactionContext } from '../../../src/connect/batch-api.ts';
 import { deadLetter, nack, retry } from '../../../src/entry/index.ts';
-import type { BatchTransactionContext } from '../../../src/runtime/consume/batches.ts';
 import type { Delivered } from '../../../src/runtime/context/message.ts';
 import { virtualService } from '../../support/memory-runtimes.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { failureBehind, nack, verdictOfError } from '../../../src/shared/core/delivery.ts';
-import { asHandlerFailure, failureLine, failureOf, keptFailureOf, ToolkitError, withDetails } from '../../../src/shared/core/errors.ts';
+import { asHandlerFailure, failureLine, failureOf, keptFailureOf, ToolkitError } from '../../../src/shared/core/errors.ts';
 
 test.each<[string, unknown, string, string]>([
   ['an error has its class', new TypeError('card 4111'), 'TypeError', ''],
@@ -59,13 +59,13 @@ const coded = (code: string) => Object.assign(new Error('s3cret'), { code });
 
 test('the codes inside an AggregateError are causes, each once, also in a copy', () => {
   const all = new AggregateError([coded('ECONNREFUSED'), coded('ECONNREFUSED'), coded('ETIMEDOUT')]);
-  for (const error of [new TypeError('fetch failed', { cause: all }), all, asHandlerFailure(all), withDetails(all)])
+  for (const error of [new TypeError('fetch failed', { cause: all }), all, asHandlerFailure(all)])
     expect(keptFailureOf(error).causes).toEqual(['ECONNREFUSED', 'ETIMEDOUT']);
 });
 
 test('details are bounded and well-formed, and a long message leaves room for the calls', () => {
   const error = new Error(`\0\u001b[2J\udc00\n${'😀'.repeat(5_000)}`);
-  const { message = '', stack = '' } = keptFailureOf(asHandlerFailure(withDetails(error)));
+  const { message = '', stack = '' } = keptFailureOf(asHandlerFailure(error), true);
   expect([message.slice(0, 7), message.length, message.isWellFormed(), stack.isWellFormed()]).toEqual([
     '\uFFFD\uFFFD[2J\uFFFD\n',
     1_000,
@@ -77,15 +77,13 @@ test('details are bounded and well-formed, and a long message leaves room for th
 });
 
 test.each([
-  ['an error', new Error('no', { cause: coded('EPIPE') }), 'no'],
+  ['an error', new Error('no', { cause: coded('EPIPE') }), 'no\ncaused by Error: s3cret'],
   ['an error with getters', new DOMException('too slow', 'TimeoutError'), 'too slow'],
   ['a frozen error', Object.freeze(new ToolkitError('REFUSED', 'no')), 'no'],
   ['a string', 'no', 'no'],
   ['an object', { card: '4111' }, 'an object was thrown: { card }'],
-])('with details %s is logged and judged as without', (_, error, message) => {
-  const detailed = withDetails(error);
-  expect([failureOf(detailed), verdictOfError(detailed)]).toEqual([failureOf(error), verdictOfError(error)]);
-  expect(keptFailureOf(detailed)).toMatchObject({ ...keptFailureOf(error), message });
+])('with details %s keeps its other fields', (_, error, message) => {
+  expect(keptFailureOf(error, true)).toMatchObject({ ...keptFailureOf(error), message });
 });
 
 test.each([

@@ -59,7 +59,7 @@ describe('lease', () => {
     const renewal = lease.renew();
     await records.put('k', { ...lock.record, rev: 2, runId }, lock.version, 'forever');
     const there = await records.get('k');
-    lock.release(there);
+    await lock.settle({ ...lock.record, runId: '' }, false);
     expect(await renewal).toBe(isEnd);
     await system.time.advance(10_000);
     expect((await records.get('k'))?.version).toBe(there?.version);

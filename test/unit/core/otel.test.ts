@@ -117,7 +117,7 @@ describe('the numbers of dedup in OpenTelemetry', () => {
     expect(withoutStore(await counts())).toEqual({
       'ptk.dedup.unguarded{outage}': 1,
       'ptk.dedup.unguarded{key missing}': 1,
-      'ptk.dedup.handled{processed}': 4,
+      'ptk.dedup.handled{processed}': 5,
       'ptk.dedup.shadowed{duplicate}': 1,
       'ptk.dedup.shadowed{conflict}': 1,
     });

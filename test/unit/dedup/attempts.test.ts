@@ -102,13 +102,13 @@ test('an inbox message that is done is a duplicate, whatever its attempts were',
 test('an inbox whose store is away when the run is to begin, or to commit, uses up no attempt of its message', async () => {
   const system = manualSystem();
   const store = memoryInbox(memoryRecordStore<DedupRecord>(system.clock));
-  const fails = new Set([2, 5, 8]);
+  const fails = new Set([1, 2, 3]);
   let calls = 0;
   const flapping: InboxStore<undefined> = {
     get: store.get,
     transact(...args) {
-      calls += 1;
-      return fails.has(calls) ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'away')) : store.transact(...args);
+      const [, , , isOwn] = args;
+      return !isOwn && fails.has(++calls) ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'away')) : store.transact(...args);
     },
   };
   const deliver = createInbox<undefined>({ consumer: 'c', store: flapping, system, log: silentLog, options: { maxAttempts: 2 } })(

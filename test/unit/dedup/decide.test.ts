@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { decideAttempt, decideClaim, decideInbox } from '../../../src/shared/dedup/decide.ts';
+import { decideClaim } from '../../../src/shared/dedup/decide.ts';
 import { claim, storedRecord as stored } from '../../support/dedup-records.ts';
 
 describe('decideClaim', () => {
@@ -52,10 +52,7 @@ describe('decideClaim', () => {
     ['format 1 with missing fields', { attempts: 1.5 }],
   ])('what is stored is no record of this version: %s, as in %o', (found, changes) => {
     const odd = stored(changes as object, 0);
-    expect([decideClaim(odd, claim), decideInbox(odd, claim)]).toEqual([
-      { kind: 'unreadable', found },
-      { kind: 'unreadable', found },
-    ]);
+    expect(decideClaim(odd, claim)).toEqual({ kind: 'unreadable', found });
   });
 
   test.each([
@@ -67,7 +64,6 @@ describe('decideClaim', () => {
   ] as const)('a copy of what an operator replaced, where its successor is %s', (_, changes, ageMs, kind) => {
     const current = stored({ ...changes, fingerprint: 'new', supersedes: 'f' }, ageMs);
     expect(decideClaim(current, claim).kind).toBe(kind);
-    if (changes.state === 'done') expect(decideInbox(current, claim).kind).toBe(kind);
   });
 
   test('a key whose time is over begins anew: only its revision goes on', () => {
@@ -90,51 +86,5 @@ describe('decideClaim', () => {
       kind: 'run',
       write: { attempts: 1_000 },
     });
-  });
-});
-
-describe('decideInbox', () => {
-  test.each([
-    ['nothing', undefined, { kind: 'run', write: { state: 'done', rev: 7_000, runId: 'mine' } }],
-    ['a run of lease mode', stored({}, 499), { kind: 'busy', retryAfterMs: 1 }],
-    ['a run of lease mode whose lease is over', stored({}, 500), { kind: 'run', write: { state: 'done', rev: 5 } }],
-    ['a failed one', stored({ state: 'failed' }, 0), { kind: 'run', write: { state: 'done', rev: 5 } }],
-    ['done by another delivery', stored({ state: 'done' }, 59_999), { kind: 'duplicate' }],
-    ['done by this delivery', stored({ state: 'done', runId: 'mine' }, 0), { kind: 'committed' }],
-    ['done with another fingerprint', stored({ state: 'done', fingerprint: 'g' }, 0), { kind: 'conflict' }],
-    ['done, at the end of its time', stored({ state: 'done' }, 60_000), { kind: 'run' }],
-  ] as const)('%s', (_, current, expected) => {
-    expect(decideInbox(current, claim)).toMatchObject(expected);
-  });
-});
-
-describe('decideAttempt', () => {
-  test.each([
-    ['nothing', undefined, { kind: 'count', write: { state: 'running', attempts: 1 } }],
-    ['two failed runs', stored({ state: 'failed' }, 0), { kind: 'count', write: { state: 'running', attempts: 3, rev: 5 } }],
-    ['three failed runs', stored({ state: 'failed', attempts: 3 }, 0), { kind: 'exhausted' }],
-    ['three, long ago', stored({ state: 'failed', attempts: 3 }, 60_000), { kind: 'count', write: { attempts: 1 } }],
-    ['a duplicate', stored({ state: 'done' }, 0), { kind: 'duplicate' }],
-  ] as const)('of an inbox after %s', (_, current, expected) => {
-    expect(decideAttempt(current, claim, 1)).toMatchObject(expected);
-  });
-
-  test.each([
-    ['nobody has counted', {}, stored({ state: 'failed', runId: 'other' }, 0), 3],
-    ['is noted twice, as its answer was lost', {}, stored({ state: 'failed', runId: 'mine' }, 0), 2],
-    ['was counted before it began, and another since', { maxAttempts: 3 }, stored({ state: 'failed', runId: 'other' }, 0), 2],
-  ])('keeps why a run failed that %s', (_, limits, current, attempts) => {
-    const failure = { name: 'TypeError', code: '', place: 'src/billing.ts:17', failedAtMs: 7 };
-    expect(decideAttempt(current, { ...claim, maxAttempts: 0, ...limits }, failure)).toMatchObject({
-      kind: 'count',
-      write: { state: 'failed', attempts, failure },
-    });
-  });
-
-  test('takes back one that was no run, once', () => {
-    const counted = (state: 'running' | 'failed', runId: string) => decideAttempt(stored({ state, attempts: 3, runId }, 0), claim, -1);
-    expect(counted('running', 'mine')).toMatchObject({ kind: 'count', write: { state: 'failed', attempts: 2 } });
-    expect(counted('failed', 'mine')).toMatchObject({ kind: 'count', write: { attempts: 3 } });
-    expect(counted('failed', 'other')).toMatchObject({ kind: 'count', write: { attempts: 3 } });
   });
 });

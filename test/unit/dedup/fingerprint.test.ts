@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { fingerprintOf } from '../../../src/shared/core/message.ts';
-import { anyContent, decideInbox, isReplaced, isSameContent, keptFingerprint } from '../../../src/shared/dedup/decide.ts';
+import { anyContent, decideClaim, isReplaced, isSameContent, keptFingerprint } from '../../../src/shared/dedup/decide.ts';
 import { claimedBy, type KeyRules } from '../../../src/shared/dedup/dedup.ts';
 import { createClaims } from '../../../src/shared/dedup/run.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
@@ -61,9 +61,9 @@ describe('a claim', () => {
 
   test('of an inbox is a duplicate of what an earlier version committed', () => {
     const done = storedRecord({ state: 'done', fingerprint: fingerprintOf(message) }, 5);
-    expect(decideInbox(done, claimOf()).kind).toBe('duplicate');
+    expect(decideClaim(done, claimOf()).kind).toBe('duplicate');
     expect(
-      decideInbox(storedRecord({ state: 'done', fingerprint: fingerprintOf({ ...message, data: Buffer.of(1) }) }, 5), claimOf()).kind,
+      decideClaim(storedRecord({ state: 'done', fingerprint: fingerprintOf({ ...message, data: Buffer.of(1) }) }, 5), claimOf()).kind,
     ).toBe('conflict');
   });
 });

@@ -20,19 +20,20 @@ describe('a handler that hangs', () => {
     const other = worker({ options })(counting());
     expect([await other(testMessage(), context()), signals[0]?.aborted]).toEqual([nack('inProgress', expect.any(Number)), false]);
     await system.time.advance(5_000);
-    expect(signals[0]?.reason).toMatchObject({ message: 'the run has taken longer than 60000 ms' });
+    expect(signals[0]?.reason).toMatchObject({ message: 'the handler exceeded maxRunMs (60000 ms)' });
     expect(await other(testMessage(), context())).toEqual(ack('processed'));
     expect(logged).toMatchObject([
       { level: 'error', text: expect.stringContaining('handler exceeded maxRunMs'), fields: { messageId: '1' } },
+      { level: 'warn', text: 'handler failed' },
     ]);
     expect(meter.counts.get('ptk.dedup.given_up')).toBe(1);
   });
 
-  test('and ends after all has its message done, where nobody took it meanwhile', async () => {
+  test('but succeeds within one more lease completes its message', async () => {
     const { system, worker, record } = dedupWorkers();
     const hold = gate();
     const first = worker({ options: { maxRunMs: 60_000 } })(() => hold.opened)(testMessage({ attributes: { 'ptk-key': 'k' } }), context());
-    await system.time.advance(600_000);
+    await system.time.advance(61_000);
     hold.open();
     expect([await settled(system, first), (await record('k'))?.state]).toEqual([ack('processed'), 'done']);
   });

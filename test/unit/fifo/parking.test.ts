@@ -3,7 +3,6 @@ import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { createFifo } from '../../../src/shared/fifo/fifo.ts';
-import { retry as retryLater } from '../../../src/shared/retries/verdict.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { gate, settled } from '../../support/manual-system.ts';
 import { context, fifoProcesses, leaseMs, numbered, recording } from '../../support/memory-fifo-processes.ts';
@@ -225,7 +224,7 @@ describe('a number whose attempts are used up', () => {
     expect(await cursor()).toMatchObject({ last: 2, blocked: null, attempts: 0 });
   });
 
-  test.for(['dead letter', 'diversion'])('waits for its back-off if its %s cannot be published', async (route) => {
+  test.for(['dead letter', 'diversion'])('does not run again while its %s cannot be published', async (route) => {
     const { system, process, cursor, parked } = parking();
     const publisher = { publish: vi.fn().mockRejectedValueOnce(new Error('unavailable')).mockResolvedValue([]) };
     const onPoison = route === 'diversion' ? { divert: { publisher, topic: 'lane' } } : 'deadLetter';
@@ -233,25 +232,11 @@ describe('a number whose attempts are used up', () => {
     const handle = failing(2);
     const deliver = process({ deadLetters: publisher, onPoison, retry, options: { maxAttempts: 1 } })(handle);
     for (let times = 0; times < 2; times++) expect(await deliver(numbered(1), context())).toEqual(ack('parked'));
-    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1], [1], { last: 0, runId: '', attempts: 0 }]);
+    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1], [1], { last: 0, runId: '', attempts: 1 }]);
     expect((await cursor())?.tried?.failure).toMatchObject({ name: 'Error' });
     await system.time.advance(retry.maxMs);
     expect(await deliver(numbered(1), context())).toEqual(ack('skipped'));
-    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1, 1], [], { last: 1 }]);
-  });
-
-  test('drops the error of an uncounted attempt if the next attempt asks for a retry', async () => {
-    const { system, process, cursor } = parking();
-    const deadLetters = { publish: () => Promise.reject(new Error('unavailable')) };
-    const policy = { attempts: 1, minMs: 30_000, maxMs: 30_000 };
-    const handle = recording(new Error('poison'), retryLater({ delayMs: 60_000 }));
-    const deliver = process({ deadLetters, onPoison: 'deadLetter', retry: policy, options: { maxAttempts: 1 } })(handle);
-    await deliver(numbered(1), context());
-    expect((await cursor())?.tried).toHaveProperty('failure');
-    await system.time.advance(policy.maxMs);
-    await deliver(numbered(1), context());
-    expect(await cursor()).toMatchObject({ wait: { forMs: 60_000 } });
-    expect((await cursor())?.tried).not.toHaveProperty('failure');
+    expect([handle.runs, parked(), await cursor()]).toMatchObject([[1], [], { last: 1 }]);
   });
 
   test('is a dead letter where its lane refuses it for good, and its stream goes on to the lane', async () => {

@@ -19,11 +19,16 @@ import { type SqlTransaction, sqlDatabase, sqlFifoTransactions, sqlStreams } fro
 function setUp(second: Handler<InboxContext<SqlTransaction>> = async () => {}, parts: Partial<FifoParts> = {}) {
   const [db, system, deadLetters] = [sqlDatabase(), manualSystem(), keptDeadLetters()];
   const store = memoryFifoStore(system.clock);
+  const failures: DedupRecord[] = [];
   const step = { isStale: false };
   const handle = createInboxFifo<SqlTransaction>({
     ...{ consumer: 'c', store, system, log: silentLog, deadLetters, options: { commitEvery: 10 }, ...parts },
     transactions: sqlFifoTransactions(db, store, () => step.isStale),
-    inbox: { get: async () => undefined, transact: () => Promise.reject(new Error('no message without a stream')) },
+    inbox: {
+      get: async () => undefined,
+      put: async (_, record) => ({ version: String(failures.push(record)) }),
+      transact: () => Promise.reject(new Error('no message without a stream')),
+    },
     outbox: createOutbox({ streams: sqlStreams, system }),
   })(async (message, own) => {
     step.isStale = false;
@@ -38,7 +43,7 @@ function setUp(second: Handler<InboxContext<SqlTransaction>> = async () => {}, p
     return {
       last: (await store.get('c~s'))?.record.last,
       runs: db.rows<number>('runs/'),
-      markers: db.rows<DedupRecord>('marker/').map(({ key, state }) => `${key} ${state}`),
+      markers: [...db.rows<DedupRecord>('marker/'), ...failures].map(({ key, state }) => `${key} ${state}`),
       sent: db.rows<Entry>('entry/').map(({ seq }) => seq),
     };
   };
@@ -65,7 +70,7 @@ describe('createInboxFifo on savepoints', () => {
 
   test('rolls back a handler that returns a dead letter, and continues with the next number', async () => {
     const { run, deadLetters } = setUp(async () => deadLetter('malformed', 'no'));
-    expect(await run()).toEqual({ last: 3, runs: [1, 1], markers: ['k1 done', 'k3 done'], sent: [1, 2] });
+    expect(await run()).toEqual({ last: 3, runs: [1, 1], markers: ['k1 done', 'k3 done', 'k2 failed'], sent: [1, 2] });
     expect(deadLetters.kept).toHaveLength(1);
   });
 

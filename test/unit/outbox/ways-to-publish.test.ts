@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { createPublisher } from '../../../src/shared/core/publishing.ts';
-import { sendingOf } from '../../../src/shared/dedup/sending.ts';
+import { outboxSender } from '../../../src/shared/dedup/inbox.ts';
 import { createOutbox } from '../../../src/shared/outbox/outbox.ts';
 import { createSequencer, type SequencerParts } from '../../../src/shared/outbox/sequencer.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
+import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 import { setUpDelay } from '../../support/memory-delay-layer.ts';
 
@@ -31,7 +31,12 @@ const ways: Record<string, (draft: never, port: ReturnType<typeof watched>['port
   'a sequencer with a list': (draft, port) => sequencer(port).publishWithin({}, [good, draft]),
   'an outbox': (draft, port) => outbox(port).add({}, draft),
   'an outbox with a list': (draft, port) => outbox(port).add({}, [good, draft]),
-  'the handler of an inbox': (draft, port) => sendingOf({ outbox: outbox(port), consumer: 'c' }, {}, { subscription: '' }, 'k').send(draft),
+  'the handler of an inbox': (draft, port) =>
+    outboxSender({ outbox: outbox(port), consumer: 'c' })({}).send(draft as never, {
+      message: testMessage(),
+      idempotencyKey: 'k',
+      sentBefore: 0,
+    }),
   'a delay': (draft, port) => delays(port).schedule(draft, { id: 'd', inMs: 1_000 }),
 };
 type Port = ReturnType<typeof watched>['port'];

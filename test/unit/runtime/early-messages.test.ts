@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { refusingEarly, waitingUntilDue } from '../../../src/runtime/consume/early-messages.ts';
-import { ack, type Context, verdictOf } from '../../../src/shared/core/delivery.ts';
+import { refusalIfEarly, waitUntilDue } from '../../../src/runtime/consume/early-messages.ts';
+import { ack, verdictOf } from '../../../src/shared/core/delivery.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
@@ -19,11 +19,10 @@ function delivered(attributes: Record<string, string>) {
   };
   const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs, after };
   const handler = vi.fn(async () => {});
-  const sink = refusingEarly(clock, handler);
-  const layers = vi.fn(async (...call: Parameters<typeof sink>) => verdictOf(await sink(...call)));
+  const layers = vi.fn(async () => refusalIfEarly(clock, message) ?? verdictOf(await handler()));
   const stop = new AbortController();
   const message = { ...testMessage({ attributes }), publishTimeMs: startMs };
-  const verdict = waitingUntilDue(clock, layers)(message, { signal: stop.signal } as Context);
+  const verdict = waitUntilDue(clock, message, { signal: stop.signal }).then((refusal) => refusal ?? layers());
   return { verdict, handler, layers, stop, fire: () => fire() };
 }
 

@@ -1,9 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { createControls } from '../../../src/runtime/consume/controls.ts';
 import { pause } from '../../../src/shared/core/time.ts';
 import { runSources } from '../../../src/shared/scheduling/request-driver.ts';
 import { createPushPlaces } from '../../../src/shared/transports/push-places.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 
 test('a request that is answered begins no more work', async () => {
@@ -26,13 +24,4 @@ test('a pass whose sweep fails still waits for its retries', async () => {
   await system.time.advance(1_000);
   await ticking;
   expect(events).toEqual(['retried', 'no index']);
-});
-
-test('a handler does not begin once closing has aborted its signal', () => {
-  const controls = createControls({ system: manualSystem(), log: silentLog }, 'shipping', undefined);
-  const guarded = controls.guard(() => 'ran');
-  const call = (signal: AbortSignal) => guarded({ attributes: {} } as never, { signal } as never);
-  controls.close();
-  expect(call(new AbortController().signal)).toBe('ran');
-  expect(call(AbortSignal.abort())).toMatchObject({ kind: 'nack', reason: 'inProgress' });
 });

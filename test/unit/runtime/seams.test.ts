@@ -76,8 +76,11 @@ test('a batch fills again after a pause', async () => {
 });
 
 test.each<[AnySubscribeOptions, string]>([
-  [{ pull: { maxExtensionMs: 60_000 } }, 'batch.waitMs is 60000; it must be from 0 to 30000, half of pull.maxExtensionMs'],
-  [{ dedup: { maxRunMs: 60_000 } }, 'batch.waitMs is 60000; it must be from 0 to 30000, half of dedup.maxRunMs'],
-])('a batch may not wait for longer than its messages are held: %j', async (options, text) => {
-  await expect(subscribed(() => {}, { ...options, batch: { waitMs: 60_000 } })).rejects.toThrow(text);
+  [
+    { pull: { maxExtensionMs: 60_000 }, batch: { waitMs: 60_000 } },
+    'batch.waitMs is 60000; it must be from 0 to 30000, half of pull.maxExtensionMs',
+  ],
+  [{ dedup: { maxRunMs: 1_000 }, timeoutMs: 1_001 }, 'timeoutMs is 1001, but dedup.maxRunMs ends a handler after 1000'],
+])('a time limit that another one would cut short is rejected: %j', async (options, text) => {
+  await expect(subscribed(() => {}, options)).rejects.toThrow(text);
 });

@@ -5,12 +5,11 @@ import { z } from 'zod';
 import * as mini from 'zod/mini';
 import { z as z3 } from 'zod/v3';
 import type { StandardSchema } from '../../../src/runtime/consume/standard-schema.ts';
-import { validated, validating } from '../../../src/runtime/consume/validation.ts';
-import { type Delivered, delivered } from '../../../src/runtime/context/message.ts';
+import { validated, withValue } from '../../../src/runtime/consume/validation.ts';
+import { delivered } from '../../../src/runtime/context/message.ts';
 import { failureOf } from '../../../src/shared/core/errors.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
-const signal = new AbortController().signal;
 const pathsAt = async (schema: StandardSchema, value: unknown) => Reflect.get(await validated(schema, value), 'paths');
 
 describe('the paths of a value that does not fit', () => {
@@ -79,7 +78,7 @@ describe('a schema that throws', () => {
     ['Zod 3', z3.string().refine(fail)],
     ['Valibot', v.pipeAsync(v.string(), v.checkAsync(fail))],
   ])('is a failure that does not quote the error, with %s', async (_, schema) => {
-    const error = await validating(schema, () => {})(testMessage({ data: '"a"' }), { signal }).catch((thrown: unknown) => thrown);
+    const error = await withValue(schema, delivered(testMessage({ data: '"a"' }))).catch((thrown: unknown) => thrown);
     expect(failureOf(error).reason).toBe('the schema threw TypeError');
     expect(JSON.stringify(failureOf(error))).not.toContain('secret');
   });
@@ -98,17 +97,5 @@ describe('a message', () => {
 
   test('with broken stream attributes has no stream', () => {
     expect(delivered(testMessage({ attributes: { 'ptk-stream': 's', 'ptk-seq': 'x' } }))).toMatchObject({ stream: undefined });
-  });
-
-  test.each([
-    ['that of its key function', 'k', 'own', 'own'],
-    ['the same when it runs in place of another message', 'k', 'k~0123456789abcdef', 'k'],
-    ['the one that it was published with, whatever its form', 'k~0123456789abcdef', 'k~0123456789abcdef', 'k~0123456789abcdef'],
-    ['its own when it runs without deduplication', 'k', undefined, 'k'],
-  ])('has a key: %s', async (_, stamped, idempotencyKey, expected) => {
-    const sink = validating(undefined, ({ key }: Delivered) => key);
-    expect(await sink(testMessage({ attributes: { 'ptk-key': stamped } }), { signal, ...(idempotencyKey && { idempotencyKey }) })).toBe(
-      expected,
-    );
   });
 });

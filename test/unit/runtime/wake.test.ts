@@ -1,8 +1,8 @@
 import { expect, test, vi } from 'vitest';
-import { createRate } from '../../../src/runtime/consume/rate.ts';
 import { createOwnWrites } from '../../../src/runtime/context/own-writes.ts';
 import { createCommits } from '../../../src/runtime/publish/commits.ts';
 import { beforeKill } from '../../../src/runtime/shutdown.ts';
+import { createRate } from '../../../src/shared/execution/rate.ts';
 import { createPushPlaces } from '../../../src/shared/transports/push-places.ts';
 import { checkTimeOf, nextPassOf, wakeBodyOf, wakeTimeOf, wakeUpOf } from '../../../src/shared/wake/decide.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
@@ -62,17 +62,13 @@ test('the check of a serverless run counts each kind of fault', () => {
 test('with a rate, requests wait before they have a place, and are skipped after 30 s', async () => {
   const { time, clock } = manualSystem();
   const rate = createRate(clock, 1);
-  const places = createPushPlaces(100, clock, rate.pace);
+  const places = createPushPlaces(100, clock, { ...rate, running: () => 0 });
   const waits: number[] = [];
   const request = () =>
-    places.inRequest(({ inPlace, signal }) =>
+    places.inRequest(({ inPlace }) =>
       inPlace(() => {
         const placedAtMs = clock.monotonicMs();
-        return rate.run(
-          async () => waits.push(clock.monotonicMs() - placedAtMs),
-          signal,
-          () => {},
-        );
+        return new Promise((resolve) => rate.acquire(() => resolve(waits.push(clock.monotonicMs() - placedAtMs))));
       }),
     );
   const requests = Promise.all(Array.from({ length: 80 }, request));

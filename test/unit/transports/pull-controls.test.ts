@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { createRate } from '../../../src/runtime/consume/rate.ts';
+import { createAdmission } from '../../../src/shared/execution/admission.ts';
+import { createRate } from '../../../src/shared/execution/rate.ts';
 import { manualSystem } from '../../support/manual-system.ts';
 import { heldHandler, sharedPull } from '../../support/shared-pull.ts';
 
@@ -15,8 +16,8 @@ describe('rate', () => {
       await time.advance(60_000);
       const count = Math.ceil(perSecond);
       const starts: number[] = [];
-      const start = async () => starts.push(clock.monotonicMs());
-      for (let n = 0; n <= 2 * count; n++) void rate.run(start, signal, () => 0);
+      const start = () => starts.push(clock.monotonicMs());
+      for (let n = 0; n <= 2 * count; n++) rate.acquire(() => start());
       expect(starts).toHaveLength(1);
       await time.advance((2_020 * count) / perSecond);
       expect(starts).toHaveLength(2 * count + 1);
@@ -27,18 +28,12 @@ describe('rate', () => {
 
   test('a run whose signal aborts leaves its turn to the next one', async () => {
     const { clock, time } = manualSystem();
-    const rate = createRate(clock, 1);
+    const { waitForRate } = createAdmission(clock, 1);
     const lost = new AbortController();
-    const runs = [signal, lost.signal, signal].map((one) =>
-      rate.run(
-        async () => 'ran',
-        one,
-        () => 'refused',
-      ),
-    );
+    const runs = [signal, lost.signal, signal].map(waitForRate);
     lost.abort();
     await time.advance(1_000);
-    expect(await Promise.all(runs)).toEqual(['ran', 'refused', 'ran']);
+    expect(await Promise.all(runs)).toEqual([true, false, true]);
   });
 
   test('the pull takes about a second of messages, and gives a place only to work that starts soon', async () => {
@@ -71,8 +66,9 @@ describe('rate', () => {
   });
 
   test('close nacks what waits for the rate, at once', async () => {
-    const { fake, close } = sharedPull(async () => {}, { perSecond: 1 });
+    const { fake, close, advance } = sharedPull(async () => {}, { perSecond: 1 });
     for (const id of ids(4)) fake.deliver(id);
+    await advance();
     await close();
     expect(fake.done.toSorted()).toEqual(['ack 0', 'closed', 'nack 1', 'nack 2', 'nack 3']);
   });
@@ -110,6 +106,7 @@ describe('pause', () => {
     const { handle, started } = heldHandler();
     const { fake, controls, advance } = sharedPull(handle, { perSecond: 1 });
     for (const id of ids(2)) fake.deliver(id);
+    await advance();
     controls.pause();
     await advance(5_000);
     expect(started).toEqual(['0']);

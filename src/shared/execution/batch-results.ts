@@ -1,17 +1,6 @@
 import { verdictOf } from '../core/delivery.ts';
-import type { Result } from '../core/result.ts';
 
-/** The result of a batch call whose messages have different results, in the order of the batch. */
-export class PerMessage {
-  readonly results: readonly Result[];
-  constructor(results: readonly Result[]) {
-    this.results = results;
-  }
-}
-
-/** The results of the single messages, or `undefined` if one result applies to the whole batch. */
-export const perMessageIn = (result: Result | undefined): readonly Result[] | undefined =>
-  result?.status === 'fulfilled' && result.value instanceof PerMessage ? result.value.results : undefined;
+type Result = PromiseSettledResult<unknown>;
 
 const isUnsuccessful = (value: unknown): boolean => verdictOf(value).kind !== 'ack';
 

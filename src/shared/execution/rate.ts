@@ -1,5 +1,4 @@
-import type { Clock } from '../../shared/core/ports.ts';
-import type { Pace } from '../../shared/transports/pull-pace.ts';
+import type { Clock } from '../core/ports.ts';
 
 /** The most timer lateness that is compensated for. Without compensation, high rates would not be reached. */
 const catchUpMs = 5;
@@ -13,15 +12,11 @@ function nextStartAtMs({ slotAtMs, recent }: Starts, perSecond: number): number 
   return Math.max(slotAtMs, (recent.at(-count) ?? Number.NEGATIVE_INFINITY) + (count * 1_000) / perSecond);
 }
 
-/** @param start calls the handler @param reject returns a result without calling the handler */
-type Waiter = { start(): void; refuse(): void };
-
 /** Starts handlers at a fixed rate, first come, first served. Unused time does not accumulate, so there are no bursts. */
 export function createRate(clock: Clock, perSecond: number) {
   const intervalMs = 1_000 / perSecond;
   const starts = { slotAtMs: Number.NEGATIVE_INFINITY, recent: [] as number[] };
-  const waiters = new Set<Waiter>();
-  let running = 0;
+  const waiters = new Set<() => void>();
   let cancel: (() => void) | undefined;
   let onStart = () => {};
 
@@ -42,52 +37,25 @@ export function createRate(clock: Clock, perSecond: number) {
       if (leftMs() > 0) break;
       waiters.delete(waiter);
       record(graceMs);
-      waiter.start();
+      waiter();
     }
     if (waiters.size > 0) cancel ??= clock.after(Math.ceil(leftMs()), () => startDue(catchUpMs));
     onStart();
   };
 
-  const pace: Pace = {
+  return {
     perSecond,
-    running: () => running,
     waitMs: () => leftMs() + waiters.size * intervalMs,
-    onStart(listener) {
+    onStart(listener: () => void) {
       onStart = listener;
     },
-  };
-  return {
-    pace,
-    /** Calls the handler when the rate allows it. Resolves to `refused` without calling it if the signal aborts or `refuseAll` is called first. */
-    run: <T, Refused>(handle: () => Promise<T>, signal: AbortSignal, refused: () => Refused): Promise<T | Refused> =>
-      new Promise((resolve) => {
-        const counted = async () => {
-          running += 1;
-          try {
-            return await handle();
-          } finally {
-            running -= 1;
-          }
-        };
-        const waiter: Waiter = {
-          start() {
-            signal.removeEventListener('abort', waiter.refuse);
-            resolve(signal.aborted ? refused() : counted());
-          },
-          refuse() {
-            signal.removeEventListener('abort', waiter.refuse);
-            waiters.delete(waiter);
-            if (waiters.size === 0) stopTimer();
-            resolve(refused());
-          },
-        };
-        if (signal.aborted) return resolve(refused());
-        signal.addEventListener('abort', waiter.refuse);
-        waiters.add(waiter);
-        if (!cancel) startDue(0);
-      }),
-    refuseAll(): void {
-      for (const waiter of waiters) waiter.refuse();
+    /** Calls `start` when the rate allows it, synchronously if possible. @returns a function that gives up waiting */
+    acquire(start: () => void): () => void {
+      waiters.add(start);
+      if (!cancel) startDue(0);
+      return () => {
+        if (waiters.delete(start) && waiters.size === 0) stopTimer();
+      };
     },
   };
 }

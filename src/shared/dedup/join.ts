@@ -1,0 +1,41 @@
+import type { Context } from '../core/delivery.ts';
+import type { Clock } from '../core/ports.ts';
+import { notStarted, outcomeOf } from '../execution/decide.ts';
+import type { Outcome } from '../execution/job.ts';
+import { type Delivery, duplicateOf, isSameNumber, type OutcomeParts } from './outcomes.ts';
+
+/** Half of the shortest ack deadline. Pub/Sub pushes a hung message again after each deadline, and every push that waits holds a slot. */
+const pushWaitMs = 5_000;
+
+/** Waits for another run of the same key. @returns `undefined` if the signal aborts first, or a push has waited too long */
+export const waitForRun = <T>(clock: Clock, { signal, places }: Context, run: Promise<T>): Promise<T | undefined> =>
+  new Promise((resolve, reject) => {
+    const leave = () => resolve(undefined);
+    if (signal.aborted) return leave();
+    const cancel = places === undefined ? clock.after(pushWaitMs, leave) : undefined;
+    signal.addEventListener('abort', leave, { once: true });
+    const cleanUp = () => {
+      cancel?.();
+      signal.removeEventListener('abort', leave);
+    };
+    run.finally(cleanUp).then(resolve, reject);
+  });
+
+/** Settles a delivery by the run that this process already has for its key. @returns `undefined` if the store must decide */
+export async function joinRun(
+  parts: OutcomeParts,
+  clock: Clock,
+  first: { readonly delivery: Delivery; readonly outcome: Promise<Outcome> },
+  delivery: Delivery,
+): Promise<Outcome | undefined> {
+  const { claim } = first.delivery;
+  if (claim.fingerprint !== delivery.claim.fingerprint || !isSameNumber(claim.seqRef, delivery.claim.seqRef)) return undefined;
+  const { verdict } = (await waitForRun(clock, delivery.context, first.outcome)) ?? notStarted;
+  // The stream counted the first run as an attempt when this delivery took over.
+  if (verdict.reason === 'failed' && delivery.context.attempt !== undefined) return notStarted;
+  // Protection: a duplicate is not acked if the run that it joined failed.
+  if (verdict.kind !== 'ack') return outcomeOf(verdict);
+  // Only the record has the result to replay.
+  if (parts.replay) return undefined;
+  return outcomeOf(await duplicateOf(parts, { ...claim, result: null, firstSeenAtMs: claim.seenAtMs }, delivery));
+}

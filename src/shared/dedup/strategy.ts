@@ -1,0 +1,69 @@
+import type { Stored } from '../core/ports.ts';
+import type { Hold, Job, Outcome } from '../execution/job.ts';
+import type { DedupRecord } from './decide.ts';
+import type { HeldKey, KeyedWork, StandIn } from './run.ts';
+import type { CursorMove } from './transactions.ts';
+
+/** A job whose key is leased, unless it runs without deduplication. */
+export type KeyJob = Job & {
+  readonly documentId: string;
+  readonly lease: HeldKey | undefined;
+  readonly turn: StreamTurn | undefined;
+  /** Set by a transaction that finds another record than the lease expects, with that record if it has read it. */
+  isOutdated?: boolean;
+  found?: Stored<DedupRecord> | undefined;
+  /** The result to store for duplicates. */
+  resultOf(outcome: Outcome): string | null;
+};
+
+/** How a claimed message gets to the executor: directly, in a transaction or through a batch. */
+export type Strategy = {
+  /** @throws STORE_UNAVAILABLE */
+  run(job: KeyJob): Promise<Outcome>;
+  /** Whether a success includes the dedup record, which is otherwise written afterwards. */
+  readonly commitsRecord?: boolean;
+  /** Whether `run` checks the record itself, so that a new key without an attempt limit needs no claim. */
+  readonly readsRecord?: boolean;
+  /** Called when a claim begins. @returns a function that is called when the claim has ended */
+  onClaim?(): () => void;
+};
+
+/** What a stream tells the layer below it about the message that has its turn. */
+export type StreamTurn = {
+  readonly hold: Hold;
+  readonly work: KeyedWork | undefined;
+  /** The message has a single attempt that the cursor does not count, so its dedup record must. */
+  readonly runsOnce: boolean;
+  /** Set if the cursor is saved after each message, and so can replace the dedup record. */
+  readonly cursor?: CursorTurn | undefined;
+  readonly batch?: BatchOrderGate;
+};
+
+export type CursorTurn = {
+  /** When the first attempt started. */
+  readonly sinceMs: number;
+  /** Set only for the first attempt. */
+  readonly standIn: StandIn | undefined;
+  /** How much longer a run without a dedup record may still be active. */
+  readonly busyMs: number;
+};
+
+/** Consecutive messages of a stream that are in progress together, under the stream's lease. */
+export type Line = {
+  /** Takes no more messages. Resolves once it has stopped looking for them. */
+  close(): Promise<void>;
+  /** Once it is true, no further message of the line may reach the handler. */
+  isStopped: boolean;
+};
+
+/** Keeps a message out of a batch until its predecessors have joined. */
+export type BatchOrderGate = {
+  readonly line: Line;
+  /** Resolves once each earlier message has joined a batch, or the stream has passed it or stopped. */
+  readonly earlier: Promise<unknown>;
+  /** Resolves once the stream has passed this message, or stopped. */
+  readonly decided: Promise<void>;
+  onJoined(isSuspect: boolean): void;
+  /** Plans moving the cursor past this message in the batch's transaction; `undefined` if the stream's lease is lost. */
+  moveCursor(): Promise<CursorMove | undefined>;
+};

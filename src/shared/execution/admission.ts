@@ -1,0 +1,229 @@
+import { verdictOfError, waiting } from '../core/delivery.ts';
+import type { Lease, Leased } from '../core/lease.ts';
+import type { Clock } from '../core/ports.ts';
+import { waitFor } from '../core/wait.ts';
+import { notStarted, outcomeOf, phaseOf, withPhase } from './decide.ts';
+import type { Hold, Outcome, Phase, Phased } from './job.ts';
+import { createRate } from './rate.ts';
+import { createSemaphore, type Semaphore } from './semaphore.ts';
+
+/** A suspect that gets no turn within this time is postponed, which frees its delivery for other messages. */
+const suspectWaitMs = 20_000;
+/** A suspect that hangs stops holding up other suspects after this time. */
+const suspectTurnMs = 300_000;
+/** The last attempt of a suspect waits this long for other handlers to end, and then keeps them out for as long again. */
+const exclusiveMs = 10_000;
+/** A claim that has not asked for its connection by then was probably a duplicate. */
+const reservationMs = 1_000;
+
+/** What the consumers of one process share, because any of their handlers can crash it. */
+export function createIsolation() {
+  return {
+    suspects: createSemaphore(1),
+    /** The slots in use. */
+    slots: 0,
+    /** Set during the last attempt of a suspect. */
+    exclusive: undefined as { readonly waiters: Set<() => void>; onIdle?: () => void } | undefined,
+  };
+}
+
+export type Isolation = ReturnType<typeof createIsolation>;
+
+/** Permission to call the handler, once or repeatedly, until `release`. */
+export type Slot = {
+  /** Set by the executor during a call: stops waiting for the handler. */
+  abandon?: ((reason: Error) => void) | undefined;
+  /** Started by `close` itself. */
+  readonly isFinalBatch: boolean;
+  release(): void;
+};
+
+/** A handler call that has not returned. */
+export type RunningCall = { readonly messageId: string; readonly sinceMs: number; isAborted(): boolean };
+
+export type Admission = ReturnType<typeof createAdmission>;
+
+/** Decides when the handler of one consumer may start: pause and close, the isolation of suspects, database connections and the rate limit. */
+export function createAdmission(clock: Clock, perSecond?: number, isolation = createIsolation()) {
+  const rate = perSecond === undefined ? undefined : createRate(clock, perSecond);
+  /** Spaces the writes that record a start, so that their handlers do not wait for the rate afterwards. */
+  const recordingRate = perSecond === undefined ? undefined : createRate(clock, perSecond);
+  const refusals = new Set<() => void>();
+  const transactions = new Set<Slot>();
+  let reservedAtMs: number[] = [];
+  let state: 'open' | 'paused' | 'flushing' | 'closed' = 'open';
+  let cancelRollback = () => {};
+
+  const isStopped = () => state === 'paused' || state === 'closed';
+
+  /** Waits in a queue. @returns false after a pause, a close, an abort or the timeout */
+  const waitIn = (enter: (grant: () => void) => () => void, timeoutMs?: number, signal?: AbortSignal): Promise<boolean> =>
+    new Promise((resolve) => {
+      let cleanUp = () => {};
+      let isOver = false;
+      const end = (isGranted: boolean) => {
+        isOver = true;
+        cleanUp();
+        resolve(isGranted);
+      };
+      const leave = enter(() => end(true));
+      if (isOver) return;
+      const refuse = () => end(false);
+      const cancel = timeoutMs === undefined ? undefined : clock.after(timeoutMs, refuse);
+      refusals.add(refuse);
+      signal?.addEventListener('abort', refuse);
+      cleanUp = () => {
+        refusals.delete(refuse);
+        signal?.removeEventListener('abort', refuse);
+        cancel?.();
+        leave();
+      };
+      if (isStopped() || signal?.aborted) refuse();
+    });
+
+  /** @returns a function that calls `release` now, unless the timer already has */
+  const releaseWithin = (timeoutMs: number, release: () => void) => {
+    let isHeld = true;
+    const once = () => {
+      cancel();
+      if (isHeld) release();
+      isHeld = false;
+    };
+    const cancel = clock.after(timeoutMs, once);
+    return once;
+  };
+
+  /** Keeps new handlers out, and waits for the running ones. @returns a function that lets handlers in again */
+  const exclude = async (): Promise<() => void> => {
+    const exclusive: Isolation['exclusive'] = { waiters: new Set() };
+    isolation.exclusive = exclusive;
+    const untilIdle = (onIdle: () => void) => {
+      exclusive.onIdle = onIdle;
+      return () => {};
+    };
+    if (isolation.slots > 0) await waitIn(untilIdle, exclusiveMs);
+    return releaseWithin(exclusiveMs, () => {
+      isolation.exclusive = undefined;
+      for (const grant of exclusive.waiters) grant();
+    });
+  };
+
+  const occupy = () => {
+    isolation.slots += 1;
+    return () => --isolation.slots === 0 && isolation.exclusive?.onIdle?.();
+  };
+
+  /** Takes everything that a call needs, and adds the matching releases. @returns why the handler must not start, if so */
+  const take = async (holds: readonly Hold[], isSingle: boolean, pool: Semaphore | undefined, releases: (() => void)[]) => {
+    const isSuspect = holds.some(({ phase }) => phase === 'suspect');
+    const isQueued = holds.some(({ phase }) => phase !== undefined);
+    if (isSuspect) {
+      if (!(await waitIn((grant) => isolation.suspects.acquire(refusals, grant), suspectWaitMs)))
+        return isStopped() ? notStarted : outcomeOf(waiting(waitFor(suspectWaitMs)));
+      releases.push(releaseWithin(suspectTurnMs, isolation.suspects.release));
+      if (holds.some(({ isLastAttempt }) => isLastAttempt)) releases.push(await exclude());
+    } else if (isQueued && isolation.exclusive) {
+      const { waiters } = isolation.exclusive;
+      const untilOpen = (grant: () => void) => {
+        waiters.add(grant);
+        return () => void waiters.delete(grant);
+      };
+      if (!(await waitIn(untilOpen))) return notStarted;
+    }
+    releases.push(occupy());
+
+    const toRecord = holds.filter(({ phase, recordsStart }) => phase && (phase !== 'queued' || isSuspect || (recordsStart && isSingle)));
+    if (recordingRate && toRecord.length > 0 && !(await waitIn(recordingRate.acquire))) return notStarted;
+    if (pool) {
+      if (!isQueued) reservedAtMs.shift();
+      if (!(await waitIn((grant) => pool.acquire(refusals, grant)))) return notStarted;
+      releases.push(pool.release);
+    }
+    const record = (hold: Hold) => {
+      hold.phase = undefined;
+      return hold.recordStart(isSuspect ? 'isolated' : undefined);
+    };
+    if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false)) return notStarted;
+    for (const { lease } of holds) if (lease.isOver() && !(await lease.regain())) return notStarted;
+    return undefined;
+  };
+
+  return {
+    rate,
+    isStopped,
+    /** Kept by the executor. An abandoned call stays here until it returns, or until a later call shows that the handler works. */
+    calls: { running: new Set<RunningCall>(), abandoned: new Set<RunningCall>(), endedCount: 0 },
+    /**
+     * The phase for a claim that is about to be written; `undefined` if its handler can start at once.
+     * @param runsOnce a crash would give the message up, so its record must say exactly whether the handler has started
+     */
+    phaseOfClaim(runsOnce: boolean, isBatched: boolean, pool: Semaphore | undefined): Phase | undefined {
+      if (isBatched || rate || isolation.exclusive || (pool && runsOnce)) return runsOnce ? 'waiting' : 'queued';
+      if (!pool) return undefined;
+      const nowMs = clock.monotonicMs();
+      reservedAtMs = reservedAtMs.filter((atMs) => nowMs - atMs < reservationMs);
+      if (reservedAtMs.length >= pool.free()) return 'queued';
+      reservedAtMs.push(nowMs);
+      return undefined;
+    },
+    /** @returns a slot, or the outcome of jobs that get none */
+    acquire(
+      holds: readonly Hold[],
+      isSingle: boolean,
+      pool: Semaphore | undefined,
+      isTransactional: boolean,
+    ): Slot | Outcome | Promise<Slot | Outcome> {
+      if (isStopped()) return notStarted;
+      const releases: (() => void)[] = [];
+      const slot: Slot = {
+        isFinalBatch: state === 'flushing',
+        release() {
+          slot.abandon?.(new Error('the transaction has ended'));
+          for (const release of releases.splice(0)) release();
+          if (transactions.delete(slot) && transactions.size === 0) cancelRollback();
+        },
+      };
+      if (isTransactional) transactions.add(slot);
+      if (!pool && holds.every(({ phase, lease }) => !phase && !lease.isOver())) {
+        releases.push(occupy());
+        return slot;
+      }
+      const granted = (refusal: Outcome | undefined) => {
+        if (refusal) slot.release();
+        return refusal ?? slot;
+      };
+      return take(holds, isSingle, pool, releases).then(granted, (error: unknown) => granted(outcomeOf(verdictOfError(error))));
+    },
+    /** Waits for the rate limit, directly before a call. */
+    waitForRate: async (signal: AbortSignal): Promise<boolean> =>
+      !rate || ((await waitIn(rate.acquire, undefined, signal)) && !signal.aborted),
+    setPaused(isPaused: boolean): void {
+      if (state !== 'closed') state = isPaused ? 'paused' : 'open';
+      if (isPaused) for (const refuse of refusals) refuse();
+    },
+    /**
+     * @param rollBackAfterMs when transactions that are still open are rolled back
+     * @param flush starts the batches that are not full
+     */
+    close(rollBackAfterMs: number, flush?: () => void): void {
+      if (state === 'closed') return;
+      if (state === 'open' && !rate) state = 'flushing';
+      flush?.();
+      state = 'closed';
+      for (const refuse of refusals) refuse();
+      if (transactions.size === 0) return;
+      cancelRollback = clock.after(rollBackAfterMs, () => {
+        for (const slot of transactions) slot.abandon?.(new Error('the subscription has closed, and the handler did not stop'));
+      });
+    },
+  };
+}
+
+/** The hold of a lease whose record counts the attempts of a job. */
+export const holdOn = <R extends Leased & Phased>(lease: Lease<R>, recordsStart: boolean, isLastAttempt: boolean): Hold => ({
+  lease,
+  phase: phaseOf(lease.record()),
+  recordsStart,
+  isLastAttempt,
+  recordStart: async (phase) => (await lease.write((record) => ({ ...record, ...withPhase(record, record.runId, phase) }))) !== 'lost',
+});

@@ -1,0 +1,59 @@
+import type { DeliveryContext, Verdict } from '../core/delivery.ts';
+import type { Failure } from '../core/errors.ts';
+import type { Lease, Leased } from '../core/lease.ts';
+import type { Message } from '../core/message.ts';
+
+/**
+ * How far a run has come, which decides what its crash means (**wire**). A run without a phase has started beside others.
+ *
+ * - `waiting`: the handler has not started.
+ * - `queued`: the run had to wait, and its handler may have started since.
+ * - `suspect`: an earlier run crashed, and the handler has not started again.
+ * - `isolated`: the handler of a suspect has started, and no other suspect is running.
+ */
+export type Phase = 'waiting' | 'queued' | 'suspect' | 'isolated';
+
+/** The phase names its run, because older versions keep the field when they take over a record. */
+export type Phased = { readonly phase?: { readonly runId: string; readonly name: Phase } | null };
+
+/** A lease under which a handler runs: on its key, or on its stream. */
+export type Hold = {
+  readonly lease: Pick<Lease<Leased>, 'isOver' | 'regain'>;
+  /** Absent if the lease does not count this job's attempts, or its record already counts this one. */
+  phase: Phase | undefined;
+  /** Whether the start of a `queued` job that has a call to itself is worth a write. */
+  readonly recordsStart: boolean;
+  readonly isLastAttempt: boolean;
+  /** @returns false if another run has taken over @throws STORE_UNAVAILABLE */
+  recordStart(phase: 'isolated' | undefined): Promise<boolean>;
+};
+
+/** One attempt at one message, which a commit strategy has claimed for the executor. */
+export type Job = {
+  /** As it was published. */
+  readonly message: Message;
+  /** The dedup key; absent if the message runs without deduplication. */
+  readonly key?: string;
+  /** With the attempt number, the idempotency key, the fence, and a signal that aborts if a lease is lost. */
+  readonly context: DeliveryContext;
+  readonly holds: readonly Hold[];
+  /** The message in the form that the handler receives, once it is validated. */
+  input?: Message;
+};
+
+/** How an attempt ended, before any retry policy is applied. */
+export type Outcome = {
+  /** `deferred` uses no attempt. `rejected` can never succeed. `exhausted` had no attempt left, so nothing ran. */
+  readonly kind: 'done' | 'failed' | 'deferred' | 'rejected' | 'exhausted';
+  readonly verdict: Verdict;
+  /** Absent if no handler started. */
+  readonly job?: Job;
+  /** What the handler returned, unless that was a verdict. */
+  readonly returned?: { readonly value: unknown };
+  /** What the handler or its commit threw, and the part of it that may be stored. */
+  readonly thrown?: { readonly error: unknown; readonly failure: Failure };
+  /** The executor stopped waiting for the handler, which may still be running. */
+  readonly isAbandoned?: boolean;
+  /** The result of a whole batch, which says nothing about this message. */
+  readonly needsSplit?: boolean;
+};

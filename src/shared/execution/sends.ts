@@ -1,0 +1,50 @@
+import { failOwnWrite } from '../core/errors.ts';
+import type { Message } from '../core/message.ts';
+import type { Job } from './job.ts';
+
+/** The message that a handler is answering, and how many messages it has sent for it before. */
+export type SendSource = { readonly message: Message; readonly idempotencyKey: string; readonly sentBefore: number };
+
+/** Writes a handler's messages into its transaction. */
+export type Sender = {
+  send(draft: never, source: SendSource): Promise<unknown>;
+  /** Called after a successful handler. */
+  write?(): Promise<void>;
+};
+
+/** The `send` of one handler call. @param jobOf finds the job that a sent message answers */
+export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
+  const results: SendResult[] = [];
+  const counts = new Map<Job, number>();
+  const write = async (draft: never, source?: Message) => {
+    const job = jobOf(source);
+    const sentBefore = counts.get(job) ?? 0;
+    counts.set(job, sentBefore + 1);
+    return sender.send(draft, { message: job.message, idempotencyKey: job.context.idempotencyKey ?? '', sentBefore });
+  };
+  return {
+    send(draft: never, source?: Message): Promise<unknown> {
+      const result = new SendResult((resolve) => resolve(write(draft, source)));
+      Promise.prototype.then.call(result, undefined, () => {});
+      results.push(result);
+      return result;
+    },
+    /** If a `send` fails and the handler did not await it, the transaction must not commit. */
+    unawaited: () => Promise.all(results.filter(({ isAwaited }) => !isAwaited)),
+    write: () => sender.write?.().catch(failOwnWrite),
+  };
+}
+
+/** The promise of a `send`, which tracks whether the handler has awaited it. */
+class SendResult extends Promise<unknown> {
+  isAwaited = false;
+
+  // biome-ignore lint/suspicious/noThenProperty: `await`, `catch` and `finally` all call it.
+  override then<A = unknown, B = never>(
+    onFulfilled?: ((value: unknown) => A | PromiseLike<A>) | null,
+    onRejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.isAwaited = true;
+    return super.then(onFulfilled, onRejected);
+  }
+}
