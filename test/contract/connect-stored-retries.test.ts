@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
 import { manualTime } from '../../src/emulator/core/time.ts';
 import { retry } from '../../src/entry/index.ts';
+import { memoryRecordStore } from '../../src/testing/memory.ts';
 import { connections, recorder } from '../support/connected.ts';
 import { onPostgres } from '../support/database-under-test.ts';
 import { failStatements } from '../support/store-faults.ts';
 
 const time = manualTime();
-const { connectedAnew, connected, emulator } = connections({ time });
+const { connectedAnew, connected, emulator, tasks, withQueue } = connections({ time });
 
 /** @returns how many responses were lost */
 function loseNextDeletion(): () => number | undefined {
@@ -41,4 +42,17 @@ test.each(['close', 'pause'] as const)('another process continues an ordering ke
   await next.subscribe('crm', handle);
   await next.settled();
   expect(got).toEqual(['b']);
+});
+
+test('a receiver with its keys elsewhere creates a wake-up for a first retry during close', async () => {
+  const ptk = await withQueue.connectedAnew({ store: memoryRecordStore(time) });
+  const closed = Promise.withResolvers<void>();
+  const handle = () => {
+    closed.resolve(receiver.close());
+    return retry({ delayMs: 60_000 });
+  };
+  const receiver = await ptk.receive('crm', handle, { topic: 'crm' });
+  await ptk.publish('crm', { text: 'a' });
+  await closed.promise;
+  expect(tasks()).toHaveLength(1);
 });
