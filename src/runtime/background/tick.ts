@@ -1,8 +1,7 @@
 import { allEnded, type Pass } from '../../shared/scheduling/request-driver.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { Context } from '../context/context.ts';
-import { type HttpHandler, httpHandlerOf } from '../context/http.ts';
-import type { CallerCheck } from '../transports/caller-auth.ts';
+import { type CallerCheck, type HttpHandler, httpHandlerOf } from '../context/http.ts';
 
 /** The result of one `tick`. */
 export type Tick = {

@@ -5,6 +5,7 @@ import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { SweepPlaces } from '../../shared/core/ports.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
+import type { Admission } from '../../shared/execution/admission.ts';
 import type { UserHandler } from '../../shared/execution/executor.ts';
 import type { Sweep } from '../../shared/fifo/sweep.ts';
 import { longestRetentionSeconds } from '../../shared/google/safe-resources.ts';
@@ -15,7 +16,6 @@ import { checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '
 import type { Context } from '../context/context.ts';
 import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
 import { type KnownSubscription, shortName } from '../context/resources.ts';
-import type { SubscriptionWork } from '../local/settled.ts';
 import type { Controls, createControls } from './controls.ts';
 import { createDelivery, limitsOf } from './delivery.ts';
 import { executorOf, type InputRules, inputBy, type Send } from './handler.ts';
@@ -27,6 +27,18 @@ import { expiryOf } from './retention.ts';
 import { createRetries } from './retries.ts';
 import { createShadow } from './shadow.ts';
 import { streamRulesOf } from './subscription-streams.ts';
+
+/** The interface that `settled` needs from a running subscription. */
+export type SubscriptionWork = {
+  readonly calls: Admission['calls'];
+  /** Whether nothing runs, and nothing waits for a free slot outside a pause. */
+  isIdle(): boolean;
+  isPaused(): boolean;
+  /** Starts what is due in the store: parked messages and retries. Resolves once that has ended, or once `isIdle` shows it. */
+  runDue(): Promise<unknown>;
+  /** Hands over a batch that is not full, and parks the early messages of streams. Called once no more messages arrive. */
+  flush?(): unknown;
+};
 
 export type SubscriptionConfig = InputRules & {
   readonly name: string;

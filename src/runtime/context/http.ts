@@ -91,3 +91,6 @@ export function textOfBody(body: unknown): string {
 
 export const bearerTokenOf = ({ headers }: Pick<HttpCall, 'headers'>): string | undefined =>
   /^Bearer (.+)$/i.exec(headers.authorization?.toString() ?? '')?.[1];
+
+/** Resolves to an error response if the caller is rejected, and to `undefined` otherwise. */
+export type CallerCheck = (call: Pick<HttpCall, 'headers'>) => Promise<HttpAnswer | undefined>;

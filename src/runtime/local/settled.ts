@@ -1,21 +1,9 @@
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
-import type { Admission } from '../../shared/execution/admission.ts';
+import type { SubscriptionWork } from '../consume/subscription.ts';
 import type { Context } from '../context/context.ts';
 import { type Busy, createSettlingGroup, type Member, type SettlingGroup } from './connection-group.ts';
-
-/** The interface that `settled` needs from a running subscription. */
-export type SubscriptionWork = {
-  readonly calls: Admission['calls'];
-  /** Whether nothing runs, and nothing waits for a free slot outside a pause. */
-  isIdle(): boolean;
-  isPaused(): boolean;
-  /** Starts what is due in the store: parked messages and retries. Resolves once that has ended, or once `isIdle` shows it. */
-  runDue(): Promise<unknown>;
-  /** Hands over a batch that is not full, and parks the early messages of streams. Called once no more messages arrive. */
-  flush?(): unknown;
-};
 
 type Parts = {
   readonly subscriptions: ReadonlySet<{ readonly name: string; readonly consumer: string; readonly work?: SubscriptionWork }>;

@@ -2,13 +2,10 @@ import { invalid, textOf } from '../../shared/core/errors.ts';
 import type { CallerToken } from '../../shared/core/ports.ts';
 import { oidcVerifier } from '../../shared/google/oidc.ts';
 import type { Context } from '../context/context.ts';
-import { bearerTokenOf, type HttpAnswer, type HttpCall } from '../context/http.ts';
+import { bearerTokenOf, type CallerCheck, type HttpAnswer, type HttpCall } from '../context/http.ts';
 
 /** Who may call an HTTP handler: the bearer of an OIDC token, or (`'platform'`) any caller that the platform admits. */
 export type Callers = CallerToken | 'platform';
-
-/** Resolves to an error response if the caller is rejected, and to `undefined` otherwise. */
-export type CallerCheck = (call: Pick<HttpCall, 'headers'>) => Promise<HttpAnswer | undefined>;
 
 const fix =
   "pass token: { audience, account } to receive, or set PUSH_AUDIENCE and PUSH_ACCOUNT; if the platform lets only authenticated callers through, use token: 'platform'";
