@@ -16,3 +16,5 @@ export const currentLibrary = {
 
 /** The toolkit as installed on a simulated machine. If a name or signature changes here, adapt version 0.3.0 to it in `released.ts`. */
 export type Library = typeof currentLibrary;
+
+export const isCurrent = ({ library }: { readonly library: Library }): boolean => library === currentLibrary;

@@ -2,6 +2,7 @@ import type { Checked, SimulatedPromise } from './checks.ts';
 import type { Machine } from './machine.ts';
 import { planOf, type Troubles } from './plan.ts';
 import { promises } from './promises.ts';
+import { withHazards } from './retries/hazards.ts';
 import { planOf as retriesPlanOf } from './retries/plan.ts';
 import { promises as retriesPromises } from './retries/promises.ts';
 import { situations as retriesSituations } from './retries/situations.ts';
@@ -92,7 +93,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 2,
   }),
   retries: scenario({
-    planOf: retriesPlanOf,
+    planOf: (seed) => withHazards(retriesPlanOf(seed)),
     simulate: simulateRetries,
     promises: retriesPromises,
     situations: retriesSituations,
@@ -100,7 +101,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 1,
   }),
   serverless: scenario({
-    planOf: serverlessPlanOf,
+    planOf: (seed) => withHazards(serverlessPlanOf(seed)),
     simulate: simulateServerless,
     promises: serverlessPromises,
     situations: serverlessSituations,

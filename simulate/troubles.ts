@@ -11,10 +11,16 @@ export type Disaster = {
 };
 
 /** What goes wrong in a scenario whose processes all use `connect`. */
-export type TroubledPlan = Troubles & { readonly disasters: readonly Disaster[]; readonly handler: Omit<HandlerTrouble, 'failover'> };
+export type TroubledPlan = Troubles & {
+  readonly disasters: readonly Disaster[];
+  readonly handler: Omit<HandlerTrouble, 'failover'>;
+  /** A message kills the process that handles it. */
+  readonly hasCrashes?: boolean;
+};
 
 /** No call fails, no clock is wrong, and no process stops without `close`. Such a run is held to exact counts and times. */
-export const isCalm = ({ calls, disasters, handler, skewsMs }: TroubledPlan): boolean =>
+export const isCalm = ({ calls, disasters, handler, skewsMs, hasCrashes }: TroubledPlan): boolean =>
+  !hasCrashes &&
   [...Object.values(calls), ...skewsMs, handler.killed, handler.frozen].every((value) => value === 0) &&
   disasters.every(({ kind }) => kind === 'restart');
 

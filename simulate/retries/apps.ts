@@ -3,11 +3,12 @@ import type { Log } from '../../src/shared/core/ports.ts';
 import { pause } from '../../src/shared/core/time.ts';
 import { connectOn } from '../connect.ts';
 import type { Placed } from '../disasters.ts';
+import type { Machine } from '../machine.ts';
 import { untilStarted } from '../platform.ts';
 import { hostOf } from '../ports.ts';
 import { gapTimeoutMs, maxExtensionMs } from '../shop.ts';
 import { subscriptionPath } from '../teams/names.ts';
-import { handlerOf } from './handler.ts';
+import { handlerOf, timeoutOf } from './handler.ts';
 import type { Setup, Subscriber } from './plan.ts';
 import type { World } from './world.ts';
 
@@ -18,11 +19,18 @@ export type App = Placed & {
 };
 
 /** The options that `subscribe` and `receive` share. */
-export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, { transaction, retry, batch, concurrency, perSecond }: Subscriber) {
+export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, subscriber: Subscriber, machine: Machine) {
+  const { transaction, retry, batch, concurrency, perSecond } = subscriber;
+  const timeout = timeoutOf(subscriber, machine);
   return {
-    ...{ topic: 'orders', transaction, retry, concurrency, batch },
+    topic: 'orders',
+    transaction,
+    retry,
+    concurrency,
+    batch,
     ...(perSecond && { rate: { perSecond } }),
-    dedup: { leaseMs, storeTimeoutMs },
+    ...(timeout?.option === 'timeoutMs' && { timeoutMs: timeout.ms }),
+    dedup: { leaseMs, storeTimeoutMs, ...(timeout?.option === 'maxRunMs' && { maxRunMs: timeout.ms }) },
     fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison: 'deadLetter' },
   };
 }
@@ -48,7 +56,7 @@ export function startApp(world: World, place: number): App {
   for (const subscriber of subscribers) {
     const handle = handlerOf(world, host, place, subscriber);
     // One handler serves every overload, so no single one fits these options.
-    const options = { ...optionsOf(plan.setup, subscriber), pull: { maxExtensionMs } } as never;
+    const options = { ...optionsOf(plan.setup, subscriber, machine), pull: { maxExtensionMs } } as never;
     void untilStarted(host, 'subscribe', async () => {
       if (!isClosing) subscriptions.push(await toolkit.subscribe(subscriptionPath(subscriber.name), handle, options));
     });
@@ -75,6 +83,7 @@ export function startApp(world: World, place: number): App {
       // A frozen process gets its signal when it thaws.
       await pause(clock, 0);
       tell(() => `${name}: calls close`);
+      seen.closing.push({ machine, atMs: sinceMs() });
       await toolkit.close();
       machine.kill();
     },

@@ -19,7 +19,9 @@ export type Run = Delivery & {
   /** All runs of its call, in the order of the batch. */
   readonly call: readonly Run[];
   /** `split`: its batch failed. `waits`: its call returned `retry`, which is due at `untilMs`. */
-  end?: 'returned' | 'failed' | 'split' | 'waits' | 'deadLetter' | 'interrupted';
+  end?: 'returned' | 'failed' | 'split' | 'waits' | 'deadLetter' | 'interrupted' | 'crashed';
+  /** Set if the run reached its timeout. It then ends as `failed` or `split`, whatever the handler does later. */
+  timedOut?: { readonly isAborted: boolean };
   endedAtMs?: number;
   untilMs?: number;
 };
@@ -35,8 +37,12 @@ export type Seen = {
   readonly runs: Run[];
   /** In the order in which they happened. */
   readonly effects: Effect[];
+  /** The runs that killed their process. The other messages of their batches also end as `crashed`. */
+  readonly crashes: Run[];
   readonly machines: Machine[];
   readonly paused: { readonly machine: Machine; readonly fromMs: number; untilMs: number }[];
+  /** When each process called `close`. */
+  readonly closing: { readonly machine: Machine; readonly atMs: number }[];
   /** Messages whose effect has committed without the record that they are done. */
   readonly unrecorded: Delivery[];
 };
@@ -45,8 +51,10 @@ export const nothingSeen = (): Seen => ({
   accepted: new Map(),
   runs: [],
   effects: [],
+  crashes: [],
   machines: [],
   paused: [],
+  closing: [],
   unrecorded: [],
 });
 

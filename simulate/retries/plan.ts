@@ -4,10 +4,12 @@ import { type Choices, choicesOf, type TroubledPlan, troublesOf } from '../troub
 export const hour = 60 * minute;
 export const day = 24 * hour;
 
-/** What a handler does with a message before it succeeds. A `deadLetter`, and a `fail` that `repeats`, are never over. */
+/** What a handler does with a message before it succeeds. A `deadLetter`, and a step that `repeats`, are never over. */
 export type Step =
   | { readonly kind: 'wait'; readonly ms: number; readonly by: 'delayMs' | 'at' }
-  | { readonly kind: 'fail'; readonly repeats?: true }
+  | { readonly kind: 'fail' | 'crash'; readonly repeats?: true }
+  /** After its timeout, the handler throws the signal's reason, returns as if it had succeeded, or never ends. */
+  | { readonly kind: 'hang'; readonly afterwards: 'throws' | 'returns' | 'hangs'; readonly repeats?: true }
   | { readonly kind: 'deadLetter' };
 
 /** A message. Its body and key are its id. */
@@ -32,6 +34,7 @@ export type Subscriber = {
   readonly batch?: { readonly size: number; readonly waitMs: number };
   readonly concurrency?: number;
   readonly perSecond?: number;
+  readonly timeout?: { readonly ms: number; readonly option: 'timeoutMs' | 'maxRunMs' };
 };
 
 export type Setup = {

@@ -1,5 +1,7 @@
 import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
+import { isCurrent } from '../library.ts';
 import { byDelivery, nameOf, oncePromises } from '../once.ts';
+import { hazardPromises } from './hazard-promises.ts';
 import { type Delivery, deliveriesIn, finishedAtMs, isOf, letterOf, type Outcome, type Run } from './outcome.ts';
 import { faultOfLetter, waitingPromises } from './waiting-promises.ts';
 
@@ -90,6 +92,23 @@ export const batchPromises: readonly SimulatedPromise<Outcome>[] = [
   },
 ];
 
+export const closePromise: SimulatedPromise<Outcome> = {
+  row: 'After `close()` a process pulls nothing and runs no handler',
+  check: ({ closing, runs }) =>
+    each(
+      // Version 0.3.0 continues with the messages that it has received or read.
+      closing.filter(({ machine }) => isCurrent(machine)),
+      ({ machine, atMs }) => {
+        const late = runs.filter((run) => run.machine === machine && run.beganAtMs > atMs);
+        // `close` starts the batch that was being collected.
+        const run = late.find(
+          ({ subscriber, call }) => !subscriber.batch || call !== late.find((one) => one.subscriber === subscriber)?.call,
+        );
+        return run !== undefined && `${nameOf(run)} began ${run.beganAtMs - atMs} ms after ${machine.name} had called close`;
+      },
+    ),
+};
+
 const controlPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'After `pause()` a process starts no handler',
@@ -129,5 +148,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   ...waitingPromises,
   ...orderPromises,
   ...batchPromises,
+  ...hazardPromises,
   ...controlPromises,
+  closePromise,
 ];

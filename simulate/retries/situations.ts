@@ -42,6 +42,12 @@ export const situations: Readonly<Record<string, Count>> = {
   ),
   ...inEachWay('a batch is handled', (isThatWay) => (outcome) => count(outcome.effects, (run) => isThatWay(run) && run.call.length > 1)),
   ...inEachWay('a batch is split', (isThatWay) => (outcome) => count(outcome.runs, (run) => isThatWay(run) && run.end === 'split')),
+  ...inEachWay('a handler times out', (isThatWay) => (outcome) => count(outcome.runs, (run) => isThatWay(run) && run.timedOut)),
+  ...inEachWay('a handler crashes', (isThatWay) => (outcome) => count(outcome.crashes, isThatWay)),
+  'a batch times out': (outcome) => count(callsIn(outcome), (call) => call.length > 1 && call[0]?.timedOut),
+  'a batch crashes': ({ crashes }) => count(crashes, ({ call }) => call.length > 1),
+  'a crash ends the handler of another message': ({ runs, crashes }) =>
+    count(runs, (run) => !run.end && crashes.some(({ machine }) => machine === run.machine)),
   'a whole batch waits': (outcome) => count(callsIn(outcome), (call) => call.length > 1 && call[0]?.end === 'waits'),
   'another process runs a retry': waits((run, next) => run.machine !== next.machine),
   'a process is killed before its retry is due': waits(

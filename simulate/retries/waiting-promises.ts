@@ -1,4 +1,5 @@
 import { each, type SimulatedPromise, together } from '../checks.ts';
+import { isCurrent } from '../library.ts';
 import { byDelivery, nameOf } from '../once.ts';
 import { minute, startMs } from '../plan.ts';
 import { hasNoCopies, isCalm } from '../troubles.ts';
@@ -19,17 +20,22 @@ export const followedIn = ({ runs }: Outcome, end: Run['end']): { readonly run: 
 /** Its process was frozen between its transaction's read and the call of the handler, so it acts on what it read long before. */
 const beganAtThaw = ({ machine, beganAtMs }: Run): boolean => machine.thaws.includes(startMs + beganAtMs);
 
-/** Whether the end of a run may be unknown to the next one: its process was in trouble, or the transaction of a copy was open beside it. */
-function mayBeUnrecorded({ runs }: Outcome, run: Run, next: Run): boolean {
-  const { machine, beganAtMs, endedAtMs = 0, subscriber } = run;
+/** Version 0.3.0 runs a transaction without a lease on its key. */
+const hasUnleasedRun = ({ runs }: Outcome, delivery: Delivery): boolean =>
+  delivery.subscriber.transaction && runs.filter(isOf(delivery)).some(({ machine }) => !isCurrent(machine));
+
+/** Whether the end of a run may be unknown to the next one: its process was in trouble, or, with 0.3.0, the transaction of a copy was open beside it. */
+function mayBeUnrecorded(outcome: Outcome, run: Run, next: Run): boolean {
+  const { machine, beganAtMs, endedAtMs = 0 } = run;
   if (wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) return true;
+  if (!hasUnleasedRun(outcome, run)) return false;
   // Its transaction was open before the freeze, and cannot commit.
-  if (subscriber.transaction && beganAtThaw(next)) return true;
+  if (beganAtThaw(next)) return true;
   const isBeside = (other: Run) =>
     other !== run &&
     (other.transactionAtMs ?? other.beganAtMs) <= endedAtMs + recordedMs &&
     (other.endedAtMs ?? beganAtMs) + recordedMs >= beganAtMs;
-  return subscriber.transaction && next.stream === undefined && (runs.filter(isOf(run)).some(isBeside) || beganAtThaw(run));
+  return next.stream === undefined && (outcome.runs.filter(isOf(run)).some(isBeside) || beganAtThaw(run));
 }
 
 /** The least wait after the failure of an attempt; 0 where the subscription's own policy decides. */
@@ -51,10 +57,11 @@ const failuresOf = ({ runs }: Outcome, delivery: Delivery, untilMs = Number.POSI
   runs.filter(isOf(delivery)).filter(({ end, endedAtMs = 0 }) => (end === 'failed' || end === 'interrupted') && endedAtMs <= untilMs)
     .length;
 
-/** The claim of a transaction is not renewed, so a copy takes a longer run for a crash. */
+/** Version 0.3.0 does not renew the claim of a transaction, so a copy takes a longer run for a crash. */
 const outlivedIn = ({ plan, runs }: Outcome): Run[] =>
   runs.filter(
-    ({ subscriber, beganAtMs, endedAtMs = 0 }) => subscriber.transaction && endedAtMs - beganAtMs + recordedMs > plan.setup.leaseMs,
+    ({ machine, subscriber, beganAtMs, endedAtMs = 0 }) =>
+      !isCurrent(machine) && subscriber.transaction && endedAtMs - beganAtMs + recordedMs > plan.setup.leaseMs,
   );
 
 /** No attempt is counted or forgotten through a fault. `close` may interrupt a handler, which may or may not count. */
@@ -130,7 +137,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
           const { attempt, subscriber, beganAtMs } = run;
           if (attempt > (subscriber.retry?.attempts ?? attempt)) return `${nameOf(run)} had attempt ${attempt}`;
           const hasCopies = !hasNoCopies(outcome.plan) || outcome.published.filter((id) => id === run.id).length > 1;
-          const isBeside = hasCopies && subscriber.transaction && !subscriber.retry && run.stream === undefined;
+          const isBeside = hasCopies && hasUnleasedRun(outcome, run) && !subscriber.retry && run.stream === undefined;
           if (!countsExactly(outcome) || isBeside || run.call.length > 1 || finishedAtMs(outcome, run) < beganAtMs) return false;
           if (hasCopies && outlivedIn(outcome).some(isOf(run))) return false;
           const failures = failuresOf(outcome, run, beganAtMs - 1);

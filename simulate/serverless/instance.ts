@@ -66,7 +66,7 @@ export function startInstance(world: World, place: number): Instance {
     };
     const endpoint = form === 'event' && hasWakeUps && { endpoint: endpointOf(subscriber.name) };
     // One handler serves every overload, so no single one fits these options.
-    const given = { ...optionsOf(plan.setup, subscriber), token: 'platform', ...endpoint } as never;
+    const given = { ...optionsOf(plan.setup, subscriber, machine), token: 'platform', ...endpoint } as never;
     return untilStarted(host, 'receive', async () => {
       if (state === 'open') receivers.set(subscriber.name, await toolkit.receive(subscriptionPath(subscriber.name), watched, given));
     });
@@ -107,6 +107,7 @@ export function startInstance(world: World, place: number): Instance {
       tell(() => `${name} gets SIGTERM`);
       machine.resume();
       machine.here(async () => {
+        seen.closing.push({ machine, atMs: sinceMs() });
         await toolkit.close();
         close.tookMs = sinceMs() - close.atMs;
         state = 'closed';

@@ -1,9 +1,10 @@
 import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
 import { nameOf, oncePromises } from '../once.ts';
 import { minute, startMs } from '../plan.ts';
+import { hazardPromises } from '../retries/hazard-promises.ts';
 import type * as retries from '../retries/outcome.ts';
 import { deliveriesIn, finishedAtMs, isOf } from '../retries/outcome.ts';
-import { batchPromises, orderPromises } from '../retries/promises.ts';
+import { batchPromises, closePromise, orderPromises } from '../retries/promises.ts';
 import { waitingPromises } from '../retries/waiting-promises.ts';
 import { isCalm } from '../troubles.ts';
 import { graceMs } from './instance.ts';
@@ -163,11 +164,14 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   ...oncePromises,
   // That one counts copies in the topic, and a transaction also publishes what is pending before it in its stream.
-  ...[...waitingPromises.filter(({ row }) => row !== 'No other subscription sees a retry'), ...orderPromises].map(({ row, check }) => ({
-    row,
-    check: (outcome: Outcome) => check(beforeRepairs(outcome)),
-  })),
+  ...[...waitingPromises.filter(({ row }) => row !== 'No other subscription sees a retry'), ...orderPromises, ...hazardPromises].map(
+    ({ row, check }) => ({
+      row,
+      check: (outcome: Outcome) => check(beforeRepairs(outcome)),
+    }),
+  ),
   ...batchPromises,
+  closePromise,
   ...publishingPromises,
   ...platformPromises,
 ];

@@ -20,6 +20,8 @@ export const situations: Readonly<Record<string, Count>> = {
   'a wake-up starts the service from zero': ({ requests }) =>
     requests.filter(({ kind, isFromZero }) => kind === 'wake-up' && isFromZero).length,
   'the platform gives up a request': ({ requests }) => requests.filter(({ isAbandoned }) => isAbandoned).length,
+  'a handler times out in a request': ({ runs }) => runs.filter(({ timedOut }) => timedOut).length,
+  'a handler crashes its instance': ({ crashes }) => crashes.length,
   'SIGTERM comes during a request': ({ closes }) => closes.filter(({ wasBusy }) => wasBusy).length,
   'close takes more than 5 s': ({ closes }) => closes.filter(({ tookMs = 0 }) => tookMs > 5_000).length,
   'a wake-up runs a retried dead letter': ({ plan, repaired }) => (plan.setup.hasTicks ? 0 : repaired.length),

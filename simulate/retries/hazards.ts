@@ -1,0 +1,36 @@
+import { choicesOf } from '../troubles.ts';
+import type { Item, Plan, Step, Subscriber } from './plan.ts';
+
+/** Adds timeouts and handlers that hang, or handlers that crash their process, to a third of the plans. */
+export function withHazards<Given extends Plan>(plan: Given): Given {
+  const { pick, isBelow, below } = choicesOf(plan.seed, 'hazards');
+  if (!isBelow(1 / 3)) return plan;
+  const hazard = pick('hangs', 'hangs', 'crashes', 'crashes', 'both');
+  const [hangs, crashes] = [hazard !== 'crashes', hazard !== 'hangs'];
+  const subscribers = plan.setup.subscribers.map(
+    (subscriber): Subscriber => ({
+      ...subscriber,
+      ...(isBelow(0.6) && { retry: { attempts: pick(1, 2, 3), minMs: pick(1_000, 10_000), maxMs: 15_000 } }),
+      ...(hangs && { timeout: { ms: pick(3_000, 15_000, 40_000), option: pick('timeoutMs', 'timeoutMs', 'maxRunMs') } }),
+      ...(hangs && isBelow(0.3) && { concurrency: 1 }),
+    }),
+  );
+
+  const withStep = (item: Item, step: Step & { readonly kind: 'hang' | 'crash' | 'fail' }): Item => {
+    const subscriber = subscribers[below(subscribers.length)];
+    if (!subscriber) return item;
+    const steps = item.steps[subscriber.name] ?? [];
+    // After a wait or a failure, the message comes from the database and not from Pub/Sub.
+    const before = steps.slice(0, below(2));
+    const rest = subscriber.retry && isBelow(0.5) ? [{ ...step, repeats: true as const }] : [step, ...steps.slice(before.length)];
+    return { ...item, steps: { ...item.steps, [subscriber.name]: [...before, ...rest] } };
+  };
+
+  const [crashing, hanging] = [below(plan.items.length), below(plan.items.length)];
+  const items = plan.items.map((item, index) => {
+    if (crashes && index === crashing) return withStep(item, { kind: 'crash' });
+    if (!hangs || (index !== hanging && isBelow(0.8))) return item;
+    return withStep(item, { kind: 'hang', afterwards: pick('throws', 'returns', 'hangs') });
+  });
+  return { ...plan, setup: { ...plan.setup, subscribers }, items, hasCrashes: crashes };
+}
