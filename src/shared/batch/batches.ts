@@ -102,6 +102,7 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
         const entry: Entry = {
           job,
           line: gate?.line,
+          // Protection: a suspect does not join a batch.
           isAlone: isSuspect || (job.context.attempt ?? 1) > 1,
           isEnded: false,
           end(outcome) {

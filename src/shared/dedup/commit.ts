@@ -75,6 +75,7 @@ export function createTransactionalRun<Transaction>(
         if (!lock || !outcome) return [];
         const record: DedupRecord = { ...lock.record, state: 'done', result: job.resultOf(outcome) };
         sent.set(job, record);
+        // Protection: a transaction commits only if it still holds its key.
         return { documentId: job.documentId, record, keepMs, ...(renews && { expected: lock.version }) };
       });
       isSent = true;

@@ -19,6 +19,7 @@ const reservationMs = 1_000;
 /** What the consumers of one process share, because any of their handlers can crash it. */
 export function createIsolation() {
   return {
+    // Protection: suspects run one at a time.
     suspects: createSemaphore(1),
     /** The slots in use. */
     slots: 0,
@@ -54,6 +55,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   let state: 'open' | 'paused' | 'flushing' | 'closed' = 'open';
   let cancelRollback = () => {};
 
+  // Protection: no handler starts after close.
   const isStopped = () => state === 'paused' || state === 'closed';
 
   /** Waits in a queue. @returns false after a pause, a close, an abort or the timeout */
@@ -141,6 +143,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     }
     const record = (hold: Hold) => {
       hold.phase = undefined;
+      // Protection: the start of a handler that had to wait is recorded.
       return hold.recordStart(isSuspect ? 'isolated' : undefined);
     };
     if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false)) return notStarted;

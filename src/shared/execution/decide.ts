@@ -124,7 +124,11 @@ export const mayHaveStarted = (phase: Phase | undefined): boolean => phase !== '
  * isolation. A limit of one attempt promises that no handler runs twice, which comes first.
  */
 export function crashCounts(phase: Phase | undefined, attempt: number, limit: number): boolean {
+  // Protection: a message that was only waiting keeps its attempt in a crash.
   if (!mayHaveStarted(phase)) return false;
+  // Protection: a crash uses up a single attempt.
+  // Protection: a crash in isolation counts as an attempt.
   if (limit === 1 || phase === 'isolated') return true;
+  // Protection: a crash beside other handlers does not use the last attempt.
   return phase !== 'queued' && attempt !== limit;
 }

@@ -157,8 +157,10 @@ export function createExecutor(
       resolve(result);
     };
     const abandon = (reason: Error) => {
+      // Protection: a result after the timeout is ignored.
       end({ status: 'rejected', reason, isAbandoned: true });
       if (calls.abandoned.size < mostAbandoned) calls.abandoned.add(running);
+      // Protection: a timeout aborts the signal.
       stop.abort(reason);
     };
     const timeOut = ({ option, ms, graceMs }: Limit) => {
