@@ -155,7 +155,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     row: 'A handler that hangs does not keep its message',
     check: (outcome) =>
       each(
-        outcome.hung.filter(({ stream }) => stream === undefined),
+        outcome.hung,
         ({ key }) => !hasEnded(outcome).has(key) && `${key} stays with its handler`,
       ),
   },

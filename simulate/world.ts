@@ -1,3 +1,4 @@
+import { isCurrent } from './library.ts';
 import { attribute, fullTopicName, type OutgoingMessage } from '../src/shared/core/message.ts';
 import type { Log, Publisher } from '../src/shared/core/ports.ts';
 import type { DedupRecord } from '../src/shared/dedup/decide.ts';
@@ -44,7 +45,7 @@ const longestMs = 300 * minute;
 const forgottenMs = 1_000;
 /** A stream that has made no way for so many calm minutes must have been told: they cover the gap's time-out, wrong clocks, and the next look. */
 const toldAfterMinutes = 10;
-/** After so long an operator restarts a process whose handler hangs in a stream. */
+/** After so long an operator restarts a process of an earlier version whose handler hangs in a stream. */
 const restartAfterMs = 13 * minute;
 /** A duplicate is counted in the store, which leaves a timer for up to twice ten seconds. */
 const settleMs = 30_000;
@@ -235,7 +236,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
 
   function restartHung(): void {
     for (const { stream, machine, beganAtMs } of seen.hung)
-      if (stream !== undefined && machine.isAlive() && sinceMs() >= Math.max(beganAtMs, plan.troubledMs) + restartAfterMs)
+      if (stream !== undefined && (!isCurrent(machine) || seen.released.includes(machine)) && machine.isAlive() && sinceMs() >= Math.max(beganAtMs, plan.troubledMs) + restartAfterMs)
         strike({ kind: 'kill', place: programs.findIndex((program) => program.machine === machine), forMs: 0 });
   }
 }

@@ -87,6 +87,10 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     return { end: 'returned' };
   };
 
+  /** Consecutive messages of a stream share a transaction. If its commit is rejected, they run again one by one, like a batch that is split. */
+  const groupOf = ({ stream, transactionAtMs }: Run) =>
+    seen.runs.filter((run) => stream && run.machine === machine && run.subscriber === subscriber && run.stream === stream && run.transactionAtMs === transactionAtMs);
+
   /** One bad message fails its whole batch. */
   const followSteps = (call: readonly Run[], given: Given): End | Promise<End> | undefined => {
     const steps = call.flatMap((run) => [stepOf(run)].flatMap((step) => (step ? [{ run, step }] : [])));
@@ -105,6 +109,13 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
       return crash(call);
     }
     if (!step.repeats && call.length === 1) stepsDone.push(run);
+    // Version 0.3.0 repeats a rejected commit without a back-off.
+    if (step.kind === 'badWrite' && given.transaction && isCurrent(machine)) {
+      given.transaction.update(firestore.doc('missing/document'), { id: run.id });
+      run.hasBadWrite = true;
+      finish(call, { end: groupOf(run).length > 1 ? 'split' : failureOf(call) });
+      return { end: 'returned' };
+    }
     return step.kind === 'hang' && timeoutMs !== undefined ? hang(call, given, step) : { end: failureOf(call) };
   };
 
@@ -135,8 +146,9 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     for (const message of [messages].flat()) {
       const { [attribute.stream]: stream, [attribute.sequence]: seq = '0' } = message.attributes;
       const about = { subscriber, id: message.text(), source: basename(message.subscription), stream, seq: Number(seq) };
-      call.push({ ...about, attempt: given.attempt, machine, beganAtMs: sinceMs(), transactionAtMs, call });
+      call.push({ ...about, attempt: given.attempt, signal: given.signal, machine, beganAtMs: sinceMs(), transactionAtMs, call });
     }
+    for (const earlier of call.flatMap(groupOf)) if (earlier.hasBadWrite) earlier.end = 'split';
     seen.runs.push(...call);
     say(call, `attempt ${given.attempt} begins`);
     const stopWatching = watchTimeout(call, given);

@@ -1,10 +1,15 @@
 import { choicesOf } from '../troubles.ts';
 import type { Item, Plan, Step, Subscriber } from './plan.ts';
 
-/** Adds timeouts and handlers that hang, or handlers that crash their process, to a third of the plans. */
+function withBadWrites(item: Item): Item {
+  const replaced = (step: Step): Step => (step.kind === 'fail' ? { ...step, kind: 'badWrite' } : step);
+  return { ...item, steps: Object.fromEntries(Object.entries(item.steps).map(([name, steps]) => [name, steps.map(replaced)])) };
+}
+
+/** Adds timeouts and handlers that hang, or handlers that crash their process, to a third of the plans, and rejected commits to a tenth. */
 export function withHazards<Given extends Plan>(plan: Given): Given {
   const { pick, isBelow, below } = choicesOf(plan.seed, 'hazards');
-  if (!isBelow(1 / 3)) return plan;
+  if (!isBelow(1 / 3)) return isBelow(0.15) ? { ...plan, items: plan.items.map(withBadWrites) } : plan;
   const hazard = pick('hangs', 'hangs', 'crashes', 'crashes', 'both');
   const [hangs, crashes] = [hazard !== 'crashes', hazard !== 'hangs'];
   const subscribers = plan.setup.subscribers.map(
@@ -16,7 +21,7 @@ export function withHazards<Given extends Plan>(plan: Given): Given {
     }),
   );
 
-  const withStep = (item: Item, step: Step & { readonly kind: 'hang' | 'crash' | 'fail' }): Item => {
+  const withStep = (item: Item, step: Exclude<Step, { readonly kind: 'wait' | 'deadLetter' }>): Item => {
     const subscriber = subscribers[below(subscribers.length)];
     if (!subscriber) return item;
     const steps = item.steps[subscriber.name] ?? [];

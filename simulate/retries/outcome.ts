@@ -12,6 +12,7 @@ export type Run = Delivery & {
   readonly stream: string | undefined;
   readonly seq: number;
   readonly attempt: number;
+  readonly signal: AbortSignal;
   readonly machine: Machine;
   readonly beganAtMs: number;
   /** When its transaction began, if it has one. The handler may be called much later, for example under a rate. */
@@ -22,6 +23,8 @@ export type Run = Delivery & {
   end?: 'returned' | 'failed' | 'split' | 'waits' | 'deadLetter' | 'interrupted' | 'crashed';
   /** Set if the run reached its timeout. It then ends as `failed` or `split`, whatever the handler does later. */
   timedOut?: { readonly isAborted: boolean };
+  /** The handler returned, but made a write that fails its commit. */
+  hasBadWrite?: true;
   endedAtMs?: number;
   untilMs?: number;
 };

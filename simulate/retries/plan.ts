@@ -7,7 +7,8 @@ export const day = 24 * hour;
 /** What a handler does with a message before it succeeds. A `deadLetter`, and a step that `repeats`, are never over. */
 export type Step =
   | { readonly kind: 'wait'; readonly ms: number; readonly by: 'delayMs' | 'at' }
-  | { readonly kind: 'fail' | 'crash'; readonly repeats?: true }
+  /** `badWrite`: the database rejects the commit. */
+  | { readonly kind: 'fail' | 'badWrite' | 'crash'; readonly repeats?: true }
   /** After its timeout, the handler throws the signal's reason, returns as if it had succeeded, or never ends. */
   | { readonly kind: 'hang'; readonly afterwards: 'throws' | 'returns' | 'hangs'; readonly repeats?: true }
   | { readonly kind: 'deadLetter' };

@@ -44,6 +44,7 @@ export const situations: Readonly<Record<string, Count>> = {
   ...inEachWay('a batch is split', (isThatWay) => (outcome) => count(outcome.runs, (run) => isThatWay(run) && run.end === 'split')),
   ...inEachWay('a handler times out', (isThatWay) => (outcome) => count(outcome.runs, (run) => isThatWay(run) && run.timedOut)),
   ...inEachWay('a handler crashes', (isThatWay) => (outcome) => count(outcome.crashes, isThatWay)),
+  'a commit is rejected in a stream': ({ runs }) => count(runs, ({ hasBadWrite, stream }) => hasBadWrite && stream),
   'a batch times out': (outcome) => count(callsIn(outcome), (call) => call.length > 1 && call[0]?.timedOut),
   'a batch crashes': ({ crashes }) => count(crashes, ({ call }) => call.length > 1),
   'a crash ends the handler of another message': ({ runs, crashes }) =>

@@ -75,7 +75,11 @@ export function startInstance(world: World, place: number): Instance {
 
   let knownEffects = seen.effects.length;
   const afterAnswer = () => {
-    for (const run of seen.runs) if (run.machine === machine && !run.end && !isCovered(run)) seen.strays.push({ run, what: 'went on' });
+    for (const run of seen.runs.filter((one) => one.machine === machine && !one.end && !isCovered(one))) {
+      // `close` rolls back the transaction of a handler that ignores its signal, and answers the request.
+      if (state !== 'open' && run.subscriber.transaction && run.signal.aborted) Object.assign(run, { end: 'interrupted', endedAtMs: sinceMs() });
+      else seen.strays.push({ run, what: 'went on' });
+    }
     if (unanswered.size > 0) return;
     for (const { id, machine: where, subscriber } of seen.effects.slice(knownEffects)) {
       const key = where === machine && subscriber === subscribers[0] && world.sentKeys.get(id);
