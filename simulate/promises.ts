@@ -153,11 +153,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'A handler that hangs does not keep its message',
-    check: (outcome) =>
-      each(
-        outcome.hung,
-        ({ key }) => !hasEnded(outcome).has(key) && `${key} stays with its handler`,
-      ),
+    check: (outcome) => each(outcome.hung, ({ key }) => !hasEnded(outcome).has(key) && `${key} stays with its handler`),
   },
   {
     row: 'A later run of a key has a higher `fence`',

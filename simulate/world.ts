@@ -1,4 +1,3 @@
-import { isCurrent } from './library.ts';
 import { attribute, fullTopicName, type OutgoingMessage } from '../src/shared/core/message.ts';
 import type { Log, Publisher } from '../src/shared/core/ports.ts';
 import type { DedupRecord } from '../src/shared/dedup/decide.ts';
@@ -9,6 +8,7 @@ import { billingOn } from './billing.ts';
 import { createBroker } from './broker.ts';
 import { startCallers } from './callers.ts';
 import { createLetters, type Letters } from './letters.ts';
+import { isCurrent } from './library.ts';
 import type { Machine } from './machine.ts';
 import { startOperators } from './operators.ts';
 import { type Bill, nothingSeen, type Outcome, type Seen } from './outcome.ts';
@@ -18,7 +18,7 @@ import { type Host, hostOf, type Services } from './ports.ts';
 import { type Program, startProgram } from './process.ts';
 import { released } from './released.ts';
 import { startReleasedProgram } from './released-process.ts';
-import { billingSubscriptions, consumer, maxExtensionMs, projectId, subscriptions, topics } from './shop.ts';
+import { billingSubscriptions, consumer, maxExtensionMs, maxRunMs, projectId, subscriptions, topics } from './shop.ts';
 import { createStage, type Stage } from './stage.ts';
 import { createQueue } from './tasks.ts';
 
@@ -115,8 +115,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     'dead letters to send again': plan.redrivesAtMs.length > 0 ? letters.waiting() : 0,
   });
   const lastCallMs = Math.max(...plan.acts.map(({ atMs }) => atMs), ...plan.messages.map(({ againMs = 0 }) => againMs));
-  // A pull keeps the delivery of a hung handler until its extension ends, and for a minute after that.
-  const quietMinutes = () => (billedBy === 'connect' && seen.hung.length > 0 ? maxExtensionMs / minute + 2 : 3);
+  // A hung handler keeps a timer until `maxRunMs`. An earlier version keeps a pulled delivery for a minute longer than its extension.
+  const quietMinutes = () => (seen.hung.length > 0 ? Math.max(maxRunMs, billedBy === 'connect' ? maxExtensionMs : 0) / minute + 2 : 3);
   let standing = new Map<string, number>();
   await time.runUntil(startMs + plan.troubledMs);
   // What is repeated is repeated once a lease is over, so the run goes on for some minutes in which nothing is left.
@@ -236,7 +236,12 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
 
   function restartHung(): void {
     for (const { stream, machine, beganAtMs } of seen.hung)
-      if (stream !== undefined && (!isCurrent(machine) || seen.released.includes(machine)) && machine.isAlive() && sinceMs() >= Math.max(beganAtMs, plan.troubledMs) + restartAfterMs)
+      if (
+        stream !== undefined &&
+        (!isCurrent(machine) || seen.released.includes(machine)) &&
+        machine.isAlive() &&
+        sinceMs() >= Math.max(beganAtMs, plan.troubledMs) + restartAfterMs
+      )
         strike({ kind: 'kill', place: programs.findIndex((program) => program.machine === machine), forMs: 0 });
   }
 }

@@ -89,7 +89,14 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
 
   /** Consecutive messages of a stream share a transaction. If its commit is rejected, they run again one by one, like a batch that is split. */
   const groupOf = ({ stream, transactionAtMs }: Run) =>
-    seen.runs.filter((run) => stream && run.machine === machine && run.subscriber === subscriber && run.stream === stream && run.transactionAtMs === transactionAtMs);
+    seen.runs.filter(
+      (run) =>
+        stream &&
+        run.machine === machine &&
+        run.subscriber === subscriber &&
+        run.stream === stream &&
+        run.transactionAtMs === transactionAtMs,
+    );
 
   /** One bad message fails its whole batch. */
   const followSteps = (call: readonly Run[], given: Given): End | Promise<End> | undefined => {

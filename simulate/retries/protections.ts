@@ -7,10 +7,16 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a parked message waits for its retry', bug: remove },
   { name: 'the back-off doubles', bug: force(true) },
   { name: 'a subscription without a policy gets a back-off', bug: force(false) },
-  { name: 'a message is acked only if its wait is stored', bug: rewrite("$_('storeUnavailable', $_)", "{ kind: 'ack', reason: 'scheduled' }") },
+  {
+    name: 'a message is acked only if its wait is stored',
+    bug: rewrite("$_('storeUnavailable', $_)", "{ kind: 'ack', reason: 'scheduled' }"),
+  },
   { name: 'a stored retry is kept until its dead letter is saved', bug: setValue("{ kind: 'ack', reason: 'processed' }") },
   { name: 'a timer ends the wait of a stream', bug: setValue('true') },
-  { name: 'a stream stops at a message that waits', bug: rewrite('$_($verdict, $_)', "$verdict.wait ? { kind: 'passes', verdict: { kind: 'ack', reason: 'parked' }, blocked: null } : $0") },
+  {
+    name: 'a stream stops at a message that waits',
+    bug: rewrite('$_($verdict, $_)', "$verdict.wait ? { kind: 'passes', verdict: { kind: 'ack', reason: 'parked' }, blocked: null } : $0"),
+  },
   { name: 'a stored duplicate is deleted before its dedup record expires', bug: setValue('$0 * 200') },
   { name: 'a requested wait is not an attempt', bug: force(false) },
   { name: 'a requested wait is not an attempt in a stream', bug: force(true) },

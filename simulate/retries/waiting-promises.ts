@@ -135,7 +135,9 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         each(deliveriesIn(outcome), (delivery) => faultOfLetter(outcome, delivery)),
         each(
           // Version 0.3.0 repeats the last attempt while its dead letter cannot be published.
-          followedIn(outcome, 'failed').filter(({ run }) => run.stream && run.attempt === run.subscriber.retry?.attempts && isCurrent(run.machine)),
+          followedIn(outcome, 'failed').filter(
+            ({ run }) => run.stream && run.attempt === run.subscriber.retry?.attempts && isCurrent(run.machine),
+          ),
           ({ run, next }) => !mayBeUnrecorded(outcome, run, next) && `${nameOf(run)} ran again after its last attempt`,
         ),
         each(outcome.runs, (run) => {

@@ -77,7 +77,8 @@ export function startInstance(world: World, place: number): Instance {
   const afterAnswer = () => {
     for (const run of seen.runs.filter((one) => one.machine === machine && !one.end && !isCovered(one))) {
       // `close` rolls back the transaction of a handler that ignores its signal, and answers the request.
-      if (state !== 'open' && run.subscriber.transaction && run.signal.aborted) Object.assign(run, { end: 'interrupted', endedAtMs: sinceMs() });
+      if (state !== 'open' && run.subscriber.transaction && run.signal.aborted)
+        Object.assign(run, { end: 'interrupted', endedAtMs: sinceMs() });
       else seen.strays.push({ run, what: 'went on' });
     }
     if (unanswered.size > 0) return;
