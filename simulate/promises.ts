@@ -1,4 +1,5 @@
 import { each, type SimulatedPromise } from './checks.ts';
+import { isCurrent } from './library.ts';
 import { lateMs } from './machine.ts';
 import { type Bill, bookOf, type Effect, type Outcome } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
@@ -145,7 +146,9 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A message that crashes its process is no longer retried',
     check({ deadly, failovers, plan: { setup } }) {
-      const most = setup.maxAttempts * (1 + (setup.store === 'redis' ? failovers.length : 0));
+      // Version 0.3.0 does not isolate a last attempt, so the current version repeats it in isolation.
+      const unisolated = Number(deadly.some(({ machine }) => !isCurrent(machine)));
+      const most = (setup.maxAttempts + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
       // A death within a group of numbers counts for the first of them.
       const uncounted = deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1;
       return each(byMessage(deadly), ({ 0: run, length }) => length > most + uncounted && `${run?.key} took ${length} processes down`);
