@@ -2,6 +2,7 @@ import { expect, onTestFinished } from 'vitest';
 import type {
   BatchOptions,
   BatchTransactionContext,
+  ConnectOptions,
   Delivered,
   Outgoing,
   Subscribed,
@@ -10,12 +11,12 @@ import type {
 } from '../../../src/entry/index.ts';
 import { newKeyPrefix } from '../../support/unique-names.ts';
 import type { Cell } from './cells.ts';
+import { startHangingWorker } from './hanging-worker.ts';
 import { startLoadBalancer } from './load-balancer.ts';
 import type { Project } from './project.ts';
-import { deadLetterTopic } from './stores.ts';
 
 /** The context of any kind of handler. `transaction` and `send` exist only in a transaction. */
-type AnyContext = BatchTransactionContext<unknown> & { readonly idempotencyKey?: string };
+type AnyContext = BatchTransactionContext<unknown> & { readonly idempotencyKey?: string; readonly fence?: number };
 
 /** One call of the handler. Without `batch`, it has one message. */
 export type Call = {
@@ -40,7 +41,7 @@ const nameOf = ({ attributes }: Pick<Delivered, 'attributes'>): string => String
  * A new topic and subscription, with one interface for all cells.
  *
  * Handling a message has an effect. In a transaction, that is a write made before the row's handler runs, so it must be rolled back after a
- * failure. Otherwise, it is recorded when the row's handler succeeds.
+ * failure. Otherwise, it is recorded when the row's handler succeeds in time.
  */
 export async function createConsumer(project: Project, cell: Cell) {
   const { ptk, store, emulator } = project;
@@ -57,6 +58,8 @@ export async function createConsumer(project: Project, cell: Cell) {
   const calls: Call[] = [];
   const succeeded: string[] = [];
   const groups = new Map<string, string>();
+  const released = Promise.withResolvers<void>();
+  const mode = { transaction: cell.transaction, ...(cell.batch && { batch: { size: 3, waitMs: 10 } }) };
   let serial = 0;
 
   const streamOf = (group: string) => `${subscription}-${group}`;
@@ -68,14 +71,20 @@ export async function createConsumer(project: Project, cell: Cell) {
     return { key: name, attributes: { name }, text: JSON.stringify(name), ...order, ...fields };
   }
 
-  const recording = (handle: Handle) => async (input: Delivered | Delivered[], context: AnyContext) => {
+  const recording = (handle: Handle, hasTimeout: boolean) => async (input: Delivered | Delivered[], context: AnyContext) => {
     const messages = [input].flat();
     const names = messages.map(nameOf);
     const idempotencyKeys = messages.map((message) => context.idempotencyKey ?? context.idempotencyKeyOf(message));
     const call = { names, messages, idempotencyKeys, context, atMs: emulator.time.nowMs() };
     calls.push(call);
-    if (cell.transaction) for (const name of names) await store.write(ptk, context.transaction, subscription, { serial: ++serial, name });
+    for (const name of cell.transaction ? names : []) {
+      const written = store.write(ptk, context.transaction, subscription, { serial: ++serial, name });
+      // Waiting could exceed the timeout on a busy machine. The commit queues behind the write, and a lost write shows in the effects.
+      if (hasTimeout) written.catch(() => {});
+      else await written;
+    }
     const result = await handle(call);
+    if (hasTimeout && context.signal.aborted) return result;
     const verdicts: (Verdict | undefined)[] = Array.isArray(result) ? result : names.map(() => result);
     succeeded.push(...names.filter((_, index) => (verdicts[index]?.kind ?? 'ack') === 'ack'));
     return result;
@@ -83,20 +92,15 @@ export async function createConsumer(project: Project, cell: Cell) {
 
   async function start(handle: Handle, { closeTimeoutMs = 30_000, ...given }: Options, worker: Project['ptk']): Promise<Subscribed> {
     // The overloads of `subscribe` and `receive` need to know the mode at compile time.
-    const handler = recording(handle) as () => unknown;
-    const options = { transaction: cell.transaction, ...(cell.batch && { batch: { size: 3, waitMs: 10 } }), ...given } as SubscribeOptions;
-    if (!balancer) return worker.subscribe(subscription, handler, { ...options, pull: { closeTimeoutMs } });
+    const handler = recording(handle, (given.timeoutMs ?? given.dedup?.maxRunMs) !== undefined) as () => unknown;
+    const options = { ...mode, ...given } as SubscribeOptions;
+    if (!balancer) return worker.subscribe(subscription, handler, { ...options, pull: { ...given.pull, closeTimeoutMs } });
     const receiver = await worker.receive(subscription, handler, { ...options, closeTimeoutMs, endpoint: balancer.url, token: 'platform' });
     balancer.receivers.add(receiver);
     return { ...receiver, close: () => receiver.close().then(() => void balancer.receivers.delete(receiver)) };
   }
 
   async function deadLetters(): Promise<DeadLetter[]> {
-    if (cell.store === 'redis')
-      return project
-        .backlog(deadLetterTopic)
-        .filter(({ attributes }) => attributes['ptk-dead-source']?.endsWith(`/${subscription}`))
-        .map((message) => ({ name: nameOf(message), reason: message.attributes['ptk-dead-reason'] }));
     const found: DeadLetter[] = [];
     for await (const letter of ptk.deadLetters.list({ consumer: subscription })) found.push({ ...letter, name: nameOf(letter.message) });
     return found;
@@ -112,6 +116,7 @@ export async function createConsumer(project: Project, cell: Cell) {
   return {
     cell,
     ptk,
+    emulator,
     /** Also the name of the topic. */
     subscription,
     /** The stream of the messages that have no `group`. */
@@ -121,23 +126,72 @@ export async function createConsumer(project: Project, cell: Cell) {
     attemptsOf: (name: string) => runsOf(name).map(({ context }) => context.attempt),
     deadLetters,
     publish: (...drafts: (string | Draft)[]) => ptk.publish(subscription, drafts.map(outgoing)),
+    /** The log lines of this test whose text or fields contain `part`. */
+    logged: (part: string) => project.logLines.filter((line) => JSON.stringify(line).includes(part)),
+    metrics: (metric: string) => project.metrics.filter(({ name, consumer }) => name === metric && consumer === subscription),
+
+    /** A handler that ignores its signal, and returns only after `release` or at the end of the test. */
+    hang: () => released.promise,
+    release: () => released.resolve(),
+    /** A handler that succeeds, but whose transaction cannot commit. */
+    rejectCommit: async ({ context }: Call) => void (await store.writeInvalid(ptk, context.transaction)),
+    /** Some I/O that the toolkit does not know about. */
+    roundTrip: () => topic.getMetadata(),
+
+    /** Waits for calls of the handler. Unlike `settled`, it does not look for stored work, so the worker must find that by itself. */
+    untilCalls: (count: number) => expect.poll(() => emulator.time.settled().then(() => calls.length)).toBeGreaterThanOrEqual(count),
+    endBackOff: (key: string, worker = ptk) =>
+      cell.order === 'stream' ? worker.streams.resume(subscription, streamOf('main')) : worker.retryNow(subscription, key),
+
+    /**
+     * Starts a worker process, publishes the drafts, and kills the process once `count` messages are in its handler. Then lets its leases expire.
+     * @returns the names of the messages whose handler had started
+     */
+    async crash(count: number, { poolSize = 10, ...given }: Options & { poolSize?: number }, drafts: readonly (string | Draft)[] = []) {
+      // A lease lasts at least as long as the ack deadline.
+      await ptk.pubsub.subscription(subscription).setMetadata({ ackDeadlineSeconds: 60 });
+      // The worker's clock stands still, at the time by which nacked messages have been redelivered.
+      const backOffMs = 10_000;
+      const worker = await startHangingWorker({
+        projectId: ptk.projectId,
+        queues: project.queues,
+        env: emulator.env,
+        nowMs: emulator.time.nowMs() + backOffMs,
+        address: store.address,
+        poolSize,
+        subscription,
+        endpoint: balancer?.url,
+        options: { ...mode, ...given },
+      });
+      balancer?.receivers.add(worker);
+      await emulator.time.advance(backOffMs);
+      if (drafts.length > 0) await ptk.publish(subscription, drafts.map(outgoing));
+      await expect.poll(() => worker.started.length).toBeGreaterThanOrEqual(count);
+      await worker.kill();
+      balancer?.receivers.delete(worker);
+      await emulator.time.advance(120_000);
+      return worker.started;
+    },
 
     /** Subscribes or receives until the test ends. */
     async start(handle: Handle = () => {}, options: Options = {}, worker = ptk): Promise<Subscribed> {
       const subscribed = await start(handle, options, worker);
-      onTestFinished(() => subscribed.close());
+      onTestFinished(() => {
+        released.resolve();
+        return subscribed.close();
+      });
       return subscribed;
     },
 
     /** A new connection, which stands for another process. */
-    async newWorker() {
-      const worker = await project.newConnection();
+    async newWorker(options?: ConnectOptions, poolSize?: number) {
+      const worker = await project.newConnection(options, poolSize);
       onTestFinished(() => worker.close());
       return worker;
     },
 
     /** A pull consumer of another topic. */
-    downstream: () => createConsumer(project, { ...cell, transport: 'pull', transaction: false, batch: false }),
+    downstream: ({ transaction = false } = {}) => createConsumer(project, { ...cell, transport: 'pull', transaction, batch: false }),
 
     /** Finishes the work that is due, and then moves the clock. */
     async advance(ms: number): Promise<void> {

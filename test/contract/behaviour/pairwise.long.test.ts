@@ -1,4 +1,4 @@
 import { pairwiseCells } from './cells.ts';
 import { testTable } from './table.ts';
 
-testTable(pairwiseCells, ({ isLong }) => isLong === true);
+testTable(pairwiseCells, ({ tier }) => tier === 'long');

@@ -17,4 +17,4 @@ test('every row runs in a selected cell', () => {
   expect(new Set(pairwiseCells.flatMap(rowsOf))).toEqual(new Set(rows));
 });
 
-testTable(pairwiseCells, ({ isLong }) => !isLong);
+testTable(pairwiseCells, ({ tier }) => tier === undefined);

@@ -1,5 +1,5 @@
 import { manualTime, startEmulator } from '../../../src/entry/emulator.ts';
-import { connect } from '../../../src/entry/index.ts';
+import { type ConnectOptions, connect } from '../../../src/entry/index.ts';
 import { newProjectId } from '../../support/unique-names.ts';
 import type { Cell } from './cells.ts';
 import { openStore } from './stores.ts';
@@ -11,15 +11,19 @@ export async function openProject(cell: Cell) {
   const projectId = newProjectId();
   const emulator = await startEmulator({ time: manualTime() });
   const store = await openStore[cell.store](projectId, emulator.time);
-  const logLines: string[] = [];
-  const keep = (fields: object, text: string) => void logLines.push(`${text} ${JSON.stringify(fields)}`);
-  const newConnection = () =>
+  const logLines: { text: string; fields: object }[] = [];
+  const metrics: Record<string, unknown>[] = [];
+  const queues = [`projects/${projectId}/locations/local/queues/ptk`];
+  const keep = (fields: object, text: string) => void logLines.push({ text, fields });
+  const newConnection = (options: ConnectOptions = {}, poolSize?: number) =>
     connect({
       projectId,
       emulator,
-      queues: [`projects/${projectId}/locations/local/queues/ptk`],
+      queues,
+      meter: { record: (name, attributes) => void metrics.push({ ...attributes, name }) },
       log: { debug: keep, info: keep, warn: keep, error: keep },
-      ...store.options(),
+      ...store.options(poolSize),
+      ...options,
     });
   const ptk = await newConnection();
   return {
@@ -27,6 +31,8 @@ export async function openProject(cell: Cell) {
     store,
     ptk,
     logLines,
+    metrics,
+    queues,
     newConnection,
     /** The messages that a subscription has not acked. */
     backlog(subscription: string) {

@@ -13,17 +13,24 @@ export type Effect = { readonly serial: number; readonly name: string };
 
 /** What differs between stores: the options of `connect`, and how the application writes to its database. */
 export type Store = {
-  options(): ConnectOptions;
+  /** With `poolSize`, Postgres gets a separate pool. */
+  options(poolSize?: number): ConnectOptions;
+  /** How another process reaches the store. */
+  readonly address: { readonly postgres?: { url: string; schema: string }; readonly redis?: { url: string; deadLetterTopic: string } };
+  /** Makes a write that the database rejects only at the commit. */
+  writeInvalid(ptk: Toolkit, transaction: unknown): Promise<unknown>;
   write(ptk: Toolkit, transaction: unknown, subscription: string, effect: Effect): Promise<unknown>;
   committed(ptk: Toolkit, subscription: string): Promise<Effect[]>;
   close(): Promise<void>;
 };
 
-/** With Redis, dead letters go to this topic instead of the database. */
-export const deadLetterTopic = 'dead';
+/** With Redis, dead letters are also copied to this topic. */
+const deadLetterTopic = 'dead';
 
 const firestore: Store = {
   options: () => ({}),
+  address: {},
+  writeInvalid: async (ptk, transaction) => (transaction as Transaction).update(ptk.firestore.doc('orders/missing'), { paid: true }),
   write: async (ptk, transaction, subscription, effect) =>
     (transaction as Transaction).create(ptk.firestore.doc(`${subscription}/${effect.serial}`), effect),
   committed: async (ptk, subscription) =>
@@ -37,25 +44,40 @@ export const openStore: Record<Cell['store'], (projectId: string, time: Time) =>
   async redis(_, time) {
     const client = await connectedRedis(inject('redisUrl'));
     const redis = inManualTime(client, time);
-    return { ...firestore, options: () => ({ redis, deadLetterTopic }), close: async () => client.destroy() };
+    return {
+      ...firestore,
+      address: { redis: { url: inject('redisUrl'), deadLetterTopic } },
+      options: () => ({ redis, deadLetterTopic }),
+      close: async () => client.destroy(),
+    };
   },
 
   async postgres(projectId) {
     const schema = projectId.replaceAll('-', '_');
-    const pool = new pg.Pool({ connectionString: inject('postgresUrl'), max: 20 });
+    const url = inject('postgresUrl');
+    const pools: pg.Pool[] = [];
+    const newPool = (max: number) => {
+      const created = new pg.Pool({ connectionString: url, max });
+      pools.push(created);
+      return created;
+    };
+    const pool = newPool(20);
     await pool.query(`
       create schema ${schema};
+      create table ${schema}.deferred (id integer unique deferrable initially deferred);
       create table ${schema}.effects (subscription text, serial integer, name text)`);
     return {
-      // Only `write` uses the transaction, so all stores share one type of connection.
-      options: () => ({ database: postgres(pool, { schema }) as never }),
+      // Only the writes use the transaction, so all stores share one type of connection.
+      options: (poolSize) => ({ database: postgres(poolSize ? newPool(poolSize) : pool, { schema }) as never }),
+      address: { postgres: { url, schema } },
+      writeInvalid: (_, transaction) => (transaction as pg.PoolClient).query(`insert into ${schema}.deferred values (1), (1)`),
       write: (_, transaction, subscription, { serial, name }) =>
         (transaction as pg.PoolClient).query(`insert into ${schema}.effects values ($1, $2, $3)`, [subscription, serial, name]),
       committed: async (_, subscription) =>
         (await pool.query(`select serial, name from ${schema}.effects where subscription = $1 order by serial`, [subscription])).rows,
       async close() {
         await pool.query(`drop schema ${schema} cascade`);
-        await pool.end();
+        await Promise.all(pools.map((one) => one.end()));
       },
     };
   },

@@ -3,7 +3,8 @@ import { stretchSystemTimeouts } from '../../support/patient-system.ts';
 import { type Cell, titleOf } from './cells.ts';
 import { createConsumer } from './consumer.ts';
 import { openProject, type Project } from './project.ts';
-import { type Row, rowsOf } from './rows.ts';
+import type { Row } from './row.ts';
+import { rowsOf } from './rows.ts';
 
 /** Store timeouts follow the real clock. They are all longer than this, and must not expire on a busy machine. */
 const shortestTimeoutMs = 6_000;
@@ -22,7 +23,7 @@ export function testTable(cells: readonly Cell[], isSelected: (row: Row) => bool
         test(title, async () => {
           stretchSystemTimeouts(shortestTimeoutMs);
           project.logLines.length = 0;
-          onTestFailed(() => console.log(project.logLines.join('\n')));
+          onTestFailed(() => console.log(project.logLines.map((line) => JSON.stringify(line)).join('\n')));
           await run(await createConsumer(project, cell));
         });
     });

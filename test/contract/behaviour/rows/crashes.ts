@@ -1,0 +1,86 @@
+import { expect } from 'vitest';
+import type { Cell } from '../cells.ts';
+import { abc, batchesOf, countingOverlap, deadAfter, minute, oneHandlerPool, type Row, unrelated, usesPool } from '../row.ts';
+
+const givenUp = (names: readonly string[]) => Object.fromEntries(names.map((name) => [name, 'attempts']));
+
+/** Limits under which only one handler starts. */
+const waits = [
+  { what: 'a connection', where: usesPool, options: { poolSize: oneHandlerPool } },
+  { what: 'its batch', where: ({ batch }: Cell) => batch, options: { concurrency: 1 } },
+  { what: 'the rate limit', where: () => true, options: { rate: { perSecond: 0.05 } } },
+];
+
+export const crashRows: readonly Row[] = [
+  {
+    title: 'after a crash, the messages that were running run alone, one at a time',
+    tier: 'nightly',
+    async run({ start, advance, expectResult, attemptsOf, cell, crash, roundTrip }) {
+      await crash(3, { ...deadAfter(2), ...batchesOf(3, cell) }, unrelated(...abc));
+      const { handle, mostAtOnce } = countingOverlap(roundTrip);
+      await start(handle, deadAfter(2));
+      await advance(2 * minute);
+      await expectResult(abc);
+      expect(mostAtOnce()).toBe(1);
+      // The crash of a batch counts for none of its messages.
+      expect(abc.map(attemptsOf)).toEqual(abc.map(() => [cell.batch ? 1 : 2]));
+    },
+  },
+  {
+    title: 'a second crash does not give up the neighbours of the message that caused it',
+    tier: 'nightly',
+    async run({ start, advance, expectResult, cell, crash }) {
+      await crash(3, { ...deadAfter(2), ...batchesOf(3, cell) }, unrelated(...abc));
+      const suspects = await crash(1, deadAfter(2));
+      expect(suspects).toHaveLength(1);
+      await start(undefined, deadAfter(2));
+      await advance(2 * minute);
+      const dead = cell.batch ? [] : suspects;
+      await expectResult(
+        abc.filter((name) => !dead.includes(name)),
+        givenUp(dead),
+      );
+    },
+  },
+  {
+    title: 'a message that crashes alone on every attempt is given up, also without the retry option',
+    tier: 'nightly',
+    async run({ start, publish, advance, expectResult, crash }) {
+      const options = { dedup: { maxAttempts: 2 } };
+      await crash(1, options, ['a']);
+      await crash(1, options);
+      await start(undefined, options);
+      await publish('b');
+      await advance(2 * minute);
+      await expectResult(['b'], givenUp(['a']));
+    },
+  },
+  {
+    title: 'with one attempt, no handler that was running in a crash runs again',
+    tier: 'nightly',
+    async run({ start, advance, expectResult, calls, cell, crash }) {
+      await crash(3, { ...deadAfter(1), ...batchesOf(3, cell) }, unrelated(...abc));
+      await start(undefined, deadAfter(1));
+      await advance(2 * minute);
+      await expectResult([], givenUp(abc));
+      expect(calls).toEqual([]);
+    },
+  },
+  ...waits.map(
+    ({ what, where, options }): Row => ({
+      title: `a message that waits for ${what} during a crash keeps its only attempt`,
+      where,
+      tier: 'nightly',
+      async run({ start, advance, expectResult, cell, crash }) {
+        const started = await crash(1, { ...deadAfter(1), ...batchesOf(1, cell), ...options }, unrelated(...abc));
+        expect(started).toHaveLength(1);
+        await start(undefined, deadAfter(1));
+        await advance(2 * minute);
+        await expectResult(
+          abc.filter((name) => !started.includes(name)),
+          givenUp(started),
+        );
+      },
+    }),
+  ),
+];

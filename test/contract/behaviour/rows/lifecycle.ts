@@ -1,0 +1,103 @@
+import { once } from 'node:events';
+import { expect } from 'vitest';
+import type { Call } from '../consumer.ts';
+import {
+  abc,
+  batchesOf,
+  deadAfter,
+  fail,
+  isOrdered,
+  minute,
+  namesIn,
+  oneHandlerPool,
+  type Row,
+  second,
+  threeAttempts,
+  unrelated,
+  usesPool,
+} from '../row.ts';
+
+const stops = ['pause', 'close'] as const;
+
+export const lifecycleRows: readonly Row[] = [
+  {
+    title: 'no handler starts between pause and resume',
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, calls }) {
+      const subscribed = await start();
+      subscribed.pause();
+      await publish(...abc);
+      await advance(second);
+      expect(calls).toEqual([]);
+      subscribed.resume();
+      await advance(minute);
+      await expectResult(abc);
+    },
+  },
+  {
+    title: 'close aborts a handler that outlasts its timeout, and another worker continues',
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, newWorker, calls }) {
+      const untilAborted = ({ context: { signal } }: Call) => (signal.aborted ? fail() : once(signal, 'abort').then(fail));
+      const first = await start(untilAborted, { ...threeAttempts, closeTimeoutMs: 1 });
+      await publish('a');
+      await expect.poll(() => calls.length).toBe(1);
+      await first.close();
+      expect(calls[0]?.context.signal.aborted).toBe(true);
+      await publish('b');
+      await start(undefined, threeAttempts, await newWorker());
+      await advance(2 * minute);
+      await expectResult(['a', 'b']);
+    },
+  },
+  ...stops.map(
+    (stop): Row => ({
+      title: `after ${stop}, no message of a stored backlog starts, and another worker continues at once`,
+      where: isOrdered,
+      tier: 'long',
+      async run({ start, publish, advance, expectResult, calls, cell, newWorker, endBackOff }) {
+        const options = { retry: { minMs: 60 * minute, maxMs: 60 * minute }, ...batchesOf(1, cell) };
+        let stopped: unknown;
+        const first = await start(async ({ names }) => {
+          if (calls.length === 1) await fail();
+          if (names.includes('b')) stopped = first[stop]();
+        }, options);
+        await publish(...abc, 'd');
+        await advance(15 * second);
+        await endBackOff('a');
+        await advance(2 * second);
+        await stopped;
+        await expectResult(['a', 'b']);
+        await start(undefined, options, await newWorker());
+        // A paused receiver still gets every other request.
+        await advance(cell.transport === 'push' ? minute : 2 * second);
+        await expectResult([...abc, 'd']);
+        expect(namesIn(calls)).toEqual(['a', ...abc, 'd']);
+      },
+    }),
+  ),
+  ...stops.map(
+    (stop): Row => ({
+      title: `after ${stop}, a message that waits for a slot or a connection does not start, and keeps its attempt`,
+      tier: 'nightly',
+      async run({ start, publish, advance, expectResult, calls, cell, ptk, newWorker, hang, release, untilCalls, emulator }) {
+        const options = { ...deadAfter(1), ...batchesOf(1, cell) };
+        const first = await start(hang, { ...options, concurrency: usesPool(cell) ? 10 : 1 }, await newWorker({}, oneHandlerPool));
+        await publish('a', 'b', ...unrelated('x'));
+        await untilCalls(1);
+        // Returns once the other messages have arrived and only wait for the handler.
+        await emulator.time.advance(0);
+        const stopped = first[stop]();
+        release();
+        await stopped;
+        await ptk.settled();
+        expect(calls).toHaveLength(1);
+        // A paused receiver would still get every other request.
+        if (cell.transport === 'push') await first.close();
+        await start(undefined, options);
+        await advance(30 * second);
+        await expectResult(['a', 'b', 'x']);
+      },
+    }),
+  ),
+];

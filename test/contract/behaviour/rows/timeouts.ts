@@ -1,0 +1,107 @@
+import { expect } from 'vitest';
+import type { Call } from '../consumer.ts';
+import { abc, deadAfter, fail, fullBatchesOf, isOrdered, onB, type Row, second, threeAttempts, unrelated } from '../row.ts';
+
+/** Real time. A call that does not hang returns before any timer can fire, so a busy machine changes nothing. */
+const timeoutMs = 10;
+const abortReason = ({ context }: Call): unknown => context.signal.reason?.name;
+
+export const timeoutRows: readonly Row[] = [
+  {
+    title: 'timeoutMs aborts a first delivery and its stored retry, and each is a failed attempt that frees its slot',
+    async run({ start, publish, advance, expectResult, runsOf, attemptsOf, deadLetters, hang }) {
+      await start(onB(hang), { ...deadAfter(2), timeoutMs, concurrency: 1 });
+      await publish('b');
+      await advance(15 * second);
+      expect(attemptsOf('b')).toEqual([1]);
+      await publish('c');
+      await advance(30 * second);
+      await expectResult(['c'], { b: 'attempts' });
+      expect(attemptsOf('b')).toEqual([1, 2]);
+      expect(runsOf('b').map(abortReason)).toEqual(['TimeoutError', 'TimeoutError']);
+      expect(await deadLetters()).toMatchObject([{ attempts: 2, error: { name: 'TimeoutError' } }]);
+    },
+  },
+  {
+    title: 'a result that arrives after the timeout is not committed',
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, attemptsOf, ptk, hang, release }) {
+      await start(hang, { ...threeAttempts, timeoutMs });
+      await publish('a');
+      await ptk.settled();
+      release();
+      await advance(15 * second);
+      await expectResult([]);
+      await advance(15 * second);
+      await expectResult(['a']);
+      expect(attemptsOf('a')).toEqual([1, 2]);
+    },
+  },
+  {
+    title: 'timeoutMs applies to a message that was stored behind a retry',
+    where: isOrdered,
+    tier: 'nightly',
+    async run({ start, publish, advance, expectResult, calls, runsOf, ptk, hang }) {
+      await start((call) => (calls.length === 1 ? fail() : onB(hang)(call)), { ...deadAfter(2), timeoutMs, concurrency: 1 });
+      await publish('a');
+      await ptk.settled();
+      await publish('b', 'c');
+      await advance(90 * second);
+      await expectResult(['a', 'c'], { b: 'attempts' });
+      expect(runsOf('b').map(abortReason)).toEqual(['TimeoutError', 'TimeoutError']);
+    },
+  },
+  {
+    title: 'timeoutMs applies to the retry of a dead letter',
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, calls, deadLetters, ptk, subscription, hang }) {
+      await start(
+        onB(() => (calls.length === 1 ? fail() : hang())),
+        { ...deadAfter(1), timeoutMs, concurrency: 1 },
+      );
+      await publish('b');
+      await ptk.settled();
+      await ptk.deadLetters.retry({ consumer: subscription });
+      await advance(2 * second);
+      await publish('c');
+      await expectResult(['c'], { b: 'attempts' });
+      expect(await deadLetters()).toMatchObject([{ attempts: 2, error: { name: 'TimeoutError' } }]);
+    },
+  },
+  {
+    title: 'a batch that times out is split, and only the message that hangs uses an attempt',
+    where: ({ batch }) => batch,
+    async run({ start, publish, expectResult, calls, attemptsOf, hang }) {
+      await start(onB(hang), { ...fullBatchesOf(3), ...deadAfter(1), timeoutMs });
+      await publish(...unrelated(...abc));
+      await expect.poll(() => calls[0]?.names).toHaveLength(3);
+      await expectResult(['a', 'c'], { b: 'attempts' });
+      expect(attemptsOf('b')).toEqual([1]);
+    },
+  },
+  {
+    title: 'dedup.maxRunMs acts like timeoutMs',
+    tier: 'nightly',
+    async run({ start, publish, expectResult, calls, ptk, hang }) {
+      await start(onB(hang), { ...deadAfter(1), dedup: { maxRunMs: second }, concurrency: 1 });
+      await publish('b');
+      await expect.poll(() => calls.map(abortReason)).toEqual(['TimeoutError']);
+      await ptk.settled();
+      await publish('c');
+      await expectResult(['c'], { b: 'attempts' });
+    },
+  },
+  {
+    title: 'a subscription is hung while as many calls as it has slots ignore their timeout, until a call returns',
+    tier: 'long',
+    async run({ start, publish, ptk, hang }) {
+      await start(({ names }) => (names.includes('c') ? undefined : hang()), { ...deadAfter(1), timeoutMs, concurrency: 2 });
+      for (const [name, state] of Object.entries({ a: 'running', b: 'hung', c: 'running' })) {
+        await publish(name);
+        await ptk.settled();
+        const ok = state === 'running';
+        expect(await ptk.health()).toMatchObject({ ok, subscriptions: [{ ok, state }] });
+      }
+    },
+  },
+];

@@ -1,0 +1,117 @@
+import type { PoolClient } from 'pg';
+import { expect } from 'vitest';
+import {
+  abc,
+  batchesOf,
+  deadAfter,
+  fail,
+  inTransaction,
+  minute,
+  oneHandlerPool,
+  type Row,
+  second,
+  threeAttempts,
+  unrelated,
+  usesPool,
+  whileBWaits,
+} from '../row.ts';
+
+export const transactionRows: readonly Row[] = [
+  {
+    title: 'send publishes only if its transaction commits',
+    where: ({ transaction }) => transaction,
+    async run({ start, publish, advance, expectResult, runsOf, downstream, cell }) {
+      const next = await downstream();
+      await next.start();
+      await start(async ({ messages, names, context }) => {
+        for (const message of messages) {
+          const sent = { topic: next.subscription, stream: next.stream, text: 'receipt', attributes: { name: message.json() } };
+          await context.send(sent, message);
+        }
+        if (names.includes('b') && runsOf('b').length < 2) await fail();
+      }, threeAttempts);
+      await publish(...abc);
+      await next.expectResult(whileBWaits(cell));
+      await advance(30 * second);
+      await expectResult(abc);
+      await next.expectResult(abc);
+    },
+  },
+  {
+    title: 'a rejected commit counts as an attempt, backs off and keeps its error',
+    where: inTransaction,
+    async run({ start, publish, advance, expectResult, attemptsOf, deadLetters, rejectCommit }) {
+      await start(rejectCommit, deadAfter(2));
+      await publish('a');
+      await advance(15 * second);
+      expect(attemptsOf('a')).toEqual([1]);
+      await advance(15 * second);
+      await expectResult([], { a: 'attempts' });
+      expect(attemptsOf('a')).toEqual([1, 2]);
+      expect(await deadLetters()).toMatchObject([{ attempts: 2, error: { name: expect.any(String) } }]);
+    },
+  },
+  {
+    title: "another service's error counts as an attempt, even with the code of Firestore's contention",
+    where: inTransaction,
+    async run({ start, publish, expectResult, calls }) {
+      await start(() => Promise.reject(Object.assign(new Error('aborted by another service'), { code: 10 })), deadAfter(1));
+      await publish('a');
+      await expectResult([], { a: 'attempts' });
+      expect(calls).toHaveLength(1);
+    },
+  },
+  {
+    title: 'a handler that outlasts its Firestore transaction uses an attempt',
+    where: ({ store, transaction }) => transaction && store !== 'postgres',
+    tier: 'nightly',
+    async run({ start, publish, advance, expectResult, calls, hang, release, untilCalls, emulator }) {
+      const leaseMs = 60 * minute;
+      await start(hang, { ...deadAfter(1), dedup: { leaseMs }, fifo: { leaseMs, onPoison: 'deadLetter' } });
+      await publish('a');
+      await untilCalls(1);
+      await emulator.time.advance(61 * second);
+      release();
+      await advance(minute);
+      await expectResult([], { a: 'attempts' });
+      expect(calls).toHaveLength(1);
+    },
+  },
+  {
+    title: 'the signal aborts when Postgres ends the connection of a handler, and the attempt counts',
+    where: usesPool,
+    tier: 'long',
+    async run({ start, publish, expectResult, calls, hang, release }) {
+      await start(async ({ context }) => {
+        await (context.transaction as PoolClient).query('set local idle_in_transaction_session_timeout = 1');
+        await hang();
+      }, deadAfter(1));
+      await publish('a');
+      await expect.poll(() => calls[0]?.context.signal.aborted).toBe(true);
+      release();
+      await expectResult([], { a: 'attempts' });
+    },
+  },
+  {
+    title: 'subscriptions that share a pool take turns',
+    where: usesPool,
+    tier: 'long',
+    async run({ start, publish, expectResult, calls, cell, newWorker, downstream, hang, release, untilCalls, emulator }) {
+      const worker = await newWorker({}, oneHandlerPool);
+      const other = await downstream({ transaction: true });
+      const backlog = Array.from({ length: 20 }, (_, index) => `m${index}`);
+      const startedBefore = Promise.withResolvers<number>();
+      await start(hang, { ...batchesOf(1, cell), concurrency: backlog.length }, worker);
+      await other.start(() => startedBefore.resolve(calls.length), {}, worker);
+      await publish(...unrelated(...backlog));
+      await untilCalls(1);
+      // Each advance returns once the messages have arrived and only wait for the handler.
+      await emulator.time.advance(0);
+      await other.publish('x');
+      await emulator.time.advance(0);
+      release();
+      expect(await startedBefore.promise).toBeLessThan(backlog.length / 2);
+      await expectResult(backlog);
+    },
+  },
+];
