@@ -70,6 +70,9 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
   };
 }
 
+/** Firestore ends an idle transaction, but begins one only with its first read. A handler has the same limit whether or not anything is read. */
+const idleLimitMs = 60_000;
+
 /** One transaction for a handler call, with the dedup records of its messages and the cursors of their streams. */
 export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): BatchTransactions<Transaction> {
   withWorkarounds(db);
@@ -83,6 +86,7 @@ export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'no
       try {
         await db.runTransaction(
           async (transaction) => {
+            const sinceMs = clock.nowMs();
             const ids = [...new Set(documentIds)];
             const found = ids.length > 0 ? await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id))) : [];
             const markers = new Map(found.map((snapshot) => [snapshot.id, storedOf<DedupRecord>(snapshot)]));
@@ -100,6 +104,7 @@ export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'no
             }
             // The handler may have caught the error of an aborted read, and continued without its data.
             if (!writes || reads.areLost) throw nothing;
+            if (!reads.hasAny && clock.nowMs() - sinceMs > idleLimitMs) throw new Error(`the transaction has expired: it was idle for over ${idleLimitMs} ms`);
             for (const one of attempt.end()) writeTo(transaction, one);
             for (const { documentId, record, keepMs, expected } of writes.records) {
               const [ref, fields] = [documentIn('ptk-dedup', documentId), fieldsOf(record, clock, keepMs)];
@@ -236,15 +241,17 @@ const readNames: readonly PropertyKey[] = ['get', 'getAll', 'execute'];
 const writeNames: readonly PropertyKey[] = ['create', 'set', 'update', 'delete'];
 
 /** Whether a read of the transaction was aborted, by contention or by Firestore. The handler may have caught that error. */
-type Reads = { areLost: boolean };
+type Reads = { areLost: boolean; hasAny?: boolean };
 /** With RESOURCE_EXHAUSTED, INTERNAL and UNAVAILABLE. These codes say nothing about the stored data, and a retry may succeed. */
 const lostCodes: readonly unknown[] = [grpcCode.aborted, 8, 13, 14];
 
-const trackedRead = <T>(read: Promise<T>, reads: Reads): Promise<T> =>
-  read.catch((error: unknown) => {
+function trackedRead<T>(read: Promise<T>, reads: Reads): Promise<T> {
+  reads.hasAny = true;
+  return read.catch((error: unknown) => {
     reads.areLost ||= lostCodes.includes(codeOf(error));
     throw error;
   });
+}
 
 const handlersKey = Symbol('a transaction that the toolkit runs for a handler');
 export const isHandlers = (transaction: Transaction): boolean => Reflect.get(transaction, handlersKey) === true;

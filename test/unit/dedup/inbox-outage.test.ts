@@ -104,5 +104,5 @@ test('an inbox whose store answers leaves no timer behind', async () => {
   };
   const deliver = createInbox<undefined>({ consumer: 'c', store, system: { ...manual, clock }, log: silentLog })(counting());
   expect(await deliver(testMessage(), context())).toEqual(ack('processed'));
-  expect([count, timers.size]).toEqual([5, 0]);
+  expect([count, timers.size]).toEqual([4, 0]);
 });

@@ -171,6 +171,8 @@ export const retryRows: readonly Row[] = [
       await ptk.settled();
       await ptk.streams.resume(subscription, stream);
       await advance(second);
+      expect(calls).toHaveLength(2);
+      await advance(minute);
       await expectResult(['a']);
     },
   },

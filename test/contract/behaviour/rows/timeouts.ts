@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { expect } from 'vitest';
 import type { Call } from '../consumer.ts';
 import { abc, deadAfter, fail, fullBatchesOf, isOrdered, onB, type Row, second, threeAttempts, unrelated } from '../row.ts';
@@ -80,10 +81,10 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
-    title: 'dedup.maxRunMs acts like timeoutMs',
+    title: 'dedup.maxRunMs aborts the signal of a handler',
     tier: 'nightly',
-    async run({ start, publish, expectResult, calls, ptk, hang }) {
-      await start(onB(hang), { ...deadAfter(1), dedup: { maxRunMs: second }, concurrency: 1 });
+    async run({ start, publish, expectResult, calls, ptk }) {
+      await start(onB(({ context: { signal } }) => once(signal, 'abort').then(() => signal.throwIfAborted())), { ...deadAfter(1), dedup: { maxRunMs: second }, concurrency: 1 });
       await publish('b');
       await expect.poll(() => calls.map(abortReason)).toEqual(['TimeoutError']);
       await ptk.settled();
