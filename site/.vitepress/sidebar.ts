@@ -8,6 +8,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/in-order',
     'docs/delay',
     'docs/retries',
+    'docs/handlers',
     'docs/batches',
     'docs/types',
   ],
