@@ -208,7 +208,10 @@ test.each([
   await ptk.settled();
   const failures: unknown[] = [(await record())?.failure, (await queries().blocked(1)).rows[0]?.failure];
   for await (const letter of ptk.deadLetters.list()) failures.push(letter.error);
-  const details = isStored && { message: 's3cret\uFFFD\uFFFD', stack: expect.stringContaining('connect-failure-records.long.test.ts') };
+  const details = isStored && {
+    message: 's3cret\uFFFD\uFFFD\ncaused by AggregateError',
+    stack: expect.stringContaining('connect-failure-records.long.test.ts'),
+  };
   expect(failures).toMatchObject(Array(3).fill({ name: 'TypeError', causes: ['ECONNREFUSED'], ...details }));
   expect(JSON.stringify(failures).includes('s3cret')).toBe(isStored);
   const [topic] = await ptk.pubsub.getTopics().then(([all]) => all.filter(({ name }) => name.endsWith('/dead-letters')));

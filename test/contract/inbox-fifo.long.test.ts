@@ -1,3 +1,4 @@
+import type { Firestore } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
 import { ack, deadLetter, nack } from '../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../src/shared/core/errors.ts';
@@ -13,6 +14,11 @@ import { patientSystem as system } from '../support/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const processed = (count: number) => Array(count).fill(ack('processed'));
+/** The number of commits that wrote the dedup records and the latest cursor. */
+async function commitsIn(db: Firestore) {
+  const found = await Promise.all(['ptk-dedup', 'ptk-cursors'].map((name) => db.collection(name).get()));
+  return new Set(found.flatMap(({ docs }) => docs.map(({ updateTime }) => updateTime.valueOf()))).size;
+}
 
 describe('inboxFifo', () => {
   test('writes the effects, the records and the position of a whole run in one commit', async () => {
@@ -20,8 +26,8 @@ describe('inboxFifo', () => {
     expect(await deliverAll(process(writing(db)), [3, 2, 5, 4, 1])).toEqual(processed(5));
     expect((await effects()).map(({ seq }) => seq).sort()).toEqual(upTo(5));
     expect(await count('ptk-dedup')).toBe(5);
-    // The claim and one commit.
-    expect(await cursor()).toMatchObject({ last: 5, rev: 2, runId: '', by: 0 });
+    expect(await cursor()).toMatchObject({ last: 5, runId: '', by: 0 });
+    expect(await commitsIn(db)).toBe(1);
   });
 
   test('numbers that come together read the position once, and their records in few calls', async () => {
@@ -53,7 +59,8 @@ describe('inboxFifo', () => {
     const { db, process, cursor } = inboxFifo(databases);
     expect(await deliverAll(process(summing(db)), [3, 2, 4, 1])).toEqual(processed(4));
     expect((await db.doc('sums/s').get()).get('had')).toBe('1 2 3 4 ');
-    expect(await cursor()).toMatchObject({ last: 4, rev: 5 });
+    expect(await cursor()).toMatchObject({ last: 4 });
+    expect(await commitsIn(db)).toBe(4);
   });
 
   test('begins another transaction for a query after a write too', async () => {

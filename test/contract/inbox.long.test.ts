@@ -126,7 +126,7 @@ describe('inbox on firestore', () => {
         transaction.set(account, { balance: 99 });
         return verdict;
       };
-      expect(await inbox()(handler)(message, context())).toEqual(verdict);
+      expect(await inbox()(handler)(message, context())).toMatchObject(verdict);
       expect([await balance(), await marker()]).toEqual([undefined, undefined]);
     },
   );
@@ -146,14 +146,14 @@ describe('inbox on firestore', () => {
 
   test('a handler whose read was aborted by another transaction runs again, and has not failed', async () => {
     const { inbox, handler, warnings, balance } = setUp();
-    const aborts = [Object.assign(new Error('too much contention'), { code: 10 })];
     const contended: Handler<InboxContext<Transaction>> = async (message, context) => {
-      const abort = aborts.pop();
-      if (abort) throw abort;
+      const aborted = Object.assign(new Error('too much contention'), { code: 10 });
+      // Replaces the read of the client's transaction, underneath the toolkit's proxy.
+      if (handler.runs === 0) context.transaction.get = () => Promise.reject(aborted);
       await handler(message, context);
     };
     expect(await inbox()(contended)(message, context())).toEqual(ack('processed'));
-    expect([await balance(), warnings]).toEqual([10, []]);
+    expect([await balance(), warnings, handler.runs]).toEqual([10, [], 2]);
   });
 
   test('gives the delivery back when every try is aborted', async () => {

@@ -186,7 +186,8 @@ function causesOf(error: unknown): Error[] {
   return causes;
 }
 
-const causeLine = (cause: Error, hasDetails: boolean) => `caused by ${cause.name}${hasDetails ? `: ${textOf(cause)}` : ''}`;
+const causeLine = (cause: Error, hasDetails: boolean) =>
+  `caused by ${cause.name}${hasDetails && cause.message ? `: ${textOf(cause)}` : ''}`;
 
 /** A name or code is a single word; anything else may be payload data. */
 const wordOf = (value: unknown = ''): string => (typeof value !== 'object' && /^[\w.-]{1,64}$/.test(String(value)) ? String(value) : '');

@@ -20,13 +20,13 @@ import {
 } from '../core/message.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Meter, RecordStore, Stored } from '../core/ports.ts';
-import { meteredStore } from '../core/records.ts';
+import { meteredStore, patientGet } from '../core/records.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
 import { holdOn } from '../execution/admission.ts';
 import { decideNext, notStarted, outcomeOf, type Policy } from '../execution/decide.ts';
 import { createExecutor, type Executor, inCallersScope } from '../execution/executor.ts';
 import type { Outcome } from '../execution/job.ts';
-import type { DedupRecord, Retrying } from './decide.ts';
+import { type DedupRecord, decideClaim, type Retrying } from './decide.ts';
 import { joinRun, waitForRun } from './join.ts';
 import { dedupOptions } from './options.ts';
 import type { Delivery } from './outcomes.ts';
@@ -270,6 +270,9 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     return runWithoutDedup(delivery, 'outage', error);
   };
 
+  const isDoneByDuplicate = async ({ documentId, claim }: Delivery) =>
+    decideClaim(await patientGet({ store, system, storeTimeoutMs }, documentId), claim).kind === 'duplicate';
+
   const claimAndRun = async (delivery: Begun, seen?: Stored<DedupRecord>): Promise<Outcome> => {
     let result: RunOutcome<Outcome>;
     delivery.onClaimed = strategy.onClaim?.();
@@ -285,6 +288,8 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     if (result.kind === 'threw') throw result.error;
     if (result.kind === 'ended') {
       const { value } = result.ended;
+      // Without a claim, a duplicate may have committed while this run failed.
+      if (result.isOutlived && delivery.isOptimistic && (await isDoneByDuplicate(delivery))) return outcomeOf(ack('duplicate'));
       // If another run now holds the key, that run decides the outcome, because this one may have been interrupted.
       return result.isOutlived && value.verdict.kind === 'deadLetter' && !shadow ? outcomeOf(nack('leaseLost')) : value;
     }

@@ -104,7 +104,8 @@ export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'no
             }
             // The handler may have caught the error of an aborted read, and continued without its data.
             if (!writes || reads.areLost) throw nothing;
-            if (!reads.hasAny && clock.nowMs() - sinceMs > idleLimitMs) throw new Error(`the transaction has expired: it was idle for over ${idleLimitMs} ms`);
+            if (!reads.hasAny && clock.nowMs() - sinceMs > idleLimitMs)
+              throw new Error(`the transaction has expired: it was idle for over ${idleLimitMs} ms`);
             for (const one of attempt.end()) writeTo(transaction, one);
             for (const { documentId, record, keepMs, expected } of writes.records) {
               const [ref, fields] = [documentIn('ptk-dedup', documentId), fieldsOf(record, clock, keepMs)];

@@ -84,7 +84,10 @@ export const timeoutRows: readonly Row[] = [
     title: 'dedup.maxRunMs aborts the signal of a handler',
     tier: 'nightly',
     async run({ start, publish, expectResult, calls, ptk }) {
-      await start(onB(({ context: { signal } }) => once(signal, 'abort').then(() => signal.throwIfAborted())), { ...deadAfter(1), dedup: { maxRunMs: second }, concurrency: 1 });
+      await start(
+        onB(({ context: { signal } }) => once(signal, 'abort').then(() => signal.throwIfAborted())),
+        { ...deadAfter(1), dedup: { maxRunMs: second }, concurrency: 1 },
+      );
       await publish('b');
       await expect.poll(() => calls.map(abortReason)).toEqual(['TimeoutError']);
       await ptk.settled();
