@@ -115,7 +115,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     'dead letters to send again': plan.redrivesAtMs.length > 0 ? letters.waiting() : 0,
   });
   const lastCallMs = Math.max(...plan.acts.map(({ atMs }) => atMs), ...plan.messages.map(({ againMs = 0 }) => againMs));
-  // A hung handler keeps a timer until `maxRunMs`. An earlier version keeps a pulled delivery for a minute longer than its extension.
+  // A hung handler keeps a timer for `maxRunMs` and a lease. Version 0.3.0 keeps a pulled delivery for a minute after its extension.
   const quietMinutes = () => (seen.hung.length > 0 ? Math.max(maxRunMs, billedBy === 'connect' ? maxExtensionMs : 0) / minute + 2 : 3);
   let standing = new Map<string, number>();
   await time.runUntil(startMs + plan.troubledMs);

@@ -32,6 +32,8 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
   const { plan, seen, stepsDone, sinceMs, isTroubled, tell } = world;
   const { clock } = machine.system;
   const timeoutMs = timeoutOf(subscriber, machine)?.ms;
+  /** `maxRunMs` aborts the signal, and accepts a result for one more lease. */
+  const graceMs = subscriber.timeout?.option === 'maxRunMs' ? plan.setup.leaseMs : 0;
   const dice = world.diceOf(`handler of ${subscriber.name} in ${machine.name}`);
   const mayStop = handlerStops(world, { machine, place }, dice);
 
@@ -55,8 +57,11 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
   const watchTimeout = (call: readonly Run[], { signal }: Given) => {
     if (timeoutMs === undefined) return undefined;
     const check = () => isOverdue(call) && finish(call, { end: failureOf(call), timedOut: { isAborted: signal.aborted } });
-    signal.addEventListener('abort', check);
-    return clock.after(timeoutMs + 1, check);
+    if (graceMs === 0) signal.addEventListener('abort', check);
+    let cancel = clock.after(timeoutMs, () => {
+      cancel = clock.after(graceMs, check);
+    });
+    return () => cancel();
   };
 
   const writeEffects = (call: readonly Run[], { transaction }: Given) => {
@@ -82,7 +87,7 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     await new Promise((resolve) => given.signal.addEventListener('abort', resolve));
     if (afterwards === 'throws' || !isOverdue(call)) return { end: 'interrupted' };
     if (afterwards === 'hangs') return never();
-    if (dice.isBelow(0.5)) await pause(clock, dice.below(20_000));
+    if (graceMs > 0 || dice.isBelow(0.5)) await pause(clock, graceMs + 1 + dice.below(20_000));
     say(call, 'returns late');
     return { end: 'returned' };
   };
