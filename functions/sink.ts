@@ -1,12 +1,13 @@
 import { existsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { topicName, withoutSecret } from '../src/runtime/config/settings.ts';
+import { withoutSecret } from '../src/runtime/config/settings.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import type { LoadedSink } from '../src/runtime/services.ts';
 import { anySignal, type Context, type Handler } from '../src/shared/core/delivery.ts';
 import { invalid, ToolkitError, textOf } from '../src/shared/core/errors.ts';
 import { dedupKeyOf, hash } from '../src/shared/core/message.ts';
+import { topicName } from '../src/shared/core/names.ts';
 import { forwarded } from '../src/shared/core/onward.ts';
 import type { Publisher } from '../src/shared/core/ports.ts';
 import type { Reconcile } from '../src/shared/dedup/run.ts';

@@ -1,7 +1,7 @@
 import { findConsumer, findConsumers } from '../runtime/admin/find-consumer.ts';
-import { topicName } from '../runtime/config/settings.ts';
 import type { Diagnosis } from '../shared/core/diagnosis.ts';
 import { failureLine } from '../shared/core/errors.ts';
+import { topicName } from '../shared/core/names.ts';
 import { bare, type Environment } from '../shared/core/options.ts';
 import type { CommandOutcome, FifoCommands, StreamStatus } from '../shared/fifo/commands.ts';
 import { UsageError } from './command-line/failure.ts';

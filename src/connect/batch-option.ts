@@ -1,7 +1,8 @@
-import { type BatchLimits, type BatchOptions, batchLimitsOf, batchShape } from '../shared/batch/options.ts';
+import { type BatchLimits, batchLimitsOf, batchShape } from '../shared/batch/options.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { is } from '../shared/core/option-checks.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
+import type { AnySubscribeOptions } from './api.ts';
 
 export const batchRule = is.object(batchShape);
 
@@ -9,17 +10,8 @@ export const batchRule = is.object(batchShape);
 const longestWaitSeconds = 100;
 const longestInTransactionSeconds = 20;
 
-type Given = {
-  readonly rate?: { readonly perSecond: number } | undefined;
-  readonly transaction?: boolean | undefined;
-  readonly batch?: BatchOptions | undefined;
-  readonly concurrency?: number | undefined;
-  readonly pull?: { readonly concurrency?: number | undefined; readonly maxExtensionMs?: number | undefined } | undefined;
-  readonly fifo?: { readonly commitEvery?: number | undefined } | undefined;
-};
-
 /** @throws INVALID_SETTINGS */
-export function batchConfigOf({ batch, concurrency, pull, fifo, rate, transaction }: Given): BatchLimits | undefined {
+export function batchConfigOf({ batch, concurrency, pull, fifo, rate, transaction }: AnySubscribeOptions): BatchLimits | undefined {
   if (!batch) return undefined;
   if (fifo?.commitEvery !== undefined)
     throw invalid(

@@ -1,8 +1,7 @@
-import { queueName, topicName } from '../runtime/config/settings.ts';
 import { schemaRule } from '../runtime/consume/validation.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { typeNameOf } from '../shared/core/message-limits.ts';
-import { releaseServiceName, releaseUrl } from '../shared/core/names.ts';
+import { accountName, queueName, releaseServiceName, releaseUrl, topicName } from '../shared/core/names.ts';
 import { nearestName } from '../shared/core/nearest-name.ts';
 import { checkedOptions, checkValue, type Hints, is, type Shape, shapeOf } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -24,7 +23,7 @@ import { retryRule } from './retry-option.ts';
 const hint = (names: readonly string[], text: string): Hints => Object.fromEntries(names.map((name) => [name, text]));
 
 const topic = is.matching(topicName, 'a topic name: 3 to 255 letters, digits or -._~+%, the first a letter');
-const account = is.matching(/^[^\s@]+@[^\s@]+$/, 'the email address of a service account');
+const account = is.matching(accountName, 'the email address of a service account');
 const name = is.matching(/./s, 'a string that is not empty');
 
 const hookShape = { middleware: is.listOf(is.function), onError: is.function, onDeadLetter: is.function };

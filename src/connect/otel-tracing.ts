@@ -15,11 +15,11 @@ import {
   trace,
 } from '@opentelemetry/api';
 import type { Prepared } from '../runtime/context/prepare.ts';
-import { shortName } from '../runtime/context/resources.ts';
 import { type Tracing, withTraceContext } from '../runtime/context/tracing.ts';
 import type { Context } from '../shared/core/delivery.ts';
 import { keptFailureOf } from '../shared/core/errors.ts';
 import { type Message, positionOf } from '../shared/core/message.ts';
+import { shortName } from '../shared/core/names.ts';
 import { parseTraceparent, type TraceContext, traceContextIn, withoutContextsOf } from '../shared/core/trace-context.ts';
 import type { Jobs } from '../shared/execution/executor.ts';
 import type { Outcome } from '../shared/execution/job.ts';

@@ -1,4 +1,5 @@
 import { failOwnCall, ToolkitError } from '../shared/core/errors.ts';
+import { shortName } from '../shared/core/names.ts';
 import { inCallersScope, type UserHandler } from '../shared/execution/executor.ts';
 import { pullOptions } from '../shared/transports/pull.ts';
 import { deadLetterCommandsOf } from './admin/dead-letter-commands.ts';
@@ -16,7 +17,6 @@ import { withFields } from './context/log.ts';
 import type { Published } from './context/message.ts';
 import type { Ports } from './context/ports.ts';
 import { createReadiness } from './context/readiness.ts';
-import { shortName } from './context/resources.ts';
 import { createDelayParts } from './delays/delays.ts';
 import { createSettling } from './local/settled.ts';
 import { createPlatform } from './platform.ts';
@@ -48,7 +48,6 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   });
   const publishing = createPublishing(context, background.start, delays.transactional, commits.written);
   const callers = createCallers(context);
-  const { streamCommands, redeliver, redrive } = createOperations(context, delays);
   const closeCalled = new AbortController();
   const runningHooks = new Set<Promise<unknown>>();
   const subscriptions = new Set<RunningSubscription>();
@@ -152,9 +151,7 @@ export function createRuntime<Transaction>(config: Config, ports: Ports<Transact
   const probes = [async () => (await store.opened())?.ready(), async () => (await records.opened())?.get('ready')];
   return {
     ...context,
-    streamCommands,
-    redeliver,
-    redrive,
+    ...createOperations(context, delays),
     deadLetterCommands: deadLetterCommandsOf(context, subscriptions),
     /** Runs the next attempt of a retrying message without a stream now. */
     retryNow: createRetryNow(context, delays, subscriptions),

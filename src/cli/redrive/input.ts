@@ -1,4 +1,4 @@
-import { topicName } from '../../runtime/config/settings.ts';
+import { topicName } from '../../shared/core/names.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterInfo } from '../../shared/redrive/parse.ts';
 import type { Reason } from '../../shared/redrive/reasons.ts';

@@ -1,5 +1,5 @@
-import { shortName } from '../../runtime/context/resources.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { readStream, type Square, type StreamAnswer } from '../../shared/diagnosis/read-stream.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import { readRegistered } from '../reads/registered.ts';

@@ -22,10 +22,10 @@ export const deadLetterCommandsOf = <Transaction>(context: Context<Transaction>,
   lazy(async () => {
     const { config, publisher, system, log } = context;
     const { streams, inspect } = await context.store();
-    const onRequested = (owner: RetryOwner, id: string) =>
+    const onRequested = (owner: RetryOwner) =>
       [...subscriptions]
         .find(({ name, consumer }) => consumer === owner.consumer && shortName(name) === owner.subscription)
-        ?.offerRetry(id);
+        ?.offerRetry?.();
     const republish = createRepublish({ streams, publisher, system, log }, config.delays.finalTopic);
     const parts = await deadLetterPartsOf(context);
     const newRetrier = () => createRetrier(context, parts);

@@ -16,7 +16,7 @@ import {
 import type { SubscriptionSetup } from '../../shared/redrive/subscription.ts';
 import type { Registry } from '../../shared/services/registry.ts';
 import type { Context } from '../context/context.ts';
-import { type DeadLetterContext, deadLetterPartsOf, namedDeadLetterTopic } from '../context/dead-letters.ts';
+import { type DeadLetterContext, deadLetterPartsOf } from '../context/dead-letters.ts';
 import { defaultDeadLetterTopic } from '../context/resources.ts';
 import { registrationOf } from './dead-letter-commands.ts';
 
@@ -35,7 +35,7 @@ const registryOf = async (runtime: TopicContext): Promise<Registered> =>
 
 /** `DEAD_LETTER_TOPIC` overrides the default, and not the topics of other services. */
 const knownTopicsOf = ({ config }: TopicContext, registry: Registered): string[] => [
-  fullTopicName(namedDeadLetterTopic(config) ?? defaultDeadLetterTopic, config.projectId),
+  fullTopicName(config.deadLetterTopic ?? defaultDeadLetterTopic, config.projectId),
   ...registry.deadLetterTopics,
 ];
 

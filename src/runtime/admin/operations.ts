@@ -51,7 +51,10 @@ export function createOperations<Transaction>(context: Context<Transaction>, del
       const limited = { ...sources, limitsOf: () => ({ ...sources.limitsOf?.(consumer), gapTimeoutMs: options.gapTimeoutMs }) };
       const { storeTimeoutMs } = readOptions(fifoOptions, options);
       return createFifoCommands({
-        ...{ consumer, system, log, store: sources.store.cursors },
+        consumer,
+        system,
+        log,
+        store: sources.store.cursors,
         diagnose: (stream) =>
           within(system.clock, storeTimeoutMs, 'STORE_UNAVAILABLE', 'the diagnosis', diagnoseStream(limited, consumer, stream)),
         deadLetters: loggingDeadLetters(

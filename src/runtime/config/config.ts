@@ -187,7 +187,6 @@ export function configOf(program: Program, environment: Environment, overrides: 
     PUSH_ACCOUNT,
   } = settings;
   const { numbering = 'outbox' } = overrides;
-  if (numbering !== 'outbox' && numbering !== 'compact') throw invalid(`numbering is "${numbering}"; it must be outbox or compact`);
   const emulators = emulatorsIn(environment);
   const isLocal = preset.setsUpEmulator && emulators.pubsub !== undefined;
   const full = (topic: string) => fullTopicName(topic, projectId);

@@ -1,5 +1,5 @@
 import { invalid } from '../../shared/core/errors.ts';
-import { accountName, queuePattern as queue, queueName, topicPattern as topic, topicName } from '../../shared/core/names.ts';
+import { accountName, queuePattern as queue, topicPattern as topic, topicName } from '../../shared/core/names.ts';
 import { bare, type Environment } from '../../shared/core/options.ts';
 
 export type Deployable = 'dedup' | 'delay' | 'fifo' | 'appengine' | 'release';
@@ -39,8 +39,6 @@ type Setting = {
   /** A program may have this variable for its own data, so it is validated only where it is used. */
   readonly isShared?: true;
 };
-
-export { queueName, topicName };
 
 const origin = /^(https:\/\/[A-Za-z0-9.-]+|http:\/\/(localhost|127\.0\.0\.1|\[::1\]))(:\d{1,5})?$/;
 

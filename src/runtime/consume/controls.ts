@@ -1,9 +1,9 @@
 import type { Batches } from '../../shared/batch/batches.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { createAdmission } from '../../shared/execution/admission.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import type { SharedPull } from '../../shared/transports/pull.ts';
 import type { Context } from '../context/context.ts';
-import { shortName } from '../context/resources.ts';
 import { type ShadowCounts, type SlotLimits, type SubscriptionHealth, slotStateOf } from './health.ts';
 
 export type Controls = {

@@ -1,12 +1,13 @@
 import { textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import { timed } from '../../shared/core/time.ts';
 import { parseFilter } from '../../shared/fifo/filter.ts';
 import { createMembership, type MembershipParts } from '../../shared/fifo/membership.ts';
 import { fifoOptions, type SubscriptionParts } from '../../shared/fifo/options.ts';
 import type { Context } from '../context/context.ts';
-import { type KnownSubscription, shortName } from '../context/resources.ts';
+import type { KnownSubscription } from '../context/resources.ts';
 import type { ConsumerConfig, FifoConfig } from './layers.ts';
 
 /** Assumed for a subscription that may not be read. */

@@ -1,6 +1,7 @@
 import type { BatchLimits } from '../../shared/batch/options.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { SweepPlaces } from '../../shared/core/ports.ts';
 import type { RetryPolicy } from '../../shared/core/retry-policy.ts';
@@ -15,7 +16,7 @@ import { pullOptions } from '../../shared/transports/pull.ts';
 import { checkStreamAttempts, checkSubscription, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { Context } from '../context/context.ts';
 import { deadLettersOf, retryPartsOf } from '../context/dead-letters.ts';
-import { type KnownSubscription, shortName } from '../context/resources.ts';
+import type { KnownSubscription } from '../context/resources.ts';
 import type { Controls, createControls } from './controls.ts';
 import { createDelivery, limitsOf } from './delivery.ts';
 import { executorOf, type InputRules, inputBy, type Send } from './handler.ts';
@@ -63,8 +64,8 @@ export type RunningSubscription = {
   readonly startAt?: FifoConfig['startAt'] | undefined;
   /** Runs the messages that a command has unblocked in a stream. Absent if the consumer keeps no streams in order. */
   readonly sweep?: (stream: string) => Promise<Sweep>;
-  /** Starts the retry of one of its dead letters. */
-  offerRetry(id: string): unknown;
+  /** Wakes a receiver for the retry of a dead letter. */
+  offerRetry?(): Promise<void>;
   /** Schedules a pass to look for requested retries soon. It never rejects. Absent for a pull, which watches the store. */
   checkRetries?(): Promise<void>;
   /** Schedules a pass to run what is due. Absent for a pull too. @returns false if only a tick can do that */

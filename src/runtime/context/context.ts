@@ -50,8 +50,6 @@ export function createContext<Transaction>(config: Config, ports: Ports<Transact
 
   const openRecords = async (): Promise<RecordStore<DedupRecord>> => {
     if (typeof keyStore === 'object') return keyStore;
-    if (!['database', 'redis', 'two-tier'].includes(keyStore))
-      throw invalid(`store is "${keyStore}"; it must be firestore, postgres, redis, two-tier, or a record store`);
     const { records } = await keys();
     const truth = notingLongRuns(records, system.clock, processName);
     return keyStore === 'two-tier' ? twoTierRecordStore({ fast: (await redis()).done, truth, system, log }) : truth;

@@ -48,9 +48,6 @@ export type DeadLetterSource = {
   readonly mode?: 'lease' | 'inbox' | 'off';
 };
 
-/** The topic set by an option, a variable or a flag. */
-export const namedDeadLetterTopic = (config: Context['config']): string | undefined => config.deadLetterTopic;
-
 export type DeadLetterContext = Pick<
   Context,
   'config' | 'publisher' | 'resources' | 'system' | 'log' | 'meter' | 'recordsOf' | 'storesDeadLetters'

@@ -45,8 +45,11 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
 
   const full = (topic: string | undefined) => (topic ? fullTopicName(topic, projectId) : '');
   const service: ServiceFacts = {
-    ...{ ...config.service, version: toolkitVersion, project: projectId },
-    ...{ queues: delays.namedQueues, deadLetterTopic: full(deadLetterTopic) },
+    ...config.service,
+    version: toolkitVersion,
+    project: projectId,
+    queues: delays.namedQueues,
+    deadLetterTopic: full(deadLetterTopic),
   };
 
   /** Timeouts are normal in a process without CPU between requests, so a single failure logs no warning. */
@@ -111,13 +114,11 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
       const { fifo } = consumer;
       const gapTimeoutMs = fifo ? readOptions(fifoOptions, fifo.options, config.tuning).gapTimeoutMs : null;
       const subscription = {
-        ...{
-          consumer: consumer.name,
-          name: shortName(name),
-          topic: known?.topic ?? '',
-          delivery,
-          policyTopic: full(known?.deadLetterTopic),
-        },
+        consumer: consumer.name,
+        name: shortName(name),
+        topic: known?.topic ?? '',
+        delivery,
+        policyTopic: full(known?.deadLetterTopic),
         startAt: typeof fifo?.startAt === 'number' ? fifo.startAt : null,
         ...{ gapTimeoutMs, keys: keyPlaceOf(consumer), storesDeadLetters: config.preset.recordsDeadLetters },
       };

@@ -1,7 +1,7 @@
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { grantCommand, textWithGrant } from '../../shared/core/grants.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
-import { shortName } from '../../shared/core/names.ts';
+import { shortName, topicName } from '../../shared/core/names.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
 import type { SubscriptionMetadata } from '../../shared/core/pubsub-client.ts';
 import { schemaSettingsOf } from '../../shared/google/broker.ts';
@@ -9,7 +9,6 @@ import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { attemptLimitOf, pushConfigOf, pushDeadline, safeQueue, safeSubscription } from '../../shared/google/safe-resources.ts';
 import { factsOf, type SubscriptionFacts } from '../../shared/transports/subscription.ts';
 import type { Config } from '../config/config.ts';
-import { topicName } from '../config/settings.ts';
 import type { Ports } from './ports.ts';
 
 /** The settings of a subscription that this account may read. */
@@ -209,5 +208,3 @@ export function createResources(
     },
   };
 }
-
-export { shortName };

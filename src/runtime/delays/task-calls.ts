@@ -4,13 +4,13 @@ import type { Log, Meter } from '../../shared/core/ports.ts';
 import type { DispatchedTask, Released } from '../../shared/delay/dispatch.ts';
 import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { type WakeUp, wakeUpOf } from '../../shared/wake/decide.ts';
-import { bearerTokenOf, type HttpCall, textOfBody } from '../context/http.ts';
+import { bearerTokenOf, type HttpAnswer, type HttpCall, textOfBody } from '../context/http.ts';
 
 export type TaskCallsParts = {
   /** The function that `createRelease` returns. */
   readonly release: (task: DispatchedTask) => Promise<Released>;
   /** Handles the wake-up of a receiver; `undefined` if this process has none for that subscription. */
-  readonly wake?: ((wakeUp: WakeUp) => Promise<TaskAnswer | undefined>) | undefined;
+  readonly wake?: ((wakeUp: WakeUp) => Promise<HttpAnswer | undefined>) | undefined;
   /** Full names of the accepted queues. Tasks from other queues are rejected. */
   readonly queues: readonly string[];
   /** Verifies a task's OIDC token and rejects if it is invalid. If absent, only App Engine's own header authenticates a request. */
@@ -18,10 +18,6 @@ export type TaskCallsParts = {
   readonly log: Log;
   readonly meter?: Meter | undefined;
 };
-
-/** A request with lower-case header names, as in Node's `http`. `body` is a string or the output of a body parser. */
-export type TaskCall = { readonly headers: Readonly<Record<string, string | string[] | undefined>>; readonly body: unknown };
-export type TaskAnswer = { readonly status: number; readonly text?: string };
 
 /** After this many attempts a task waits for its queue's maximum back-off, so the failure is logged as an error, which raises the alert. */
 const alertAfterAttempts = 10;
@@ -32,7 +28,7 @@ const maxBodyBytes = 2_000_000;
 type TaskHeaders = { readonly queue: string | undefined; readonly task: string; readonly retries: string | undefined };
 
 /** The header prefix depends on the task's target type. */
-const headersOf = ({ headers }: TaskCall, kind: 'appengine' | 'cloudtasks'): TaskHeaders => {
+const headersOf = ({ headers }: HttpCall, kind: 'appengine' | 'cloudtasks'): TaskHeaders => {
   const header = (name: string) => headers[`x-${kind}-${name}`]?.toString();
   return { queue: header('queuename'), task: header('taskname') ?? '', retries: header('taskretrycount') };
 };
@@ -42,12 +38,12 @@ const headersOf = ({ headers }: TaskCall, kind: 'appengine' | 'cloudtasks'): Tas
  * OIDC token does. 200 completes the task, and any other status retries it. 503 means a service is down and also slows the whole queue; 500 means only this
  * task failed. If another dispatch holds the task, the status is 409 or 429, whichever does not slow the queue (`docs/internals/facts.md` C.5).
  */
-export function createTaskCalls({ release, wake, queues, verify, log, meter }: TaskCallsParts): (call: HttpCall) => Promise<TaskAnswer> {
+export function createTaskCalls({ release, wake, queues, verify, log, meter }: TaskCallsParts): (call: HttpCall) => Promise<HttpAnswer> {
   const busy = verify ? 409 : 429;
   const names = new Set(queues.map(shortName));
 
   /** The task's headers, or the reason for refusing the request. */
-  const authenticate = async (call: TaskCall): Promise<TaskHeaders | 'header' | 'queue' | 'token'> => {
+  const authenticate = async (call: HttpCall): Promise<TaskHeaders | 'header' | 'queue' | 'token'> => {
     const token = bearerTokenOf(call);
     const headers = headersOf(call, verify && token ? 'cloudtasks' : 'appengine');
     if (headers.queue === undefined) return 'header';
@@ -64,7 +60,7 @@ export function createTaskCalls({ release, wake, queues, verify, log, meter }: T
     return 'queue';
   };
 
-  const notReceivedHere = (subscription: string): TaskAnswer => {
+  const notReceivedHere = (subscription: string): HttpAnswer => {
     const fix = 'pass the endpoint option to its receive call; until then its retries run at the next tick';
     log.warn({ subscription }, `a wake-up came for a subscription that this service does not receive: ${fix}`);
     return { status: 200 };
@@ -97,8 +93,8 @@ export function createTaskCalls({ release, wake, queues, verify, log, meter }: T
   };
 }
 
-/** gRPC codes that concern a single topic or queue: not found, permission denied (7), or blocked by its own configuration. */
-const singleResourceCodes: readonly unknown[] = [grpcCode.notFound, 7, grpcCode.failedPrecondition];
+/** gRPC codes that concern a single topic or queue: not found, permission denied, or blocked by its own configuration. */
+const singleResourceCodes: readonly unknown[] = [grpcCode.notFound, grpcCode.permissionDenied, grpcCode.failedPrecondition];
 
 /** Whether other tasks would fail too. */
 function isDown(error: unknown): boolean {

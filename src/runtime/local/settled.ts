@@ -24,14 +24,7 @@ const groups = new Map<string, SettlingGroup>();
 
 /** A connection's part in `settled` and in the advance of manual time. It does nothing without an emulator. */
 export function createSettling<Transaction>(
-  {
-    config,
-    emulator,
-    log,
-    registration,
-    store,
-    system,
-  }: Pick<Context<Transaction>, 'config' | 'emulator' | 'log' | 'registration' | 'store' | 'system'>,
+  { config, emulator, log, registration, store, system }: Context<Transaction>,
   { subscriptions, calls, runDue }: Parts,
 ) {
   const { projectId, emulators } = config;

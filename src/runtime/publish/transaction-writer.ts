@@ -148,7 +148,7 @@ export function createTransactionWriter<Transaction>(context: Context<Transactio
 
   return {
     /** For the toolkit's own transaction, whose caller creates the tasks of `written` after the commit. */
-    writeOwn: (transaction: Transaction, group: readonly Prepared[], check: CheckEntries) => publishWithin(transaction, group, check),
+    writeOwn: publishWithin,
     /** For a transaction of the user or of a handler. */
     publish(transaction: Transaction, topic: string, group: readonly Prepared[] | Promise<readonly Prepared[]>): Promise<Published[]> {
       const preparing = Promise.resolve(group);

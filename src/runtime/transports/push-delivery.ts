@@ -21,8 +21,6 @@ export type ReceivingParts<Transaction> = ConsumingParts<Transaction> & {
   readonly wakes: Wakes;
 };
 
-export type Receiving = Awaited<ReturnType<typeof openReceiving>>;
-
 /** The layers of a receiver, based on its subscription's known settings. @throws INVALID_SETTINGS, NOT_FOUND */
 export async function openReceiving<Transaction>(
   context: Context<Transaction>,

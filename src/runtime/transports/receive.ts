@@ -1,6 +1,7 @@
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { pullOptions } from '../../shared/transports/pull.ts';
 import { messageOfEvent } from '../../shared/transports/push.ts';
 import { createPushPlaces } from '../../shared/transports/push-places.ts';
@@ -13,7 +14,6 @@ import type { ConsumingParts, RunningSubscription, SubscriptionConfig } from '..
 import { noSweep } from '../consume/sweeps.ts';
 import type { Context } from '../context/context.ts';
 import { type HttpAnswer, type HttpCall, type HttpHandler, httpHandlerOf } from '../context/http.ts';
-import { shortName } from '../context/resources.ts';
 import type { DelayParts } from '../delays/delays.ts';
 import type { Callers, createCallers } from './caller-auth.ts';
 import { readPush } from './push-calls.ts';

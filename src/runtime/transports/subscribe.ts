@@ -27,7 +27,7 @@ export async function subscribe<Transaction>(
   const { described, deliver: handle, sweep, deadLetters } = consuming;
   const client = await broker.pull(name);
   // Protection: a subscription does not start after close.
-  if (closing.aborted) return { ...described, controls: noControls, offerRetry() {}, tick: async () => [], async close() {} };
+  if (closing.aborted) return { ...described, controls: noControls, tick: async () => [], async close() {} };
   // An advance of manual time waits for each ack, a thousand times in a week of redeliveries.
   const ackDelayMs = context.emulator?.time.waitFor ? 1 : undefined;
   // The rate of a batch handler counts calls, so it must not limit the deliveries that fill them.
@@ -47,8 +47,6 @@ export async function subscribe<Transaction>(
     ...described,
     ...(sweep && { sweep: sweepingInPull(context, pull, sweep) }),
     controls: controls.of(pull, consuming.slotLimits, consuming.shadowCounts),
-    // The store reports a requested retry.
-    offerRetry() {},
     tick: () => runDue().then(() => []),
     work: { calls: controls.admission.calls, isIdle: pull.isIdle, isPaused: pull.isPaused, flush: consuming.flush, runDue },
     async close(atMostMs = Number.POSITIVE_INFINITY) {

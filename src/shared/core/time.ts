@@ -117,7 +117,7 @@ export async function atOnce<T>(
   most: number,
   items: AsyncIterable<T> | Iterable<T>,
   work: (item: T) => Promise<void>,
-  mayContinue: () => boolean,
+  mayContinue = () => true,
 ): Promise<void> {
   const atWork = new Set<Promise<void>>();
   const failures: unknown[] = [];

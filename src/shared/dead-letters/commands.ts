@@ -57,7 +57,7 @@ export type CommandParts = DeadLetterParts & {
   readonly republish: Republish;
   readonly newRetrier: () => Retrier;
   /** Called for each retry that was requested. */
-  readonly onRequested: (owner: RetryOwner, id: string) => unknown;
+  readonly onRequested: (owner: RetryOwner) => unknown;
 };
 
 export type Verb = 'retry' | 'discard';
@@ -111,7 +111,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
       const owner = isOfRelease(seen.record) ? undefined : await retrier.ownerOf(seen.record);
       if (!owner) return publish(seen, batch, retrier);
       if (!(await change(parts, seen, (current) => ({ ...retryRequested(current), ...owner, batch })))) return taken;
-      await parts.onRequested(owner, seen.id);
+      await parts.onRequested(owner);
       return { kind: 'requested' };
     };
   };
@@ -153,7 +153,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
         verb === 'retry' ? 'retry requested by an operator' : 'message discarded by an operator',
       );
     };
-    await atOnce(writesAtOnce, verb === 'retry' ? inRetryOrder(parts, chosen(given)) : chosen(given), one, () => true);
+    await atOnce(writesAtOnce, verb === 'retry' ? inRetryOrder(parts, chosen(given)) : chosen(given), one);
     return count;
   };
 

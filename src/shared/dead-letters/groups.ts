@@ -106,13 +106,11 @@ async function described(queries: DeadLetterQueries, latest: DeadLetterRow): Pro
     queries.deadLettersOfGroup(range, 1),
   ]);
   return {
-    ...{
-      ...range.group,
-      id: encodeGroup(range.group),
-      count,
-      failure: latest.failure ? withoutDetails(latest.failure) : undefined,
-      detail: latest.detail,
-    },
+    ...range.group,
+    id: encodeGroup(range.group),
+    count,
+    failure: latest.failure ? withoutDetails(latest.failure) : undefined,
+    detail: latest.detail,
     ...{ oldestAtMs: (oldest.rows[0] ?? latest).deadAtMs, latestAtMs: latest.deadAtMs, latestOrderMs: latest.orderMs },
     isImported: Boolean(latest.imported),
   };

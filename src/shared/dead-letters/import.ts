@@ -60,7 +60,7 @@ export async function importDeadLetters(
         counts[result] += 1;
         if (result !== 'left') stored.push(info.deadLetter);
       };
-      await atOnce(writesAtOnce, infos, one, () => true);
+      await atOnce(writesAtOnce, infos, one);
       await deadLetters.ack(...stored);
       for (const { messageId } of stored) unacked.delete(messageId);
       onProgress?.({ ...counts });

@@ -1,6 +1,5 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
 import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
-import type { Version } from '../core/ports.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../store/inspection.ts';
 import { diagnose, isWaiting, passedBy } from './decide.ts';
@@ -25,8 +24,6 @@ export type Life = {
   /** The id under which it is delayed, for `cancel` and `reschedule`. */
   readonly delayId: string | undefined;
   readonly diagnosis: Diagnosis;
-  /** The version of its stream's cursor, which a form sends back. */
-  readonly cursorVersion: Version | undefined;
   /** In order of time. */
   readonly steps: readonly Step[];
   /** References for `readBody`: the message, if it is stored, and the handler's result. */
@@ -138,7 +135,6 @@ export async function readMessage(sources: Sources, key: string, stream?: string
         messageId: record?.record.messageId || parked?.messageId || entry?.messageId || delay?.messageId || undefined,
         delayId: delay?.id,
         diagnosis: { ...diagnose({ of: 'message', ...facts }), ...(notChecked && { notChecked }) },
-        cursorVersion: facts.cursor?.version,
         steps: stepsOf({ place, entry, delay, record, cursor, parked, isDeadLetter: letter !== undefined }),
         body: stored ?? (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
         result: record?.record.state === 'done' ? resultName(record.recordKey) : undefined,

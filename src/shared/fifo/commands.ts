@@ -190,7 +190,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       if ((checked.diagnosis?.level ?? 'problem') === 'problem') found.push(checked);
     };
     // Look ahead to include streams that a sweep has just postponed.
-    await atOnce(streamsAtOnce, store.due(consumer, clock.nowMs() + aheadMs), look, () => true);
+    await atOnce(streamsAtOnce, store.due(consumer, clock.nowMs() + aheadMs), look);
     return found;
   };
 

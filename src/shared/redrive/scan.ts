@@ -24,7 +24,7 @@ export async function forEachDeadLetter(selection: Selection, isSettled: (pulled
   const unacked = new Map<string, AckHandle>();
   let visited = 0;
   try {
-    for await (const pulled of inStreamOrder(selected(selection, pullUntilEmpty(deadLetters, unacked)), consumedPlaceOf)) {
+    for await (const pulled of inStreamOrder(selected(selection, pullUntilEmpty(deadLetters, unacked)))) {
       const { deadLetter } = pulled.info;
       if (await isSettled(pulled)) {
         await deadLetters.ack(unacked.get(deadLetter.messageId) ?? deadLetter);
@@ -39,8 +39,6 @@ export async function forEachDeadLetter(selection: Selection, isSettled: (pulled
   }
   return unacked.size;
 }
-
-const consumedPlaceOf = ({ info }: Pulled): SequenceRef | undefined => (info.isSequenceConsumed ? info.sequenceRef : undefined);
 
 async function* selected({ messageIds, isChosen = () => true }: Selection, all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
   for await (const pulled of all) {
@@ -92,15 +90,15 @@ const maxBuffered = 1_000;
  * Yields stream messages last, in sequence order. Dead letters arrive in any order, and get their new sequence numbers in the order
  * yielded.
  */
-async function* inStreamOrder<T>(all: AsyncIterable<T>, placeOf: (item: T) => SequenceRef | undefined): AsyncGenerator<T> {
-  const buffered: { readonly item: T; readonly place: SequenceRef }[] = [];
+async function* inStreamOrder(all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
+  const buffered: { readonly item: Pulled; readonly place: SequenceRef }[] = [];
   const sorted = () =>
     buffered
       .splice(0)
       .sort((a, b) => bySequence(a.place, b.place))
       .map(({ item }) => item);
   for await (const item of all) {
-    const place = placeOf(item);
+    const place = item.info.isSequenceConsumed && item.info.sequenceRef;
     if (place) buffered.push({ item, place });
     else yield item;
     if (buffered.length === maxBuffered) yield* sorted();

@@ -1,20 +1,16 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
-import type { Log, System } from '../core/ports.ts';
+import type { System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
 import { outstandingOf, toldOrdering } from '../google/pubsub-internals.ts';
 import { type ClosingClient, closeClient } from './pull-client.ts';
 import { keepOpen } from './pull-connection.ts';
-import { createPacedWindow, createWindow, type Load } from './pull-window.ts';
+import { createPacedWindow, createWindow, type Load, type WindowParts } from './pull-window.ts';
 
-export type IntakeParts = {
+export type IntakeParts = Pick<WindowParts, 'concurrency' | 'maxExtensionMs' | 'ackDelayMs' | 'log'> & {
   readonly extraStream: (() => PulledSubscription) | undefined;
   readonly receive: (received: PubsubMessage) => void;
-  readonly concurrency: number;
-  readonly maxExtensionMs: number;
-  readonly ackDelayMs?: number | undefined;
   readonly perSecond: number | undefined;
   readonly system: System;
-  readonly log: Log;
 };
 
 export type Intake = ReturnType<typeof createIntake>;
@@ -27,9 +23,7 @@ export function createIntake(subscription: PulledSubscription, { extraStream, pe
     parts.receive(received);
   };
   const windowParts = extraStream && { ...parts, subscription, extraStream, receive, clock };
-  const plain = windowParts && perSecond === undefined ? createWindow(windowParts) : undefined;
-  const paced = windowParts && perSecond !== undefined ? createPacedWindow(windowParts, perSecond) : undefined;
-  const window = plain ?? paced;
+  const window = windowParts && (perSecond === undefined ? createWindow(windowParts) : createPacedWindow(windowParts, perSecond));
   const connection = keepOpen(subscription, system, parts.log);
   let isOpening = false;
   let cancelOpening = () => {};
@@ -48,10 +42,7 @@ export function createIntake(subscription: PulledSubscription, { extraStream, pe
     },
     /** It must not be closed meanwhile: grpc-js leaks a stream that is cancelled a few microtasks after its start. */
     isOpening: () => isOpening,
-    adjust(load: Load): void {
-      plain?.waiting(load.aside);
-      paced?.adjust(load);
-    },
+    adjust: (load: Load) => window?.adjust(load),
     /** As `closeClient`, for all streams. */
     close(busyMs: number): ClosingClient {
       cancelOpening();

@@ -116,9 +116,8 @@ export function createWindow(parts: WindowParts) {
   return {
     /** The most that both streams hold. */
     outstanding,
-    /** @param count how many deliveries wait without a handler now */
-    waiting(count: number): void {
-      if (count >= spare) {
+    adjust({ aside }: Pick<Load, 'aside'>): void {
+      if (aside >= spare) {
         streams.keepWide();
         if (streams.extraCount() === 0) streams.widen(Math.max(widest.messages - narrow, spare));
       } else streams.narrowLater();

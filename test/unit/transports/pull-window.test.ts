@@ -15,7 +15,7 @@ test('the second stream is open while many deliveries wait, and closes 30 s afte
   const parts = { extraStream, receive() {}, concurrency: 1, maxExtensionMs: 60_000, clock, log: silentLog };
   const window = createWindow({ ...parts, subscription: extraStream() });
   const openAfter = async (waiting: number, ms: number) => {
-    window.waiting(waiting);
+    window.adjust({ aside: waiting });
     await time.advance(ms);
     return streams.filter((stream) => stream.listenerCount('message') > 0).length;
   };
