@@ -3,7 +3,7 @@ import type { Outgoing } from '../runtime/context/message.ts';
 import { checkTopicName } from '../runtime/context/resources.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid, malformed } from '../shared/core/errors.ts';
-import { checkedAttributes, checkedText } from '../shared/core/message-limits.ts';
+import { checkedAttributes, checkedText, typeNameOf } from '../shared/core/message-limits.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import { jsonTextOf } from '../shared/core/publishing.ts';
 import type { SubscribeOptions, Toolkit, Topic } from './api.ts';
@@ -39,7 +39,7 @@ export function topicCallOf<Transaction>(
       const preset = (['topic', 'schema'] as const).find((option) => (options?.[option] ?? undefined) !== undefined);
       if (preset) throw invalid(`topic.${call} has no option ${preset}; it takes that from ptk.topic(name, { schema })`);
       // Anything but a plain object is passed on unchanged, so that validation rejects it.
-      const isOptions = (options ?? undefined) === undefined || Object.prototype.toString.call(options) === '[object Object]';
+      const isOptions = (options ?? undefined) === undefined || typeNameOf(options) === 'Object';
       const begin: Toolkit<Transaction>['subscribe'] = toolkit[call];
       return begin(subscription, handle, (isOptions ? { ...options, topic: name, schema: rules.schema } : options) as never);
     };

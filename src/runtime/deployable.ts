@@ -1,16 +1,15 @@
 import type { Environment } from '../shared/core/options.ts';
 import { otelMeter } from '../shared/otel.ts';
-import { postgresAt } from '../shared/postgres/open.ts';
 import { configOf } from './config/config.ts';
 import { explicitPostgresOf } from './config/decide-database.ts';
 import type { Deployable } from './config/settings.ts';
 import { type LogLevel, lineLog } from './context/log.ts';
-import { type OpenRuntime, openRuntime } from './open.ts';
+import { type OpenRuntime, openRuntime, postgresOf } from './open.ts';
 
 /** The runtime of a function or of the App Engine app: it logs to standard output, and reports to OpenTelemetry. @throws INVALID_SETTINGS */
 export async function openDeployable(deployable: Deployable, environment: Environment): Promise<OpenRuntime> {
   const address = explicitPostgresOf(environment);
-  const database = address && (await postgresAt(address.url, { schema: address.schema }));
+  const database = address && (await postgresOf(address));
   const config = configOf(deployable, environment, { database });
   const log = lineLog((line) => process.stdout.write(line), config.settings.LOG_LEVEL as LogLevel, config.projectId);
   // Only dedup can do without Google's clients.

@@ -1,4 +1,4 @@
-import { lazy } from '../../shared/core/lazy.ts';
+import { lazy, memoized } from '../../shared/core/lazy.ts';
 import { encodeName, fullSubscriptionName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { isReadable, settledGet } from '../../shared/core/records.ts';
@@ -48,16 +48,6 @@ export const registrationOf = ({ subscriptions }: Pick<Registry, 'subscriptions'
   subscriptions
     .filter(({ name, service }) => fullSubscriptionName(name, service.project) === source)
     .sort((a, b) => b.lastSeenAtMs - a.lastSeenAtMs)[0];
-
-/** Remembers the result for each list of arguments. */
-function memoized<Given extends readonly string[], T>(find: (...given: Given) => T): (...given: Given) => T {
-  const known = new Map<string, T>();
-  return (...given) => {
-    const key = JSON.stringify(given);
-    if (!known.has(key)) known.set(key, find(...given));
-    return known.get(key) as T;
-  };
-}
 
 function createRetrier<Transaction>(context: Context<Transaction>, parts: DeadLetterParts): Retrier {
   const { resources, broker } = context;

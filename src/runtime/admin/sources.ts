@@ -21,14 +21,13 @@ type Parts<Transaction> = Pick<Context<Transaction>, 'config' | 'store' | 'redis
  */
 export async function sourcesOf<Transaction>(parts: Parts<Transaction>, own?: Partial<Limits>): Promise<Sources> {
   const { config, system } = parts;
-  const { tuning, settings, emulators } = config;
+  const { tuning, settings } = config;
   const [store, resolved] = await Promise.all([parts.store(), own ? undefined : parts.resolvedSettings()]);
   const { gapTimeoutMs, storeTimeoutMs } = readOptions(fifoOptions, {}, tuning);
   // A service may lack the permission to read the registry.
   const registered = lazy(async () => resolved ?? parts.resolvedSettings().catch(() => undefined));
   const schedulerFor = async (queue: string) => {
-    // Data from an emulator must not trigger calls to Google Cloud.
-    if (!isStoredQueue(queue) && !emulators.tasks && (emulators.pubsub || emulators.firestore))
+    if (!isStoredQueue(queue) && config.lacksTasksEmulator)
       throw invalid('the other services are emulators, and Cloud Tasks is not: set CLOUD_TASKS_EMULATOR_HOST');
     return (await parts.delays.services()).scheduler;
   };

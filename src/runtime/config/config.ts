@@ -208,6 +208,8 @@ export function configOf(program: Program, environment: Environment, overrides: 
     service: { program, ...serviceNameOf(environment) },
     projectId,
     emulators,
+    /** The data is an emulator's and Cloud Tasks is not. Such data must not trigger calls to Google Cloud. */
+    lacksTasksEmulator: !emulators.tasks && Boolean(emulators.pubsub || emulators.firestore),
     /** On an emulator that the runtime sets up itself. */
     isLocal,
     /** The variables of numeric options, for `readOptions`. */

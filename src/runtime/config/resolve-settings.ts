@@ -10,7 +10,7 @@ import type { Config } from './config.ts';
 
 export type ResolvedSettings = ReturnType<typeof resolveSettings>;
 
-type Given = Pick<Config, 'settings' | 'emulators' | 'isLocal' | 'delays'>;
+type Given = Pick<Config, 'settings' | 'lacksTasksEmulator' | 'isLocal' | 'delays'>;
 
 const distinct = <T>(items: readonly T[], nameOf: (item: T) => string = String): T[] => [
   ...new Map(items.map((item) => [nameOf(item), item])).values(),
@@ -49,11 +49,9 @@ export function resolveSettings(config: Given, registry: Registry) {
   };
 }
 
-function resolveDelays({ settings, emulators, isLocal, delays: own }: Given, registry: Registry) {
+function resolveDelays({ settings, lacksTasksEmulator, isLocal, delays: own }: Given, registry: Registry) {
   const givenQueues = own.namedQueues;
   const givenRelease = settings.RELEASE_URL || settings.RELEASE_SERVICE ? own.release : undefined;
-  /** Data from an emulator must not trigger calls to Google Cloud. */
-  const lacksEmulator = !emulators.tasks && Boolean(emulators.pubsub || emulators.firestore);
   const servicesOf = (queue: string) => registry.delays.filter((one) => [...one.queues, ...one.drainingQueues].includes(queue));
   const releasesOf = (services: Registry['delays']) =>
     distinct(
@@ -87,7 +85,7 @@ function resolveDelays({ settings, emulators, isLocal, delays: own }: Given, reg
   const queueOf = (entry: Pick<DelayRecord, 'id' | 'queue'>): string => {
     const { queue } = entry;
     if (isStoredQueue(queue)) return givenQueues.length > 0 && givenRelease ? queueFor(entry, givenQueues) : queue;
-    if (givenQueues.length === 0 && lacksEmulator)
+    if (givenQueues.length === 0 && lacksTasksEmulator)
       throw invalid(
         `the message waits in the Cloud Tasks queue ${queue}, and the other services are emulators: set CLOUD_TASKS_EMULATOR_HOST`,
       );
@@ -105,7 +103,7 @@ function resolveDelays({ settings, emulators, isLocal, delays: own }: Given, reg
 
   return {
     /** The Cloud Tasks queues to check: `TASK_QUEUES`, or else all registered ones. */
-    queues: givenQueues.length > 0 || lacksEmulator ? givenQueues : registry.queues,
+    queues: givenQueues.length > 0 || lacksTasksEmulator ? givenQueues : registry.queues,
     releaseOf,
     queueOf,
   };

@@ -17,7 +17,7 @@ import { markingGivenUp } from '../../shared/dedup/given-up.ts';
 import { readKeyOf } from '../../shared/dedup/senders.ts';
 import { timedPayloads } from '../../shared/delay/payloads.ts';
 import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
-import { grpcCode } from '../../shared/google/grpc.ts';
+import { codeOf, grpcCode } from '../../shared/google/grpc.ts';
 import { deadLetterCopies, rejectedDeadLetters } from '../../shared/transports/dead-letters.ts';
 import type { Context } from './context.ts';
 import { defaultDeadLetterTopic } from './resources.ts';
@@ -147,8 +147,7 @@ async function createWithSubscription({ resources, log }: Pick<Context, 'resourc
     await resources.subscription(shortName(topic), topic);
   } catch (error) {
     // The name is taken, or this account may not create it: the topic may well have another subscription.
-    const { code, cause } = error as { readonly code?: unknown; readonly cause?: { readonly code?: unknown } };
-    if (code !== 'INVALID_SETTINGS' && cause?.code !== grpcCode.permissionDenied) throw error;
+    if (codeOf(error) !== 'INVALID_SETTINGS' && codeOf(Object(error).cause) !== grpcCode.permissionDenied) throw error;
     log.warn(
       { topic, reason: textOf(error) },
       "no subscription was created for this topic: create one, or Pub/Sub drops the topic's messages",

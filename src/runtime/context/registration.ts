@@ -3,7 +3,7 @@ import { fullTopicName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { Log } from '../../shared/core/ports.ts';
-import { within } from '../../shared/core/time.ts';
+import { waitAtMost } from '../../shared/core/time.ts';
 import { toolkitVersion } from '../../shared/core/version.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { type FifoParts, fifoOptions } from '../../shared/fifo/options.ts';
@@ -95,7 +95,7 @@ export function createRegistration(config: Config, { store, system, log }: Pick<
   };
 
   const ended = async (): Promise<void> => {
-    if (running.size > 0) await within(clock, patienceMs, 'STORE_UNAVAILABLE', 'the registration', Promise.all(running)).catch(() => {});
+    if (running.size > 0) await waitAtMost(clock, patienceMs, Promise.all(running));
   };
 
   const keyPlaceOf = ({ mode }: Handled['consumer']): KeyPlace =>

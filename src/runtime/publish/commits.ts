@@ -1,6 +1,6 @@
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { within } from '../../shared/core/time.ts';
+import { waitAtMost, within } from '../../shared/core/time.ts';
 import type { Standby } from '../../shared/outbox/standby.ts';
 import type { Context } from '../context/context.ts';
 import type { OwnWrites } from '../context/own-writes.ts';
@@ -98,8 +98,7 @@ export function createCommits<Transaction>(context: Context<Transaction>, { fini
     },
     /** Waits for the transactions that are open now, for a limited time. */
     async transactionsEnded(timeoutMs: number): Promise<void> {
-      if (transactions.size > 0)
-        await within(system.clock, timeoutMs, 'STORE_UNAVAILABLE', 'a transaction', Promise.allSettled(transactions)).catch(() => {});
+      if (transactions.size > 0) await waitAtMost(system.clock, timeoutMs, Promise.allSettled(transactions));
     },
   };
 }

@@ -138,12 +138,8 @@ export function sequenceRefOf({ attributes }: Pick<Message, 'attributes'>): Sequ
 
 /** A message's stream and sequence number. Both are `undefined` if they are invalid, as they may be in a dead letter. */
 export function positionOf(message: Pick<Message, 'attributes'>): { stream: string | undefined; sequence: number | undefined } {
-  try {
-    const ref = sequenceRefOf(message);
-    return { stream: ref?.stream, sequence: ref?.sequence };
-  } catch {
-    return { stream: undefined, sequence: undefined };
-  }
+  const ref = validSequenceRefOf(message);
+  return { stream: ref?.stream, sequence: ref?.sequence };
 }
 
 /**

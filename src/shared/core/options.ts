@@ -1,4 +1,4 @@
-import { ToolkitError } from './errors.ts';
+import { invalid } from './errors.ts';
 
 /** Environment variables, as `process.env` has them. */
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -51,13 +51,12 @@ export function readOptions<Table extends OptionTable>(
       explicit[name] !== undefined ? [name, explicit[name]] : text !== undefined ? [env, wholeNumber(text)] : [name, option.default];
     if (!Number.isInteger(value) || value < option.min || value > option.max) {
       const shown = explicit[name] ?? JSON.stringify(text);
-      throw new ToolkitError('INVALID_SETTINGS', `${source} is ${shown}; it must be a whole number from ${option.min} to ${option.max}`);
+      throw invalid(`${source} is ${shown}; it must be a whole number from ${option.min} to ${option.max}`);
     }
     values[name] = value;
   }
   for (const name of Object.keys(explicit)) {
-    if (!Object.hasOwn(table, name))
-      throw new ToolkitError('INVALID_SETTINGS', `there is no option ${name}; there are ${Object.keys(table).join(', ')}`);
+    if (!Object.hasOwn(table, name)) throw invalid(`there is no option ${name}; there are ${Object.keys(table).join(', ')}`);
   }
   return values as Options<Table>;
 }

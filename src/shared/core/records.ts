@@ -1,7 +1,7 @@
 import { exponentialBackOff } from './back-off.ts';
 import { errorCodeOf, ToolkitError } from './errors.ts';
 import type { Meter, RecordStore, Revised, Stored, System, Version } from './ports.ts';
-import { jittered, pause, within } from './time.ts';
+import { jittered, pause, waitAtMost, within } from './time.ts';
 
 export type StoreParts<R extends Revised> = { readonly store: RecordStore<R>; readonly system: System; readonly storeTimeoutMs: number };
 export type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & { readonly store: Pick<RecordStore<R>, 'get'> };
@@ -127,7 +127,7 @@ function createRecovery() {
     async turn(system: System, leftMs: number, leads: boolean): Promise<boolean> {
       if (isLed && !leads) {
         const waitMs = jittered(system, Math.min(patienceMs, leftMs));
-        await within(system.clock, waitMs, 'STORE_UNAVAILABLE', 'another caller', back.promise).catch(() => {});
+        await waitAtMost(system.clock, waitMs, back.promise);
         return false;
       }
       isLed = true;

@@ -75,6 +75,10 @@ export function within<T>(
   });
 }
 
+/** Waits until the work has ended or the time is up. It never rejects. */
+export const waitAtMost = (clock: Clock, timeoutMs: number, work: Promise<unknown>): Promise<unknown> =>
+  within(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'the work', work).catch(() => {});
+
 /** Applies a timeout to each item of a store's async iterable. */
 export async function* eachWithin<T>(clock: Clock, timeoutMs: number, what: string, items: AsyncIterable<T>): AsyncGenerator<T, void> {
   const iterator = items[Symbol.asyncIterator]();

@@ -8,7 +8,7 @@ import { asOriginal, asTopicLetter } from './copies.ts';
 import { closed, isOfRelease, queueNameOf, retryRequested } from './decide.ts';
 import type { Selection } from './filter.ts';
 import type { DeadLetterInspection, GroupRange } from './inspection.ts';
-import { extendBody, loadMessage } from './messages.ts';
+import { extendBody, type Loaded, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { Republish } from './republish.ts';
 import { inRetryOrder } from './retry-order.ts';
@@ -168,7 +168,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
   };
 }
 
-function described(id: string, record: DeadLetterRecord, { message, isWhole }: { message: Message; isWhole: boolean }): StoredDeadLetter {
+function described(id: string, record: DeadLetterRecord, { message, isWhole }: Loaded): StoredDeadLetter {
   const { key, consumer, subscription, stream, seq, reason, detail, attempts, failure } = record;
   return {
     ...{ id, key, consumer, subscription, reason, detail, attempts, message: asOriginal(record, message) },

@@ -3,6 +3,7 @@ import { forwarded } from '../core/onward.ts';
 import { asDelivered, parseDeadLetter, policy } from '../redrive/parse.ts';
 import { restoreMessage } from '../redrive/restore.ts';
 import type { DeadLetterMessage } from '../redrive/subscription.ts';
+import type { Loaded } from './messages.ts';
 import type { DeadLetterRecord } from './store.ts';
 
 /** Maps between stored dead letters and their copies on a dead-letter topic. */
@@ -25,8 +26,6 @@ export const importIdOf = ({ messageId, publishTimeMs = 0, message }: DeadLetter
 /** Distinguishes successive failures of a stored message. An imported dead letter keeps the message id from its topic. */
 export const onceIdOf = (id: string, { imported, message, deadAtMs }: DeadLetterRecord): string =>
   imported && message?.publishTimeMs === deadAtMs ? message.messageId : `${id} ${deadAtMs}`;
-
-type Loaded = { readonly message: Message; readonly isWhole: boolean };
 
 /** A stored dead letter as `redrive` would find it on a topic. It has no ack id. */
 export function asTopicLetter(id: string, record: DeadLetterRecord, { message, isWhole }: Loaded): DeadLetterMessage {

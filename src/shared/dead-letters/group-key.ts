@@ -1,4 +1,5 @@
 import { malformed } from '../core/errors.ts';
+import { tryParseJson } from '../core/json.ts';
 import { hash } from '../core/message.ts';
 import type { GroupKey } from './inspection.ts';
 import type { DeadLetterRecord } from './store.ts';
@@ -27,14 +28,9 @@ export const shortIdOf = (group: GroupKey): string => hash(encodeGroup(group)).s
 
 /** @throws MALFORMED_MESSAGE for a string that `encodeGroup` did not return */
 export function decodeGroup(text: string): GroupKey {
-  try {
-    const values: unknown = JSON.parse(text);
-    if (Array.isArray(values) && values.length === 5 && values.every((value) => typeof value === 'string')) {
-      const [subscription = '', consumer = '', reason = '', errorName = '', errorCode = ''] = values;
-      return { subscription, consumer, reason, errorName, errorCode };
-    }
-  } catch {
-    // Refused below.
-  }
-  throw malformed('there is no such group of dead letters');
+  const values = tryParseJson(text);
+  if (!Array.isArray(values) || values.length !== 5 || !values.every((value) => typeof value === 'string'))
+    throw malformed('there is no such group of dead letters');
+  const [subscription = '', consumer = '', reason = '', errorName = '', errorCode = ''] = values;
+  return { subscription, consumer, reason, errorName, errorCode };
 }

@@ -19,8 +19,10 @@ export async function storeMessage(payloads: PayloadStore, payloadId: string, me
   return { ...head, data: null, payload };
 }
 
+export type Loaded = { readonly message: Message; readonly isWhole: boolean };
+
 /** `isWhole` is false, and the body empty, if the body is no longer in the payload store. @throws STORE_UNAVAILABLE */
-export async function loadMessage(payloads: PayloadStore, stored: StoredMessage): Promise<{ message: Message; isWhole: boolean }> {
+export async function loadMessage(payloads: PayloadStore, stored: StoredMessage): Promise<Loaded> {
   const { messageId, source: subscription, publishTimeMs, orderingKey, attributes, payload } = stored;
   const data = payload ? await payloads.get(payload) : stored.data;
   const head = { messageId, subscription, publishTimeMs: publishTimeMs || undefined, orderingKey, deliveryAttempt: undefined };

@@ -71,7 +71,7 @@ async function cursorOf(parts: DeadLetterParts, { consumer, stream }: Identity) 
   return (await settledGet({ ...parts, store: parts.cursors }, key))?.record;
 }
 
-type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key' | 'round'>;
+type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key'> & { readonly round?: number };
 
 export const dedupIdOf = ({ consumer, key, round }: Keyed): string => recordIdOf(consumerScope(consumer), hash(key), round);
 

@@ -8,6 +8,7 @@ import { type EndHold, hold, isTaken } from './changes.ts';
 import { asTopicLetter, importIdOf, onceIdOf, recordIdOfCopy } from './copies.ts';
 import { loadMessage } from './messages.ts';
 import type { LetterStoreParts } from './parts.ts';
+import { selected } from './selecting.ts';
 import type { ListedDeadLetter } from './store.ts';
 
 /**
@@ -46,8 +47,6 @@ export type StoreRules = {
   /** Nothing is acked. */
   readonly isLooking: boolean;
 };
-
-const pageSize = 100;
 
 /**
  * Merges a subscription's dead letters with the store, returning each once. Omits copies of retried or discarded dead letters, and includes
@@ -97,16 +96,12 @@ export function withStoredLetters(
   };
 
   async function* pagesOfTopic(): AsyncGenerator<readonly DeadLetterMessage[], undefined> {
-    for (let after: string | undefined; topic !== undefined; ) {
-      const page = await parts.store.page({ state: 'dead' }, pageSize, after);
-      for (const found of page) {
-        const { id, record } = found;
-        // One at a time: a body may have 10 MB.
-        if (isReadable(record) && record.message && record.topic === topic && !revisions.has(id))
-          yield [remember(asTopicLetter(id, record, await loadMessage(parts.payloads, record.message)), found)];
-      }
-      if (page.length < pageSize) return;
-      after = page.at(-1)?.id;
+    if (topic === undefined) return;
+    for await (const found of selected(parts, { id: undefined, query: { state: 'dead' } })) {
+      const { id, record } = found;
+      // One at a time: a body may have 10 MB.
+      if (record.message && record.topic === topic && !revisions.has(id))
+        yield [remember(asTopicLetter(id, record, await loadMessage(parts.payloads, record.message)), found)];
     }
   }
 

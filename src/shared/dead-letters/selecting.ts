@@ -2,7 +2,7 @@ import { isReadable, settledGet } from '../core/records.ts';
 import { isDeadLetterId, matches } from './decide.ts';
 import type { Selection } from './filter.ts';
 import type { DeadLetterInspection, GroupRange } from './inspection.ts';
-import type { DeadLetterParts } from './parts.ts';
+import type { DeadLetterParts, LetterStoreParts } from './parts.ts';
 import type { ListedDeadLetter } from './store.ts';
 
 export const pageSize = 100;
@@ -10,7 +10,7 @@ export const pageSize = 100;
 const groupPageSize = 25;
 
 /** Records of a later format are left to the version that wrote them. */
-export async function* selected(parts: DeadLetterParts, { id, query }: Selection): AsyncGenerator<ListedDeadLetter> {
+export async function* selected(parts: LetterStoreParts, { id, query }: Selection): AsyncGenerator<ListedDeadLetter> {
   if (id !== undefined) {
     const found = isDeadLetterId(id) ? await settledGet(parts, id) : undefined;
     if (found && isReadable(found.record) && matches(found.record, query)) yield { ...found, id };

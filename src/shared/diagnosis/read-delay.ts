@@ -1,4 +1,3 @@
-import { shortName } from '../core/names.ts';
 import type { Place } from '../fifo/store.ts';
 import { delayedKeepMs } from '../outbox/store.ts';
 import type { CounterRow, DelayRow, EntryRow, ParkedRow } from '../store/inspection.ts';
@@ -22,7 +21,7 @@ export async function readDelayAt(reading: Reading, place: Omit<Place, 'consumer
   }
   // An epoch is the time at which its counter was created, so no entry is older.
   if (!counter || queries.nowMs() - epoch < entryKeepMs) return { delay: undefined, isDelayUnknown: false };
-  const waiting = counter.topic ? await reading.delaysOfTopic([counter.topic, shortName(counter.topic)]) : undefined;
+  const waiting = counter.topic ? await reading.delaysOfTopic(counter.topic) : undefined;
   const delay = waiting?.rows.find(isAtPlace);
   if (delay || !lowest) return { delay, isDelayUnknown: false };
   // A message that has just been released is in no list. In a stream that uses the outbox, a missing entry has expired.

@@ -1,7 +1,6 @@
 import { errorCodeOf } from '../core/errors.ts';
-import { hash } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import { dedupIdOf } from '../dead-letters/record.ts';
 import { type Cursor, cursorKeyOf, cursorOf } from '../fifo/cursor.ts';
 import { fifoOptions } from '../fifo/options.ts';
 import type { ConsumerStream, CounterRow, CursorRow, ParkedRow } from '../store/inspection.ts';
@@ -51,7 +50,7 @@ export async function readHead(reading: Reading, { consumer, stream }: ConsumerS
   if (state === 'running' || state === 'hung' || state === 'retrying') {
     // The dedup record names the process, and has the error that earlier versions do not write into the cursor.
     const isNeeded = key !== undefined && (cause === 'handler-hung' || (cause === 'handler-failed' && !failure));
-    const [run] = isNeeded ? await reading.records([recordIdOf(consumerScope(consumer), hash(key), cursor?.record.round ?? 0)]) : [];
+    const [run] = isNeeded ? await reading.records([dedupIdOf({ consumer, key, round: cursor?.record.round ?? 0 })]) : [];
     return { ...position, key, run };
   }
   if (parked) return { ...position, key };

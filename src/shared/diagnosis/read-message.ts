@@ -1,6 +1,6 @@
 import type { Diagnosis } from '../core/diagnosis.ts';
-import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
-import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import { checkedKey, type SequenceRef } from '../core/message.ts';
+import { dedupIdOf } from '../dead-letters/record.ts';
 import type { ConsumerStream, CursorRow, DelayRow, EntryRow, ParkedRow, Queries } from '../store/inspection.ts';
 import { diagnose, isWaiting, passedBy } from './decide.ts';
 import { searchConsumers } from './read-consumers.ts';
@@ -177,7 +177,7 @@ async function recordsOf(
   consumers: readonly { readonly consumer: string; readonly round: number }[],
 ): Promise<readonly FoundRecord[]> {
   const asked = consumers.flatMap(({ consumer, round }) =>
-    keys.map((key) => ({ consumer, recordKey: recordIdOf(consumerScope(consumer), hash(key), round) })),
+    keys.map((key) => ({ consumer, recordKey: dedupIdOf({ consumer, key, round }) })),
   );
   const found = await reading.records(asked.map(({ recordKey }) => recordKey));
   return asked.flatMap((one, index) => (found[index] ? [{ ...found[index], ...one }] : []));

@@ -1,7 +1,6 @@
 import type { Problem } from '../core/diagnosis.ts';
-import { hash } from '../core/message.ts';
+import { dedupIdOf } from '../dead-letters/record.ts';
 import { lastFailureOf, redeliveryMs } from '../dedup/retrying.ts';
-import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import type { Queries, Some, StoredRetryRow } from '../store/inspection.ts';
 import { diagnose } from './decide.ts';
 import type { Reading } from './reading.ts';
@@ -36,7 +35,7 @@ export async function findOverdueRetries(queries: Queries, limit: number, consum
 /** Diagnoses them. A retry may have no dedup record: it has expired, is in another store, or has a key from a key rule. */
 export async function readOverdueRetries(reading: Reading, limit: number, only?: string) {
   const { rows, isMore } = await findOverdueRetries(reading.queries, limit, only);
-  const runs = await reading.records(rows.map(({ consumer, key }) => recordIdOf(consumerScope(consumer), hash(key))));
+  const runs = await reading.records(rows.map(({ consumer, key }) => dedupIdOf({ consumer, key })));
   const problems = rows.map(({ consumer, key, ...overdue }, index) => {
     const run = runs[index];
     const diagnosis = diagnose({ of: 'message', run, overdue, nowMs: reading.queries.nowMs() });

@@ -1,6 +1,5 @@
 import type { Cause, Problem, ProblemGroup, WaitState } from '../core/diagnosis.ts';
-import { hash } from '../core/message.ts';
-import { consumerScope, recordIdOf } from '../dedup/run.ts';
+import { dedupIdOf } from '../dead-letters/record.ts';
 import type { ConsumerStream, DelayRow, EntryRow, Some } from '../store/inspection.ts';
 import { diagnose, graceMs } from './decide.ts';
 import type { DelayFacts } from './facts.ts';
@@ -105,7 +104,7 @@ async function readRuns(reading: Reading, { rows }: Depth): Promise<Found & { re
   const { queries } = reading;
   const [retrying, long] = await Promise.all([queries.retryingRuns(rows), queries.longRuns(rows)]);
   const all = [...retrying.rows, ...long.rows.map(({ record }) => record)];
-  const idOf = ({ consumer, key }: (typeof all)[number]) => recordIdOf(consumerScope(consumer), hash(key), 0);
+  const idOf = ({ consumer, key }: (typeof all)[number]) => dedupIdOf({ consumer, key });
   const single = new Map(all.filter(({ stream }) => stream === undefined).map((row) => [idOf(row), row]));
   const records = await reading.records([...single.keys()]);
   const problems = [...single.values()].flatMap(({ consumer, key }, index): Problem[] => {

@@ -1,9 +1,11 @@
 import { errorCodeOf } from '../core/errors.ts';
-import type { QueueState, Stored } from '../core/ports.ts';
+import { memoized } from '../core/lazy.ts';
+import { shortName } from '../core/names.ts';
+import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore, ListedDeadLetter } from '../dead-letters/store.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
-import type { DelayRow, Some, Summary, Written } from '../store/inspection.ts';
+import type { DelayRow, Summary, Written } from '../store/inspection.ts';
 import { isWaiting } from './decide.ts';
 import type { DelayFacts } from './facts.ts';
 import type { Sources } from './sources.ts';
@@ -21,8 +23,6 @@ export type Reading = ReturnType<typeof beginReading>;
 export function beginReading(sources: Sources) {
   const { store, redis, queues } = sources;
   const queries = store.inspect.begin();
-  const states = new Map<string, Promise<QueueState | undefined>>();
-  const delaysByTopic = new Map<string, Promise<Some<DelayRow>>>();
   const notChecked = new Map<string, string>();
   let otherReads = 0;
 
@@ -37,11 +37,7 @@ export function beginReading(sources: Sources) {
     }
   };
 
-  const stateOf = (queue: string): Promise<QueueState | undefined> => {
-    const state = states.get(queue) ?? ofTasks(`queue ${queue}`, () => queues?.stateOf(queue));
-    states.set(queue, state);
-    return state;
-  };
+  const stateOf = memoized((queue: string) => ofTasks(`queue ${queue}`, () => queues?.stateOf(queue)));
 
   const letterPage: DeadLetterStore['page'] = async (...call) => {
     const page = await store.deadLetters.page(...call);
@@ -74,11 +70,7 @@ export function beginReading(sources: Sources) {
     },
 
     /** The first delayed messages that wait for a topic. The streams of one topic share the reads. */
-    delaysOfTopic(names: readonly string[]): Promise<Some<DelayRow>> {
-      const found = delaysByTopic.get(names.join()) ?? queries.delaysOfTopic([...new Set(names)], mostOfKey);
-      delaysByTopic.set(names.join(), found);
-      return found;
-    },
+    delaysOfTopic: memoized((topic: string) => queries.delaysOfTopic([...new Set([topic, shortName(topic)])], mostOfKey)),
 
     /** Adds the state of its queue and of its task to a delayed message that waits. */
     async withQueue(delay: DelayRow): Promise<DelayFacts> {

@@ -141,6 +141,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
   const store = timed(parts.store, clock, storeTimeoutMs);
   const storeParts = { store, system, storeTimeoutMs };
 
+  const readCursor = (stream: string) => settledGet(storeParts, cursorKeyOf(consumer, stream));
+
   const statusOf = async (stream: string, current: Stored<Cursor> | undefined): Promise<StreamStatus> => {
     const [parked, lowest] = await Promise.all([store.waiting(consumer, stream), store.lowest(consumer, stream)]);
     const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
@@ -159,8 +161,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
 
   const diagnosed = async (status: StreamStatus): Promise<StreamStatus> =>
     parts.diagnose ? { ...status, diagnosis: await parts.diagnose(status.stream) } : status;
-  const statusNow = async (stream: string) =>
-    diagnosed(await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream))));
+  const statusNow = async (stream: string) => diagnosed(await statusOf(stream, await readCursor(stream)));
 
   /** Runs or redelivers the messages that can run now. Otherwise the next sweep, in any process, picks them up. */
   const wake = async (stream: string): Promise<void> => {
@@ -178,7 +179,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
   const stuck = async (): Promise<StreamStatus[]> => {
     const found: StreamStatus[] = [];
     const look = async ({ stream }: Pick<Place, 'stream'>): Promise<void> => {
-      const status = await statusOf(stream, await settledGet(storeParts, cursorKeyOf(consumer, stream)));
+      const status = await statusOf(stream, await readCursor(stream));
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
       // A stream whose first message is missing has no cursor yet.
       // Protection: a stream whose first message is missing is listed.
@@ -196,7 +197,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
 
   /** The place of a consumer's first message, if the stream has no cursor and later messages are parked. Only the diagnosis knows where a consumer starts. */
   const missingFirst = async (stream: string): Promise<Pick<Place, 'epoch' | 'seq'> | undefined> => {
-    if (!parts.diagnose || (await settledGet(storeParts, cursorKeyOf(consumer, stream)))) return undefined;
+    if (!parts.diagnose || (await readCursor(stream))) return undefined;
     const [{ epoch, sequence: seq }, lowest] = await Promise.all([parts.diagnose(stream), store.lowest(consumer, stream)]);
     return lowest && lowest.epoch === epoch && seq !== undefined && seq < lowest.seq ? { epoch, seq } : undefined;
   };

@@ -1,5 +1,5 @@
 import { malformed } from '../core/errors.ts';
-import { decodeName, encodeName } from '../core/message.ts';
+import { consumerIn, encodeName } from '../core/message.ts';
 import type { RegisteredSubscription } from '../services/registry.ts';
 import type { Count, Some } from '../store/inspection.ts';
 import type { OverviewRow } from './overview.ts';
@@ -11,7 +11,7 @@ const idOf = (consumer: string, name = ''): string => `${encodeName(consumer, 't
 
 /** @throws MALFORMED_MESSAGE for a string that no page returned */
 export function consumerOfPage(after: string): string {
-  const consumer = after.includes('~') ? decodeName(after.slice(0, after.indexOf('~'))) : undefined;
+  const consumer = consumerIn(after);
   if (!consumer) throw malformed('invalid page cursor');
   return consumer;
 }

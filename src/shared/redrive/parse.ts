@@ -1,4 +1,13 @@
-import { attribute, deadAttempts, dedupKeyOf, type KeyOf, type Message, type SequenceRef, validSequenceRefOf } from '../core/message.ts';
+import {
+  attribute,
+  deadAttempts,
+  dedupKeyOf,
+  instantMsOf,
+  type KeyOf,
+  type Message,
+  type SequenceRef,
+  validSequenceRefOf,
+} from '../core/message.ts';
 import type { Evidence } from '../dedup/outcomes.ts';
 import { consumerScope, recordIdOf } from '../dedup/run.ts';
 import { consumesSequence, type Reason } from './reasons.ts';
@@ -54,7 +63,8 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
     source,
     key: knownId === noId ? `${source}/${originId}` : keyOfDeadLetter(deadLetter, source, originId),
     originId,
-    firstPublishedMs: parseTime(attributes[attribute.originTime]) ?? parseTime(attributes[policy.publishTime]) ?? deadLetter.publishTimeMs,
+    firstPublishedMs:
+      instantMsOf(attributes[attribute.originTime]) ?? instantMsOf(attributes[policy.publishTime]) ?? deadLetter.publishTimeMs,
     sequenceRef: validSequenceRefOf(deadLetter.message),
     isSequenceConsumed: consumesSequence(reason),
     attempts: parseCount(attributes[deadAttempts] ?? attributes[policy.attempts]),
@@ -96,11 +106,6 @@ const reasonOfPolicy = (attributes: Attributes): Reason =>
 function sourceOfPolicy(attributes: Attributes): string {
   const { [policy.subscription]: name = '', [policy.project]: project = '' } = attributes;
   return name === '' || name.startsWith('projects/') ? name : `projects/${project}/subscriptions/${name}`;
-}
-
-function parseTime(text = ''): number | undefined {
-  const atMs = Date.parse(text);
-  return atMs > 0 ? atMs : undefined;
 }
 
 const parseCount = (text = ''): number | undefined => (/^\d{1,9}$/.test(text) ? Number(text) : undefined);

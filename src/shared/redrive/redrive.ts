@@ -1,4 +1,5 @@
 import { errorCodeOf, textOf } from '../core/errors.ts';
+import { memoized } from '../core/lazy.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
 import type { Log, PayloadStore, Publisher, RecordStore, System } from '../core/ports.ts';
 import { settledGet, settledPut } from '../core/records.ts';
@@ -137,16 +138,14 @@ type TopicOf = (info: DeadLetterInfo) => Promise<string | Left>;
 
 /** The topic that a message came from. Looks up each subscription once. */
 function createTopicOf({ deadLetters }: AcceptParts): TopicOf {
-  const known = new Map<string, Promise<string | Left>>();
   const unknown = (why: string) => left(`its topic is not known, so name one with --topic: ${why}`);
+  const lookUp = memoized((source: string) => deadLetters.topicOf(source).catch((error: unknown) => unknown(textOf(error))));
   return async (info) => {
     const { source } = info;
     const named = ownTopicOf(info);
     if (named !== undefined) return named;
     if (!isSubscription(source)) return unknown('the dead letter does not name its source');
-    const lookup = known.get(source) ?? deadLetters.topicOf(source).catch((error: unknown) => unknown(textOf(error)));
-    known.set(source, lookup);
-    return lookup;
+    return lookUp(source);
   };
 }
 

@@ -1,6 +1,6 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import { type Aside, type Context, lazyContext } from '../core/delivery.ts';
-import { ToolkitError, textOf } from '../core/errors.ts';
+import { invalid, textOf } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Clock, Log } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
@@ -17,8 +17,7 @@ export function checkClient(subscription: PulledSubscription): void {
   // A test double has no version.
   const isKnown = /^\d+\.\d+\.\d+/.test(version);
   if (!isKnown || version.localeCompare(leastVersion, 'en', { numeric: true }) >= 0) return;
-  throw new ToolkitError(
-    'INVALID_SETTINGS',
+  throw invalid(
     `startPull was given a subscription of @google-cloud/pubsub ${version}, which loses acks when it closes; it needs ${leastVersion} or later`,
   );
 }

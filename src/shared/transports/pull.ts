@@ -7,7 +7,7 @@ import { type Message, traceIdOf } from '../core/message.ts';
 import { type Options, type OptionTable, readOptions } from '../core/options.ts';
 import type { DeadLetters, Log, Meter, SweepPlaces, System } from '../core/ports.ts';
 import type { PulledSubscription } from '../core/pubsub-client.ts';
-import { jittered, within } from '../core/time.ts';
+import { jittered, waitAtMost } from '../core/time.ts';
 import type { Scope } from '../scheduling/due-source.ts';
 import { createAsides } from './pull-aside.ts';
 import type { ClosingClient, DeliveryParts, PulledDelivery } from './pull-client.ts';
@@ -369,18 +369,17 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
     fillPlaces();
   };
 
-  const idleWithin = (timeoutMs: number) => within(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'a handler', idle.promise).catch(() => {});
   const shutDown = async (timeoutMs: number) => {
     cancelSweep();
     cancelPause();
     stopIntake(timeoutMs + stopMs, 'the pull is closing');
     const clients = [...draining];
     keyQueues.close();
-    await idleWithin(timeoutMs);
+    await waitAtMost(clock, timeoutMs, idle.promise);
     const why = new Error(`the pull is closing, and its ${timeoutMs} ms timeout has expired`);
     for (const delivery of running.keys()) delivery.stop(why);
     stopSweep.abort(why);
-    await idleWithin(stopMs);
+    await waitAtMost(clock, stopMs, idle.promise);
     for (const [delivery, cancelLeave] of running) {
       cancelLeave?.();
       log.error(aboutMessage(delivery.message), 'handler abandoned: it did not stop');

@@ -1,5 +1,5 @@
 import type { Clock, SweepPlaces } from '../core/ports.ts';
-import { requestRunMs, within } from '../core/time.ts';
+import { requestRunMs, waitAtMost } from '../core/time.ts';
 import type { Scope } from '../scheduling/due-source.ts';
 import { createAdmission, type Pace } from './pull-pace.ts';
 
@@ -50,8 +50,7 @@ export function createPushPlaces(concurrency: number, clock: Clock, pace?: Pace)
     admitWaiting();
   };
 
-  const endedWithin = (timeoutMs: number) =>
-    within(clock, timeoutMs, 'SERVICE_UNAVAILABLE', 'a request', Promise.allSettled(requests.keys())).catch(() => {});
+  const endedWithin = (timeoutMs: number) => waitAtMost(clock, timeoutMs, Promise.allSettled(requests.keys()));
 
   return {
     /** Resolves once `answer` and all work that it started have ended. Work that gets no slot in time is skipped. */

@@ -1,6 +1,6 @@
 import { logDeadLetter } from '../core/dead-letter-log.ts';
 import { type Context, lazyContext, toldVerdict, type Verdict, type VerdictHandler } from '../core/delivery.ts';
-import { errorCodeOf, failureOf, malformed, ToolkitError, textOf } from '../core/errors.ts';
+import { errorCodeOf, failureOf, invalid, malformed, textOf } from '../core/errors.ts';
 import { checkHandler, checkParts } from '../core/guards.ts';
 import { instantMsOf, type Message, traceIdOf } from '../core/message.ts';
 import type { DeadLetters, Log, System } from '../core/ports.ts';
@@ -152,8 +152,7 @@ export function messageOf(request: PushRequest, { subscription = '', newId }: Un
   const [envelopeId, headerId] = [idOfEnvelope(body), headers['x-goog-pubsub-message-id']];
   // A proxy may add the header to a wrapped push, and unwrapped data may look like an envelope with a different id.
   if (headerId !== undefined && envelopeId !== headerId) {
-    if (!data)
-      throw new ToolkitError('INVALID_SETTINGS', 'a parser has read the body of a push without wrapper: give its bytes as rawBody');
+    if (!data) throw invalid('a parser has read the body of a push without wrapper: give its bytes as rawBody');
     text(headerId, 'x-goog-pubsub-message-id');
     return unwrappedMessage(headers, data);
   }

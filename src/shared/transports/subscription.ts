@@ -1,5 +1,5 @@
 import { exponentialBackOff } from '../core/back-off.ts';
-import { ToolkitError, textOf } from '../core/errors.ts';
+import { invalid, textOf } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log } from '../core/ports.ts';
@@ -211,6 +211,6 @@ async function checked(
   const textsOf = (level: Finding['level']) => findings.flatMap((finding) => (finding.level === level ? [finding.text] : []));
   for (const reason of textsOf('warn')) log.warn({ subscription: name, reason }, `subscription does not fit ${what}`);
   const refusals = textsOf('refuse');
-  if (refusals.length > 0) throw new ToolkitError('INVALID_SETTINGS', `${name} does not fit ${what}: ${refusals.join('; and ')}`);
+  if (refusals.length > 0) throw invalid(`${name} does not fit ${what}: ${refusals.join('; and ')}`);
   return facts;
 }
