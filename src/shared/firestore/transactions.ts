@@ -1,5 +1,5 @@
 import type { DocumentSnapshot, Firestore, Transaction } from '@google-cloud/firestore';
-import type { BatchTransactions, BatchWrites } from '../batch/store.ts';
+import type { BatchTransactions } from '../batch/store.ts';
 import { failOwnWrite } from '../core/errors.ts';
 import type { Clock } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
@@ -14,7 +14,43 @@ import { fieldsOf, firestoreRecordStore, recordOf, storedOf } from './records.ts
 import { unchangedSince } from './versions.ts';
 
 /** Thrown to roll a transaction back. It must be an Error: the client records it on its span, and the OpenTelemetry SDK throws on a symbol. */
-const rollback = (why: string) => new Error(`rolled back: ${why}`);
+const nothing = new Error('rolled back: nothing to commit');
+
+/** Makes one attempt of a handler's transaction. @param fail throws the error to report for anything but contention */
+async function transactOnce(
+  db: Firestore,
+  work: (transaction: Transaction, reads: Reads) => Promise<void>,
+  fail: (error: unknown) => never,
+) {
+  const reads: Reads = { areLost: false };
+  try {
+    await db.runTransaction((transaction) => work(transaction, reads), { maxAttempts: 1 });
+    return 'committed';
+  } catch (error) {
+    if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
+    return error === nothing ? 'nothing' : fail(error);
+  }
+}
+
+/** Like a conflict, a rejected write or a transaction that was too large or too slow is a failure of the handler. */
+function failCommit(error: unknown, isWorking: boolean): never {
+  throw isWorking || isConflict(error) || codeOf(error) === grpcCode.invalidArgument ? error : storeError(error);
+}
+
+/** Runs a handler and waits for its pending calls. Rolls back if it returns nothing to write. */
+async function runHandler<Writes>(client: Transaction, reads: Reads, work: (transaction: Transaction) => Promise<Writes | undefined>) {
+  const attempt = attemptIn(client, reads);
+  let writes: Writes | undefined;
+  try {
+    writes = await work(watchedTransaction(client, reads, attempt));
+    if (writes) await attempt.calls.finish();
+  } finally {
+    await attempt.abandon();
+  }
+  // The handler may have caught the error of an aborted read, and continued without its data.
+  if (!writes || reads.areLost) throw nothing;
+  return { writes, published: attempt.end() };
+}
 
 /**
  * The inbox store: writes a dedup record and the user's documents in one transaction.
@@ -24,7 +60,6 @@ const rollback = (why: string) => new Error(`rolled back: ${why}`);
  */
 export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, collection: string): InboxStore<Transaction> {
   const { get, put } = firestoreRecordStore<DedupRecord>(db, clock, collection);
-  const nothing = rollback('nothing to commit');
   return {
     get,
     put,
@@ -32,40 +67,22 @@ export function firestoreInbox(db: Firestore, clock: Pick<Clock, 'nowMs'>, colle
       const ref = db.collection(collection).doc(key);
       let isHandling = false;
       let hasPublished = false;
-      const reads: Reads = { areLost: false };
-      try {
-        await db.runTransaction(
-          async (transaction) => {
-            const snapshot = await transaction.get(ref);
-            isHandling = true;
-            const attempt = attemptIn(transaction, reads);
-            let write: DedupRecord | undefined;
-            try {
-              write = await work(recordOf(snapshot), watchedTransaction(transaction, reads, attempt));
-              if (write) await attempt.calls.finish();
-            } finally {
-              await attempt.abandon();
-            }
-            isHandling = false;
-            // The handler may have caught the error of an aborted read, and continued without its data.
-            if (!write || reads.areLost) throw nothing;
-            const published = attempt.end();
-            hasPublished = published.length > 0;
-            for (const one of published) writeTo(transaction, one);
-            // Not `create`: the read above already isolates, and an expired marker may still exist.
-            transaction.set(ref, fieldsOf(write, clock, keepMs));
-          },
-          { maxAttempts: 1 },
-        );
-        return 'committed';
-      } catch (error) {
-        if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
-        if (error === nothing) return 'nothing';
+      const once = async (transaction: Transaction, reads: Reads) => {
+        const snapshot = await transaction.get(ref);
+        isHandling = true;
+        const { writes: record, published } = await runHandler(transaction, reads, (watched) => work(recordOf(snapshot), watched));
+        isHandling = false;
+        hasPublished = published.length > 0;
+        for (const one of published) writeTo(transaction, one);
+        // Not `create`: the read above already isolates, and an expired marker may still exist.
+        transaction.set(ref, fieldsOf(record, clock, keepMs));
+      };
+      return transactOnce(db, once, (error) => {
         if (isConflict(error) || isHandling || (codeOf(error) === grpcCode.invalidArgument && !refusal(error))) throw error;
         // Firestore does not say which write it rejected, and it may be what the handler published.
         if (hasPublished) failOwnWrite(writeError(error));
         throw writeError(error);
-      }
+      });
     },
   };
 }
@@ -77,56 +94,33 @@ const idleLimitMs = 60_000;
 export function firestoreBatchTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): BatchTransactions<Transaction> {
   withWorkarounds(db);
   const documentIn = (collection: string, id: string) => db.collection(`${prefix}${collection}`).doc(id);
-  const nothing = rollback('nothing to commit');
   return {
     allowsRenewals: true,
     async transact(documentIds, work) {
       let isWorking = false;
-      const reads: Reads = { areLost: false };
-      try {
-        await db.runTransaction(
-          async (transaction) => {
-            const sinceMs = clock.nowMs();
-            const ids = [...new Set(documentIds)];
-            const found = ids.length > 0 ? await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id))) : [];
-            const markers = new Map(found.map((snapshot) => [snapshot.id, storedOf<DedupRecord>(snapshot)]));
-            isWorking = true;
-            const attempt = attemptIn(transaction, reads);
-            let writes: BatchWrites | undefined;
-            try {
-              writes = await work(
-                documentIds.map((id) => markers.get(id)),
-                watchedTransaction(transaction, reads, attempt),
-              );
-              if (writes) await attempt.calls.finish();
-            } finally {
-              await attempt.abandon();
-            }
-            // The handler may have caught the error of an aborted read, and continued without its data.
-            if (!writes || reads.areLost) throw nothing;
-            if (!reads.hasAny && clock.nowMs() - sinceMs > idleLimitMs)
-              throw new Error(`the transaction has expired: it was idle for over ${idleLimitMs} ms`);
-            for (const one of attempt.end()) writeTo(transaction, one);
-            for (const { documentId, record, keepMs, expected } of writes.records) {
-              const [ref, fields] = [documentIn('ptk-dedup', documentId), fieldsOf(record, clock, keepMs)];
-              if (expected === undefined) transaction.set(ref, fields);
-              else transaction.update(ref, fields, unchangedSince(db, expected));
-            }
-            for (const { key, cursor, expected, unpark } of writes.cursors) {
-              transaction.update(documentIn('ptk-cursors', key), fieldsOf(cursor, clock, 'forever'), unchangedSince(db, expected));
-              for (const place of unpark) transaction.delete(documentIn('ptk-parked', parkedId(place)));
-            }
-            isWorking = false;
-          },
-          { maxAttempts: 1 },
-        );
-        return 'committed';
-      } catch (error) {
-        if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
-        if (error === nothing) return 'nothing';
-        // A transaction that was too large, or took too long, is an invalid argument.
-        throw isWorking || isConflict(error) || codeOf(error) === grpcCode.invalidArgument ? error : storeError(error);
-      }
+      const once = async (transaction: Transaction, reads: Reads) => {
+        const sinceMs = clock.nowMs();
+        const ids = [...new Set(documentIds)];
+        const found = ids.length > 0 ? await transaction.getAll(...ids.map((id) => documentIn('ptk-dedup', id))) : [];
+        const markers = new Map(found.map((snapshot) => [snapshot.id, storedOf<DedupRecord>(snapshot)]));
+        isWorking = true;
+        const inOrder = documentIds.map((id) => markers.get(id));
+        const { writes, published } = await runHandler(transaction, reads, (watched) => work(inOrder, watched));
+        if (!reads.hasAny && clock.nowMs() - sinceMs > idleLimitMs)
+          throw new Error(`the transaction has expired: it was idle for over ${idleLimitMs} ms`);
+        for (const one of published) writeTo(transaction, one);
+        for (const { documentId, record, keepMs, expected } of writes.records) {
+          const [ref, fields] = [documentIn('ptk-dedup', documentId), fieldsOf(record, clock, keepMs)];
+          if (expected === undefined) transaction.set(ref, fields);
+          else transaction.update(ref, fields, unchangedSince(db, expected));
+        }
+        for (const { key, cursor, expected, unpark } of writes.cursors) {
+          transaction.update(documentIn('ptk-cursors', key), fieldsOf(cursor, clock, 'forever'), unchangedSince(db, expected));
+          for (const place of unpark) transaction.delete(documentIn('ptk-parked', parkedId(place)));
+        }
+        isWorking = false;
+      };
+      return transactOnce(db, once, (error) => failCommit(error, isWorking));
     },
   };
 }
@@ -144,40 +138,29 @@ type Write = { readonly name: PropertyKey; readonly args: readonly unknown[] };
 export function firestoreFifoTransactions(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): FifoTransactions<Transaction> {
   withWorkarounds(db);
   const park = db.collection(`${prefix}ptk-parked`);
-  const lost = rollback('another transaction won');
   return {
     async transact(cursorKey, work) {
       const cursorRef = db.collection(`${prefix}ptk-cursors`).doc(cursorKey);
       let isWorking = false;
-      const reads: Reads = { areLost: false };
-      try {
-        await db.runTransaction(
-          async (transaction) => {
-            const kept: Write[] = [];
-            const markers = new Map<string, DocumentSnapshot>();
-            isWorking = true;
-            const attempt = attemptIn(transaction, reads);
-            const write = await work({ begin: () => step(transaction, attempt, kept, reads, markers) }).finally(attempt.end);
-            // A handler may have caught the error of an aborted read, and continued without its data.
-            if (reads.areLost) throw lost;
-            for (const { name, args } of kept)
-              (Reflect.get(transaction, name) as (...args: unknown[]) => unknown).apply(transaction, [...args]);
-            for (const one of attempt.end()) writeTo(transaction, one);
-            const parked = write.park && parkedFields(write.park, clock);
-            isWorking = false;
-            // A precondition instead of a read: after a crash, a read would keep the cursor locked until Firestore ends the transaction a minute later.
-            transaction.update(cursorRef, fieldsOf(write.cursor, clock, 'forever'), unchangedSince(db, write.expected));
-            for (const place of write.unpark) transaction.delete(park.doc(parkedId(place)));
-            if (write.park && parked) transaction.set(park.doc(parkedId(write.park)), parked);
-          },
-          { maxAttempts: 1 },
-        );
-        return 'committed';
-      } catch (error) {
-        if (reads.areLost || codeOf(error) === grpcCode.aborted) return 'contended';
-        // Like a conflict, a rejected write or an expired transaction is a failure of the handler.
-        throw isConflict(error) || codeOf(error) === grpcCode.invalidArgument || isWorking ? error : storeError(error);
-      }
+      const once = async (transaction: Transaction, reads: Reads) => {
+        const kept: Write[] = [];
+        const markers = new Map<string, DocumentSnapshot>();
+        isWorking = true;
+        const attempt = attemptIn(transaction, reads);
+        const write = await work({ begin: () => step(transaction, attempt, kept, reads, markers) }).finally(attempt.end);
+        // A handler may have caught the error of an aborted read, and continued without its data.
+        if (reads.areLost) throw nothing;
+        for (const { name, args } of kept) (Reflect.get(transaction, name) as Method).apply(transaction, [...args]);
+        for (const one of attempt.end()) writeTo(transaction, one);
+        const parked = write.park && parkedFields(write.park, clock);
+        isWorking = false;
+        // A precondition instead of a read: after a crash, a read would keep the cursor locked until Firestore ends the transaction a minute later.
+        transaction.update(cursorRef, fieldsOf(write.cursor, clock, 'forever'), unchangedSince(db, write.expected));
+        for (const place of write.unpark) transaction.delete(park.doc(parkedId(place)));
+        if (write.park && parked) transaction.set(park.doc(parkedId(write.park)), parked);
+      };
+      const outcome = await transactOnce(db, once, (error) => failCommit(error, isWorking));
+      return outcome === 'committed' ? outcome : 'contended';
     },
   };
 
