@@ -29,7 +29,7 @@ export const hourNameOf = (hourAtMs: number): string => new Date(hourAtMs).toISO
 /**
  * A meter that also stores duplicate counts for the console. The writes never delay or fail a message, and a process that sees no duplicates writes nothing.
  * @example
- * const meter = storedDuplicates({ keep: duplicatesInFirestore(() => db, ''), system, log, meter: otelMeter() });
+ * const meter = storedDuplicates({ keep: store.duplicates, system, log, meter: otelMeter() });
  */
 export function storedDuplicates({ keep, system, log, meter }: DuplicatesParts): StoredDuplicates {
   const { clock } = system;

@@ -1,14 +1,12 @@
 import type { Firestore, Query } from '@google-cloud/firestore';
 import { hash } from '../core/message.ts';
-import type { Clock, Stored } from '../core/ports.ts';
+import type { Clock } from '../core/ports.ts';
 import { encodeGroup, groupOf } from '../dead-letters/group-key.ts';
 import type { GroupKey } from '../dead-letters/inspection.ts';
 import type { DeadLetterQuery, DeadLetterRecord, DeadLetterStore } from '../dead-letters/store.ts';
-import { dueBy, firstDueAtMs, orderOf, retryOrderOf } from './due-order.ts';
+import { dueBy, firstDueAtMs, orderOf, retryOrderOf, withOrders, withoutOrders } from './due-order.ts';
 import { guarded } from './errors.ts';
 import { firestoreRecordStore, storedOf } from './records.ts';
-
-type Document = DeadLetterRecord & { readonly retryOrder?: string | null; readonly groupOrder?: string | null };
 
 const pathOf: Readonly<Record<string, string>> = { errorName: 'failure.name', errorCode: 'failure.code' };
 
@@ -22,33 +20,24 @@ export const groupPrefixOf = (subscription: string): string => hash(subscription
 export const groupOrderOf = (group: GroupKey, deadAtMs: number): string =>
   orderOf(groupPrefixOf(group.subscription) + hash(encodeGroup(group)).slice(0, 32), deadAtMs);
 
-function withoutOrder(stored: Stored<Document> | undefined): Stored<DeadLetterRecord> | undefined {
-  if (!stored) return undefined;
-  const { retryOrder: _, groupOrder: __, ...record } = stored.record;
-  return { ...stored, record };
-}
-
 /**
  * Dead letters in `ptk-dead-letters`. Every query uses single-field indexes only, so it also works on a database whose indexes were not updated.
  * @param prefix prepended to the collection's name
  */
 export function firestoreDeadLetterStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix = ''): DeadLetterStore {
   const collection = db.collection(`${prefix}ptk-dead-letters`);
-  const records = firestoreRecordStore<Document>(db, clock, collection.path);
+  const records = firestoreRecordStore<DeadLetterRecord>(db, clock, collection.path);
   return {
-    get: async (id) => withoutOrder(await records.get(id)),
-    async put(id, record, expected, keepMs) {
-      const retryOrder = record.state === 'retrying' ? retryOrderOf(record, record.dueAtMs) : null;
-      const groupOrder = record.state === 'dead' ? groupOrderOf(groupOf(record), record.deadAtMs) : null;
-      const result = await records.put(id, { ...record, retryOrder, groupOrder }, expected, keepMs);
-      return 'conflict' in result ? { conflict: withoutOrder(result.conflict) } : result;
-    },
+    ...withOrders(records, (record) => ({
+      retryOrder: record.state === 'retrying' ? retryOrderOf(record, record.dueAtMs) : null,
+      groupOrder: record.state === 'dead' ? groupOrderOf(groupOf(record), record.deadAtMs) : null,
+    })),
     page: (query, limit, after) =>
       guarded(async () => {
         const ordered = matching(collection, query).orderBy('__name__').limit(limit);
         const { docs } = await (after === undefined ? ordered : ordered.startAfter(after)).get();
         return docs.flatMap((document) => {
-          const stored = withoutOrder(storedOf<Document>(document));
+          const stored = withoutOrders(storedOf<DeadLetterRecord>(document));
           return stored ? [{ ...stored, id: document.id }] : [];
         });
       }),

@@ -6,10 +6,7 @@ import type { DelayLedger, DelayRecord, DelayState } from '../delay/ledger.ts';
 import { type LatenessStore, latenessKeepMs, readHistogram } from '../delay/status.ts';
 import { guarded } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
-import { firestoreRecordStore, storedOf } from './records.ts';
-
-/** The document id field as a string, because a client rejects a `FieldPath` from another copy of its package. */
-const idField = '__name__';
+import { firestoreRecordStore, idField, storedOf } from './records.ts';
 
 export const withKeyHash = (record: DelayRecord): DelayRecord & { readonly keyHash: string } => ({
   ...record,

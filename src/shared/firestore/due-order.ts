@@ -1,6 +1,8 @@
 import type { CollectionReference, Query, QuerySnapshot } from '@google-cloud/firestore';
 import { hash } from '../core/message.ts';
+import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { RetryOwner } from '../dead-letters/store.ts';
+import type { DueWork } from '../scheduling/timer-driver.ts';
 
 /** A name and a number in one string that sorts by both (**wire**). A query on it needs no composite index. */
 export const orderOf = (scope: string, number: number): string => `${scope}~${String(Math.floor(number)).padStart(16, '0')}`;
@@ -18,3 +20,27 @@ export const dueBy = (collection: CollectionReference, owner: RetryOwner, atMs =
 
 export const firstDueAtMs = ({ docs: [first] }: Pick<QuerySnapshot, 'docs'>): number | undefined =>
   first && Number(first.get('retryOrder').split('~')[1]);
+
+/** Watches the earliest value of a timestamp field. */
+export const watchingField =
+  (collection: CollectionReference, field: string): DueWork['watch'] =>
+  (fromMs, onNext, onError) => {
+    const next = collection.where(field, '>=', new Date(fromMs)).orderBy(field).limit(1);
+    return next.onSnapshot(({ docs: [first] }) => onNext(first?.get(field)?.toMillis()), onError);
+  };
+
+/** Drops the fields that exist only for queries. */
+export function withoutOrders<R>(stored: Stored<R> | undefined): Stored<R> | undefined {
+  if (!stored) return undefined;
+  const { retryOrder: _, groupOrder: __, queueOrder: ___, ...record } = Object(stored.record);
+  return { ...stored, record };
+}
+
+/** Stores each record with its order fields, which callers never see. */
+export const withOrders = <R extends Revised>(records: RecordStore<R>, ordersOf: (record: R) => object): RecordStore<R> => ({
+  get: async (id) => withoutOrders(await records.get(id)),
+  async put(id, record, expected, keepMs) {
+    const result = await records.put(id, { ...record, ...ordersOf(record) }, expected, keepMs);
+    return 'conflict' in result ? { conflict: withoutOrders(result.conflict) } : result;
+  },
+});

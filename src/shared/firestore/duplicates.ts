@@ -1,17 +1,12 @@
-import type { Firestore } from '@google-cloud/firestore';
 import { documentId } from '../core/message.ts';
 import { duplicatesKeepMs, hourNameOf, type KeepDuplicates } from '../dedup/duplicates.ts';
 
 /**
  * Stores duplicate counts in `ptk-duplicates`, one document per process and hour.
- * @param db not called until the first duplicate
+ * @param set creates or overwrites a document
  * @param prefix the collection name prefix
  */
-export const duplicatesInFirestore = (db: () => Firestore, prefix: string): KeepDuplicates =>
-  duplicatesInDocuments((path, fields) => db().doc(path).set(fields), prefix);
-
-/** Like `duplicatesInFirestore`, with any function that writes a document. */
-export const duplicatesInDocuments =
+export const duplicatesInFirestore =
   (set: (path: string, fields: object) => Promise<unknown>, prefix: string): KeepDuplicates =>
   async ({ counter, hourAtMs, counts }) => {
     const collection = `${prefix}ptk-duplicates`;

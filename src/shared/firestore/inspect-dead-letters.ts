@@ -4,6 +4,7 @@ import { isDeadLetterId } from '../dead-letters/decide.ts';
 import type { DeadLetterQueries, DeadLetterRow, GroupRange } from '../dead-letters/inspection.ts';
 import type { DeadLetterRecord } from '../dead-letters/store.ts';
 import { groupOrderOf, groupPrefixOf, matching } from './dead-letters.ts';
+import { withoutOrders } from './due-order.ts';
 import type { Reader } from './inspect-reader.ts';
 import { storedOf } from './records.ts';
 
@@ -62,8 +63,8 @@ export function deadLetterQueries({ collection, documents, list, page, count }: 
 }
 
 function rowOf(document: DocumentSnapshot): DeadLetterRow | undefined {
-  const stored = storedOf<DeadLetterRecord & { readonly groupOrder?: unknown }>(document);
+  const stored = withoutOrders(storedOf<DeadLetterRecord>(document));
   if (!stored || !isReadable(stored.record)) return undefined;
-  const { groupOrder: _, ...record } = stored.record;
-  return { ...record, id: document.id, writtenAtMs: stored.writtenAtMs, orderMs: Math.floor(record.deadAtMs) };
+  const { record, writtenAtMs } = stored;
+  return { ...record, id: document.id, writtenAtMs, orderMs: Math.floor(record.deadAtMs) };
 }

@@ -19,7 +19,7 @@ export function delayQueries({ collection, documents, list, some, pageByTime, co
   return {
     pendingDelays(limit, { after, dueByMs } = {}) {
       const due = waiting.map((all) => (dueByMs === undefined ? all : all.where('dueAt', '<=', new Date(dueByMs))).select(...fields));
-      return pageByTime(due, 'dueAt', limit, after, (document) => (isCurrent(document) ? delayRowOf(document) : undefined));
+      return pageByTime(due, 'dueAt', limit, after, currentRowOf);
     },
     async countDelays(fromMs, untilMs, limit) {
       let sum = 0;
@@ -33,7 +33,7 @@ export function delayQueries({ collection, documents, list, some, pageByTime, co
     },
     delaysOfTopic(topics, limit) {
       const ofTopic = delays.where('state', 'in', waitingStates).where('target', 'in', topics);
-      return some(ofTopic.select(...fields), limit, (document) => (isCurrent(document) ? delayRowOf(document) : undefined));
+      return some(ofTopic.select(...fields), limit, currentRowOf);
     },
     delayById: async (id) => (await documents([delays.doc(hash(id))], fields)).map(delayRowOf)[0],
     async delaysOfKey(key, limit) {
@@ -48,6 +48,8 @@ export function delayQueries({ collection, documents, list, some, pageByTime, co
 }
 
 const isCurrent = (document: DocumentSnapshot): boolean => isReadable({ v: document.get('v') });
+
+const currentRowOf = (document: DocumentSnapshot) => (isCurrent(document) ? delayRowOf(document) : undefined);
 
 function delayRowOf(document: DocumentSnapshot): DelayRow | undefined {
   const stored = storedOf<DelayRecord>(document);

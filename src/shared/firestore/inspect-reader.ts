@@ -6,14 +6,12 @@ import { afterNames } from '../core/names.ts';
 import type { Clock, Stored } from '../core/ports.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { Count, Slice, Some, Summary, Written } from '../store/inspection.ts';
-import { storeError } from './errors.ts';
+import { guarded, storeError } from './errors.ts';
+import { idField } from './records.ts';
 import { unchangedSince, versionOf } from './versions.ts';
 
 /** Firestore bills a count as one read for each 1,000 index entries. */
 const countedPerRead = 1_000;
-
-/** The document id field as a string, because a client rejects a `FieldPath` from another copy of its package. */
-export const idField = '__name__';
 
 export type Reader = ReturnType<typeof createReader>;
 type RowOf<Row> = (document: QueryDocumentSnapshot) => Row | undefined;
@@ -43,14 +41,10 @@ export function createReader(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefix:
   /** In the order asked for. A missing document costs a read too. */
   async function documents(refs: readonly DocumentReference[], fields: readonly string[]): Promise<DocumentSnapshot[]> {
     if (refs.length === 0) return [];
-    try {
-      const found = await db.getAll(...refs, { fieldMask: [...fields] });
-      reads += found.length;
-      storeMs = Math.max(storeMs ?? 0, ...found.map(({ readTime }) => readTime.toMillis()));
-      return found;
-    } catch (error) {
-      throw storeError(error);
-    }
+    const found = await guarded(async () => db.getAll(...refs, { fieldMask: [...fields] }));
+    reads += found.length;
+    storeMs = Math.max(storeMs ?? 0, ...found.map(({ readTime }) => readTime.toMillis()));
+    return found;
   }
 
   /** A query must select the fields that it orders by: otherwise the client cannot resume a broken stream, and ends the process. */

@@ -6,8 +6,8 @@ import { type Cursor, cursorKeyOf } from '../fifo/cursor.ts';
 import { type Parked, parkedId } from '../fifo/store.ts';
 import type { Counter } from '../outbox/decide.ts';
 import type { BlockedRow, ConsumerStream, CounterRow, ParkedRow, StreamQueries } from '../store/inspection.ts';
-import { idField, type Reader, writtenOf } from './inspect-reader.ts';
-import { storedOf } from './records.ts';
+import { type Reader, writtenOf } from './inspect-reader.ts';
+import { idField, storedOf } from './records.ts';
 
 const counterFields = ['next', 'epoch', 'topic'];
 const progressFields = ['v', 'last', 'epoch', 'runId', 'leaseMs', 'blocked', 'wait'];

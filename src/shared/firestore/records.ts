@@ -168,3 +168,6 @@ const renamed = (attributes: Attributes, rename: (name: string) => string): Attr
 /** Encodes a message's attributes for a document: reserved names get an extra leading `~` (**wire**). */
 export const storedAttributes = (attributes: Attributes): Attributes => renamed(attributes, (name) => `~${name}`);
 export const attributesOf = (stored: Attributes): Attributes => renamed(stored, (name) => name.slice(1));
+
+/** The document id field as a string, because a client rejects a `FieldPath` from another copy of its package. */
+export const idField = '__name__';

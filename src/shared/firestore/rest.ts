@@ -2,7 +2,7 @@ import { ToolkitError } from '../core/errors.ts';
 import type { Clock, RecordStore, Revised, Stored, Version } from '../core/ports.ts';
 import type { Rest } from '../google/rest.ts';
 import type { KeyStore } from '../store/store.ts';
-import { duplicatesInDocuments } from './duplicates.ts';
+import { duplicatesInFirestore } from './duplicates.ts';
 import { guarded, isConflict, writeError } from './errors.ts';
 import type { FirestoreAddress } from './open.ts';
 import { checkedRecord, fieldsOf, fromWire } from './records.ts';
@@ -139,7 +139,7 @@ export function restKeyStore(
   const db = restDatabase(rest, projectId, databaseId, clock);
   return {
     records: db.records(`${prefix}ptk-dedup`),
-    duplicates: duplicatesInDocuments(db.set, prefix),
+    duplicates: duplicatesInFirestore(db.set, prefix),
     services: db.records(`${prefix}ptk-services`),
   };
 }

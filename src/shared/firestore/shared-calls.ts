@@ -51,6 +51,7 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
 
   const writing = {
     ...{ clock, limits, resendAfterMs: slowWriteMs },
+    isDueToOne: (error: unknown) => isInvalid(error) || isConflict(error),
     sizeOf: ({ writes }: Commit) => ({ items: writes.length, bytes: bytesOf(writes), ids: writes.map(({ path }) => path) }),
     sendAlone: ({ batch }: Commit): Promise<readonly Version[]> => committed(batch, db),
   };
@@ -59,7 +60,6 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
   /** BatchWrite has a status for each write. */
   const writeOne = shareCalls({
     ...writing,
-    isDueToOne: (error) => isInvalid(error) || isConflict(error),
     // Protection: each write of a shared call gets its own result.
     sendTogether: async (commits) => (await writeEach(db, writesOf(commits))).map(resultOf),
   });
@@ -67,7 +67,6 @@ function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {
   /** Only a commit is atomic. It fails as a whole, and is then bisected. */
   const writeSeveral = shareCalls({
     ...writing,
-    isDueToOne: (error) => isInvalid(error) || isConflict(error),
     async sendTogether(commits) {
       const versions = await commitTogether(db, writesOf(commits));
       return commits.map(({ writes }) => ({ response: versions.splice(0, writes.length) }));

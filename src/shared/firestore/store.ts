@@ -33,7 +33,7 @@ export function firestoreStore(db: Firestore, clock: Pick<Clock, 'nowMs'>, prefi
     name: 'Firestore',
     billsReads: true,
     location: `${db.databaseId}/${prefix}`,
-    duplicates: duplicatesInFirestore(() => db, prefix),
+    duplicates: duplicatesInFirestore((path, fields) => db.doc(path).set(fields), prefix),
     inbox: firestoreInbox(db, clock, keys),
     cursors: firestoreFifoStore(db, clock, prefix),
     consumers: firestoreRecordStore(db, clock, `${prefix}ptk-consumers`),

@@ -12,10 +12,12 @@ import {
   type PendingEntry,
   publishedEntry,
   type StreamStore,
+  untilUnreadable,
 } from '../outbox/store.ts';
 import { attemptOf } from './attempts.ts';
 import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.ts';
 import { createContention } from './contention.ts';
+import { watchingField } from './due-order.ts';
 import { guarded, unlessConflict } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { attributesOf, fieldsOf, storedAttributes, storedOf } from './records.ts';
@@ -165,12 +167,8 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       // The counter first: a relay that takes its group makes the entries pending in the same commit.
       const carried = carriedIn(await asked(() => counterOf(stream).get()));
       const inRange = ofEpoch(stream, epoch).where('seq', '>=', from).where('seq', '<=', to).orderBy('seq');
-      const { docs } = await asked(() =>
-        inRange
-          .select(...historyFields)
-          .limit(limit)
-          .get(),
-      );
+      const page = inRange.select(...historyFields).limit(limit);
+      const { docs } = await asked(() => page.get());
       return docs.flatMap((document): DatedEntry[] => {
         const stored = storedEntryOf(document)?.record;
         if (!stored) return [];
@@ -195,10 +193,7 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       }
     },
 
-    watchCounters(fromMs, onNext, onError) {
-      const next = counters.where(carriedDueAt, '>=', new Date(fromMs)).orderBy(carriedDueAt).limit(1);
-      return next.onSnapshot(({ docs: [first] }) => onNext((first?.get(carriedDueAt) as Timestamp | undefined)?.toMillis()), onError);
-    },
+    watchCounters: watchingField(counters, carriedDueAt),
 
     // In a transaction: a write on the counter's version might lose against a busy publisher each time.
     unload: (stream, nowMs) =>
@@ -236,10 +231,7 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
     async pending(stream, limit) {
       const inOrder = pendingOnes.where('stream', '==', stream).orderBy('epoch').orderBy('seq').limit(limit);
       const { entries } = await found(stream, inOrder.select(...pendingFields));
-      // An entry written by a newer version blocks the entries after it.
-      const later = entries.findIndex(({ entry }) => !isReadable(entry));
-      if (later === 0) refuseUnreadable(entries[0]?.entry ?? {}, 'the lowest entry');
-      return later === -1 ? entries : entries.slice(0, later);
+      return untilUnreadable(entries);
     },
 
     async dueUnordered(nowMs, limit, accepts = () => true) {
@@ -285,11 +277,8 @@ export function firestoreStreamStore(db: Firestore, clock: Pick<Clock, 'nowMs'>,
       await unlessConflict(() => outbox.doc(id).update(fields, unchangedSince(db, version)));
     },
 
-    watch(fromMs, onNext, onError) {
-      // Published entries have no such timestamp, and dead entries null.
-      const next = outbox.where('nextAttemptAt', '>=', new Date(fromMs)).orderBy('nextAttemptAt').limit(1);
-      return next.onSnapshot(({ docs: [first] }) => onNext((first?.get('nextAttemptAt') as Timestamp | undefined)?.toMillis()), onError);
-    },
+    // Published entries have no such timestamp, and dead entries null.
+    watch: watchingField(outbox, 'nextAttemptAt'),
   };
 }
 

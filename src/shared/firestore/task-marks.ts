@@ -1,4 +1,4 @@
-import type { Firestore, Timestamp, Transaction } from '@google-cloud/firestore';
+import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { Clock } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import { type DelayRecord, keepMsOf, ledgerKeyOf } from '../delay/ledger.ts';
@@ -6,6 +6,7 @@ import type { ReleaseTarget } from '../delay/tasks.ts';
 import type { DelayTransactions, TaskMark } from '../delay/transactional.ts';
 import { attemptOf } from './attempts.ts';
 import { withKeyHash } from './delays.ts';
+import { watchingField } from './due-order.ts';
 import { guarded, unlessConflict } from './errors.ts';
 import { withWorkarounds } from './internals.ts';
 import { oldestFirst } from './oldest-first.ts';
@@ -61,10 +62,7 @@ export function firestoreDelayTransactions(db: Firestore, clock: Pick<Clock, 'no
       return (await unlessConflict(() => marks.doc(mark.id).update(change, unchanged))) !== undefined;
     },
     unmark: (id) => guarded(async () => void (await marks.doc(id).delete())),
-    watch(fromMs, onNext, onError) {
-      const next = marks.where('dueAt', '>=', new Date(fromMs)).orderBy('dueAt').limit(1);
-      return next.onSnapshot(({ docs: [first] }) => onNext((first?.get('dueAt') as Timestamp | undefined)?.toMillis()), onError);
-    },
+    watch: watchingField(marks, 'dueAt'),
   };
 }
 

@@ -1,5 +1,6 @@
 import { hash } from '../core/message.ts';
 import type { Version } from '../core/ports.ts';
+import { isReadable, refuseUnreadable } from '../core/records.ts';
 import type { TransactionCalls } from './calls.ts';
 import { type Counter, type CounterState, type Entry, keptAttributesOf, type Numbering, type Unnumbered } from './decide.ts';
 import { outboxOptions } from './options.ts';
@@ -117,4 +118,11 @@ export const delayedKeepMs = (dueAtMs: number, nowMs: number): number =>
 export function publishedEntry({ nextAttemptAtMs: _, ...entry }: Entry, messageId: string | null): Omit<Entry, 'nextAttemptAtMs'> {
   const attributes = entry.stream === '' || entry.keepBody ? undefined : keptAttributesOf(entry);
   return { ...entry, state: 'published', messageId, message: entry.keepBody ? entry.message : null, ...(attributes && { attributes }) };
+}
+
+/** An entry written by a newer version blocks the entries after it. @throws RECORD_UNREADABLE if it is the first */
+export function untilUnreadable(entries: readonly PendingEntry[]): readonly PendingEntry[] {
+  const later = entries.findIndex(({ entry }) => !isReadable(entry));
+  if (later === 0) refuseUnreadable(entries[0]?.entry ?? {}, 'the lowest entry');
+  return later === -1 ? entries : entries.slice(0, later);
 }

@@ -14,11 +14,10 @@ import { within } from './within.ts';
 
 /** The ledger in the table `delays`. */
 export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLedger {
-  const { run } = server;
   return {
     ...postgresRecordStore(server, delays),
     async look(key) {
-      const [row] = await run(sql`SELECT ${delays.fields()} FROM (SELECT) one LEFT JOIN ${delays.name} t ON ${hasId([key])}`);
+      const [row] = await server.run(sql`SELECT ${delays.fields()} FROM (SELECT) one LEFT JOIN ${delays.name} t ON ${hasId([key])}`);
       return { nowMs: Math.floor(Number(row?.now)), stored: storedOf(delays.found(row)) };
     },
     async inState(state, limit, after) {
@@ -26,10 +25,7 @@ export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLe
       const found = await delays.select(sql`t.state = ${state} AND ${behind} ORDER BY t.due_at, t.id LIMIT ${limit}`);
       return found.map((one) => ({ key: one.id, stored: storedOf(one) }));
     },
-    async count(state, dueBeforeMs = Number.POSITIVE_INFINITY) {
-      const counted = sql`state = ${state} AND due_at < ${instant(dueBeforeMs)}`;
-      return Number((await run(sql`SELECT count(*)::text AS count FROM ${delays.name} WHERE ${counted}`))[0]?.count);
-    },
+    count: (state, dueBeforeMs = Number.POSITIVE_INFINITY) => delays.count(sql`state = ${state} AND due_at < ${instant(dueBeforeMs)}`),
   };
 }
 

@@ -130,8 +130,7 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
         WHERE ${hasId([parkedId(place)])} AND ${impatient}`);
     },
 
-    waiting: async (consumer, stream) =>
-      Number((await run(sql`SELECT count(*)::text AS count FROM ${parked.name} t WHERE ${inStream(consumer, stream)}`))[0]?.count),
+    waiting: (consumer, stream) => parked.count(inStream(consumer, stream)),
 
     async blockedStreams(consumer) {
       const scope = `${encodeName(consumer, 'the consumer')}~`;

@@ -16,16 +16,12 @@ export function delayQueries({ first, some, page, count }: Reader, { delays, lat
   return {
     pendingDelays(limit, { after, dueByMs = Number.POSITIVE_INFINITY } = {}) {
       const where = sql`${isWaiting} AND t.due_at <= ${instant(dueByMs)}`;
-      return page(delays, { where, order: [['due_at', 'time']], limit, after }, (found) =>
-        isReadable(found.record) ? delayRowOf(found) : undefined,
-      );
+      return page(delays, { where, order: [['due_at', 'time']], limit, after }, currentRowOf);
     },
     countDelays: (fromMs, untilMs, limit) =>
       count(delays, sql`${isWaiting} AND t.due_at >= ${instant(fromMs)} AND t.due_at < ${instant(untilMs)} ORDER BY t.due_at`, limit),
     delaysOfTopic: (topics, limit) =>
-      some(delays, sql`${isWaiting} AND t.target = ANY (${list(topics.map(storedName))}) ORDER BY t.target`, limit, (found) =>
-        isReadable(found.record) ? delayRowOf(found) : undefined,
-      ),
+      some(delays, sql`${isWaiting} AND t.target = ANY (${list(topics.map(storedName))}) ORDER BY t.target`, limit, currentRowOf),
     delayById: async (id) => (await first(delays, hasId([ledgerKeyOf(id)]), 1, delayRowOf))[0],
     delaysOfKey: async (key, limit) =>
       (await first(delays, sql`t.key_hash = ${keyHashOf(key)}`, limit, delayRowOf)).filter((delay) => delay.key === key),
@@ -35,6 +31,8 @@ export function delayQueries({ first, some, page, count }: Reader, { delays, lat
       ),
   };
 }
+
+const currentRowOf = (found: Found<DelayRecord>) => (isReadable(found.record) ? delayRowOf(found) : undefined);
 
 /** Names its fields, because the record also holds the message's attributes. */
 function delayRowOf(found: Found<DelayRecord>): DelayRow {

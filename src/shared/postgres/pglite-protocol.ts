@@ -1,3 +1,4 @@
+import type { Row } from './driver.ts';
 /** The members of PGlite that reach its one connection without waiting for the end of an open transaction. */
 export type PGliteConnection = {
   readonly waitReady: Promise<void>;
@@ -6,8 +7,6 @@ export type PGliteConnection = {
   execProtocol(message: Uint8Array): Promise<{ readonly messages: readonly { readonly name: string }[] }>;
   isInTransaction(): boolean;
 };
-
-export type TextRow = Record<string, string | null>;
 
 const int16 = (value: number) => Buffer.from([value >> 8, value]);
 const int32 = (value: number) => Buffer.from([value >> 24, value >> 16, value >> 8, value]);
@@ -37,10 +36,10 @@ const extended = (text: string, values: readonly (string | null)[]): Buffer =>
  * @param values without any, `text` may hold several statements
  * @returns the rows of the last statement that has columns
  */
-export async function send(db: PGliteConnection, text: string, values: readonly (string | null)[] = []): Promise<TextRow[]> {
+export async function send(db: PGliteConnection, text: string, values: readonly (string | null)[] = []): Promise<Row[]> {
   const { messages } = await db.execProtocol(values.length > 0 ? extended(text, values) : message('Q', string(text)));
   let columns: readonly { readonly name: string }[] = [];
-  let rows: TextRow[] = [];
+  let rows: Row[] = [];
   for (const received of messages) {
     const { fields } = Object(received);
     if (received.name === 'rowDescription') [columns, rows] = [fields, []];

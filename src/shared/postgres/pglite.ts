@@ -7,7 +7,7 @@ import { handlerSlotsOf } from './driver.ts';
 import type { PostgresSettings } from './options.ts';
 import { watchScript } from './pglite-journal.ts';
 import type { PGliteConnection } from './pglite-protocol.ts';
-import { sessionsOf } from './pglite-sessions.ts';
+import { type OwnSession, sessionsOf } from './pglite-sessions.ts';
 import { postgresStore } from './store.ts';
 
 /** The part of a PGlite transaction that the toolkit uses. */
@@ -74,7 +74,7 @@ export function pgliteDriver<Client extends PGliteTransaction>(
 }
 
 /** Only the toolkit's code gets the client of its own transactions. */
-const clientOf = ({ query, script }: Omit<Session<unknown>, 'client'>): PGliteTransaction => ({
+const clientOf = ({ query, script }: OwnSession): PGliteTransaction => ({
   query: async (text, values = []) => ({ rows: await query({ text, values }) }),
   exec: script,
 });

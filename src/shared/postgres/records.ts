@@ -36,42 +36,40 @@ function sharePuts<R>(server: Server, table: Table<R>): (write: Write<R>) => Pro
   });
 }
 
-/** @throws RECORD_UNREADABLE */
-async function getRecord<R extends Revised>(server: Server, table: Table<R>, id: string): Promise<Stored<R> | undefined> {
-  const { row } = await server.read([[table, [id]]]);
-  return checkedRecord(table, id, storedOf(table.found(row(table, id))));
-}
-
-/** A table as a record store. */
-export function postgresRecordStore<R extends Revised>(server: Server, table: Table<R>): RecordStore<R> {
-  const put = sharePuts(server, table);
+/** @param write resolves to the new version; `undefined` after a conflict */
+function recordStoreOver<R extends Revised>(
+  server: Server,
+  table: Table<R>,
+  write: (write: Write<R>) => Promise<Version | undefined>,
+): RecordStore<R> {
+  const get = async (id: string) => {
+    const { row } = await server.read([[table, [id]]]);
+    return checkedRecord(table, id, storedOf(table.found(row(table, id))));
+  };
   return {
-    get: (id) => getRecord(server, table, id),
+    get,
     async put(id, record, expected, keepMs) {
-      const version = await put({ id, record, keepMs, ...(expected !== 'absent' && { expected }) });
-      return version === undefined ? { conflict: await getRecord(server, table, id) } : { version };
+      const version = await write({ id, record, keepMs, ...(expected !== 'absent' && { expected }) });
+      return version === undefined ? { conflict: await get(id) } : { version };
     },
   };
 }
+
+/** A table as a record store. */
+export const postgresRecordStore = <R extends Revised>(server: Server, table: Table<R>): RecordStore<R> =>
+  recordStoreOver(server, table, sharePuts(server, table));
 
 /**
  * A record store whose puts do more, each in its own statement.
  * @param around makes the statement of a put from its write; it must return a row exactly if the write does
  */
 export function extendedRecordStore<R extends Revised>(server: Server, table: Table<R>, around: (write: Sql) => Sql): RecordStore<R> {
-  const get = (id: string) => getRecord(server, table, id);
-  return {
-    get,
-    async put(id, record, expected, keepMs) {
-      const version = newVersion();
-      const write = { id, record, keepMs };
-      const writing =
-        expected === 'absent'
-          ? table.insert([write], version, 'skip', impatient)
-          : table.update([{ ...write, expected }], version, impatient);
-      return (await server.run(around(writing))).length > 0 ? { version } : { conflict: await get(id) };
-    },
-  };
+  return recordStoreOver(server, table, async (write) => {
+    const version = newVersion();
+    const writing =
+      write.expected === undefined ? table.insert([write], version, 'skip', impatient) : table.update([write], version, impatient);
+    return (await server.run(around(writing))).length > 0 ? version : undefined;
+  });
 }
 
 /** A record store that wakes the watches of its table, in all processes, after it has written a record that `isWork`. */

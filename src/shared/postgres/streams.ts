@@ -9,6 +9,7 @@ import {
   publishedEntry,
   type SequenceRange,
   type StreamStore,
+  untilUnreadable,
 } from '../outbox/store.ts';
 import { counterIdOf, postgresAppend } from './append.ts';
 import { nameIn, sqlState, sqlStateOf, storedName } from './decide.ts';
@@ -99,10 +100,11 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
       throw new ToolkitError('STREAM_CONTENDED', 'another call in this transaction has changed the stream counter; nothing was written');
   });
 
-  const newEntry = (id: string, entry: Entry): Write<StoredEntry> =>
-    entry.dueAtMs === undefined
-      ? { id, record: entry, keepMs: 'forever' }
-      : { id, record: entry, keepMs: delayedKeepMs(entry.dueAtMs, clock.nowMs()) };
+  const newEntry = (id: string, entry: Entry): Write<StoredEntry> => ({
+    id,
+    record: entry,
+    keepMs: entry.dueAtMs === undefined ? 'forever' : delayedKeepMs(entry.dueAtMs, clock.nowMs()),
+  });
 
   /** A locked entry is being claimed by another relay, or replaced by a transaction, which may stay open for long. */
   const isUnlocked = (ids: readonly string[]): Sql =>
@@ -181,10 +183,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     async pending(stream, limit) {
       const ofStream = sql`t.state = 'pending' AND t.stream <> '' AND t.stream = ${storedName(stream)}`;
       const entries = (await outbox.select(sql`${ofStream} ORDER BY t.epoch, t.seq LIMIT ${limit}`)).map(pendingOf);
-      // An entry written by a newer version blocks the entries after it.
-      const later = entries.findIndex(({ entry }) => !isReadable(entry));
-      if (later === 0) refuseUnreadable(entries[0]?.entry ?? {}, 'the lowest entry');
-      return later === -1 ? entries : entries.slice(0, later);
+      return untilUnreadable(entries);
     },
 
     async dueUnordered(nowMs, limit, accepts = () => true) {

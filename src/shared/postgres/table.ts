@@ -101,6 +101,8 @@ export function createTable<R>(server: Server, { name: tableName, columns = {}, 
 
   return {
     ...{ tableName, name, fields, found, select },
+    count: async (condition: Sql) =>
+      Number((await server.run(sql`SELECT count(*)::text AS count FROM ${name} t WHERE ${condition}`))[0]?.count),
     hasMessages: ['parked', 'outbox', 'delays', 'retries', 'dead_letters'].includes(tableName),
 
     /** The records of these ids, in their order, read in a transaction. `Server.read` reads outside one. */

@@ -51,7 +51,6 @@ export function postgresDeadLetterStore(server: Server, { deadLetters }: Tables)
     due: (owner, nowMs, limit) => due(owner, instant(nowMs), limit),
     page: async (query, limit, after = '') =>
       (await deadLetters.select(sql`${matching(query)} AND t.id > ${storedName(after)} ORDER BY t.id LIMIT ${limit}`)).map(listed),
-    count: async (query) =>
-      Number((await server.run(sql`SELECT count(*)::text AS count FROM ${deadLetters.name} t WHERE ${matching(query)}`))[0]?.count),
+    count: async (query) => deadLetters.count(matching(query)),
   };
 }
