@@ -27,7 +27,7 @@ test.each([-1, 1])(
       if (limit === 1 && others < 20) await commit(`other${others++}`);
       return store.streams.pending(stream, limit);
     };
-    await createOutboxFlush({ ...parts, streams: { ...store.streams, pending } }, own.entries)(new AbortController().signal, () => {});
+    await createOutboxFlush({ ...parts, streams: { ...store.streams, pending } }, own.entries).all(new AbortController().signal, () => {});
     expect(publisher.published[0]?.message.attributes['ptk-key']).toBe('own');
     expect(others).toBeLessThan(20);
   },

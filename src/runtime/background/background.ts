@@ -123,7 +123,7 @@ export function createBackground<Transaction>(context: Context<Transaction>, del
   const finishOwnWrites = async (ownWrites: OwnWrites, signal: AbortSignal, onProgress: () => void): Promise<void> => {
     const results = await Promise.allSettled([
       // Protection: flush publishes what its process committed.
-      !ownWrites.entries.isEmpty() && relayParts().then((parts) => createOutboxFlush(parts, ownWrites.entries)(signal, onProgress)),
+      !ownWrites.entries.isEmpty() && relayParts().then((parts) => createOutboxFlush(parts, ownWrites.entries).all(signal, onProgress)),
       // Protection: flush creates the tasks of its process.
       ownWrites.hasMarks() && delays.missingTasks().then(({ flush }) => flush(signal, onProgress, ownWrites)),
     ]);

@@ -1,7 +1,7 @@
 import { lazy } from '../../shared/core/lazy.ts';
 import { timed, within } from '../../shared/core/time.ts';
 import { type Entry, orderedEntry, orderingStreamOf, type Unnumbered } from '../../shared/outbox/decide.ts';
-import { createStreamFlush } from '../../shared/outbox/flush.ts';
+import { createOutboxFlush } from '../../shared/outbox/flush.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { isHopeless } from '../../shared/outbox/publishing.ts';
 import type { Context } from '../context/context.ts';
@@ -20,7 +20,7 @@ export function createOrderingKeys<Transaction>(context: Context<Transaction>) {
 
   const streamFlush = lazy(async () => {
     const { streams, relayLeases: leases } = await context.store();
-    return createStreamFlush({ streams, leases, publisher, system, log }, ownWrites.entries);
+    return createOutboxFlush({ streams, leases, publisher, system, log }, ownWrites.entries).one;
   });
   const flush = async (stream: string): Promise<void> => {
     const ended = new AbortController();

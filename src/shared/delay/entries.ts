@@ -65,11 +65,11 @@ type Scheduled =
  */
 export async function scheduleEntry(
   parts: EntryParts,
-  { message, ...request }: DelayRequest,
+  request: DelayRequest,
   nowMs: number,
   current?: Stored<DelayRecord>,
 ): Promise<Scheduled> {
-  const wanted = await wantedOf(parts, { message, ...request }, nowMs);
+  const wanted = await wantedOf(parts, request, nowMs);
   for (let stored = current; ; ) {
     const decision = decideSchedule(stored, wanted);
     if (stored && decision.kind !== 'write') return { ...decision, stored };

@@ -1,5 +1,6 @@
 import { hash as digest } from 'node:crypto';
 import { malformed, ToolkitError } from '../core/errors.ts';
+import { tryParseJson } from '../core/json.ts';
 import { documentId, encodeName, hash, type OutgoingMessage } from '../core/message.ts';
 import { mostMessageBytes, sizeOf } from '../core/message-limits.ts';
 import type { PayloadRef, PayloadStore, System } from '../core/ports.ts';
@@ -80,12 +81,7 @@ function encodePayload({ data, attributes, orderingKey }: OutgoingMessage): Uint
 /** @throws MALFORMED_MESSAGE; RECORD_UNREADABLE if a later version encoded the payload */
 function decodePayload(bytes: Uint8Array): OutgoingMessage {
   const end = bytes.indexOf(newLine);
-  let head: { v?: unknown; attributes?: unknown; orderingKey?: unknown } | null = null;
-  try {
-    head = JSON.parse(Buffer.from(bytes.subarray(0, Math.max(end, 0))).toString());
-  } catch {
-    // Refused below.
-  }
+  const head = tryParseJson(Buffer.from(bytes.subarray(0, Math.max(end, 0))).toString());
   if (typeof head !== 'object' || head === null) throw malformed('the payload does not begin with a line of JSON');
   refuseUnreadable(head, 'the payload');
   return { data: bytes.subarray(end + 1), ...checkedHead(head, 'the payload') };

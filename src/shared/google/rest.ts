@@ -1,12 +1,10 @@
 import type { Agent, OutgoingHttpHeaders } from 'node:http';
 import { textOf } from '../core/errors.ts';
+import { tryParseJson } from '../core/json.ts';
+import { grpcNames } from '../core/names.ts';
 import type { Environment } from '../core/options.ts';
 import { jittered, pause, system } from '../core/time.ts';
 import { isLean, loadClient } from '../packages.ts';
-
-/** Google API status names, indexed by gRPC code. */
-const statuses = `OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED
-  FAILED_PRECONDITION ABORTED OUT_OF_RANGE UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED`.split(/\s+/);
 
 export type RestCall = {
   /** Relative to the version, not URL-encoded. */
@@ -125,7 +123,7 @@ function closeIdle({ freeSockets }: Agent): void {
 type StatusError = Error & { readonly code: number; readonly status: string };
 
 function statusError(status: string, reason: string): StatusError {
-  const code = statuses.indexOf(status);
+  const code = grpcNames.indexOf(status);
   return Object.assign(new Error(`${code} ${status}: ${reason}`), { code, status });
 }
 
@@ -133,13 +131,10 @@ type ResponseBody = { readonly error?: { readonly status?: string; readonly mess
 
 /** Trusts only errors from the service itself: a 400 or 404 from a proxy must not be mistaken for a rejection or a conflict. */
 async function parseResponse(httpStatus: number | undefined, text: string): Promise<unknown> {
-  let body: ResponseBody | readonly ResponseBody[] = null;
-  try {
-    body = JSON.parse(text);
-  } catch {}
+  const body = tryParseJson(text) as ResponseBody | readonly ResponseBody[] | undefined;
   // A streamed response is an array whose last item may be an error.
   const error = [body].flat().at(-1)?.error;
   if (httpStatus === 200 && body && !error) return body;
-  if (error?.status && statuses.includes(error.status)) throw statusError(error.status, error.message ?? '');
+  if (error?.status && grpcNames.includes(error.status)) throw statusError(error.status, error.message ?? '');
   throw statusError('UNAVAILABLE', `the HTTP ${httpStatus} response did not come from the service`);
 }

@@ -1,4 +1,4 @@
-import { ToolkitError, textOf } from '../core/errors.ts';
+import { invalid, textOf } from '../core/errors.ts';
 import { dataFingerprintOf, dedupKeyOf, fingerprintOf, hash, type KeyOf, type Message } from '../core/message.ts';
 import { anyContent } from '../dedup/decide.ts';
 import type { KeyRules } from '../dedup/dedup.ts';
@@ -142,8 +142,6 @@ function keyNamed(text: string): KeyOf {
   if (kind === 'payload') return payloadKey();
   throw invalid(`it must be ${forms}`);
 }
-
-const invalid = (message: string) => new ToolkitError('INVALID_SETTINGS', message);
 
 function attributeOf({ attributes }: Message, name: string): string {
   // A push without wrapper has its attributes as headers, which are in lower case.

@@ -1,6 +1,6 @@
 import canonicalize from 'canonicalize';
 import { compile, type JSONPathQuery, type JSONValue } from 'json-p3';
-import { malformed, ToolkitError, textOf } from '../core/errors.ts';
+import { invalid, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { nameOf } from '../core/guards.ts';
 import { checkedKey, type Message } from '../core/message.ts';
 
@@ -8,14 +8,11 @@ export const missing = (message: string): ToolkitError => new ToolkitError('KEY_
 
 /** @throws INVALID_SETTINGS */
 export function compiled(path: string): JSONPathQuery {
-  if (typeof path !== 'string') throw new ToolkitError('INVALID_SETTINGS', `a JSONPath must be a string such as $.id, not ${nameOf(path)}`);
+  if (typeof path !== 'string') throw invalid(`a JSONPath must be a string such as $.id, not ${nameOf(path)}`);
   try {
     return compile(path);
   } catch (error) {
-    throw new ToolkitError(
-      'INVALID_SETTINGS',
-      `the JSONPath ${JSON.stringify(path)} cannot be read: ${textOf(error)}; write a path such as $.id`,
-    );
+    throw invalid(`the JSONPath ${JSON.stringify(path)} cannot be read: ${textOf(error)}; write a path such as $.id`);
   }
 }
 

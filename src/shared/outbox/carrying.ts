@@ -1,4 +1,4 @@
-import { ToolkitError, textOf } from '../core/errors.ts';
+import { invalid, textOf } from '../core/errors.ts';
 import type { Clock, Log } from '../core/ports.ts';
 import { atOnce } from '../core/time.ts';
 import type { Entry } from './decide.ts';
@@ -17,8 +17,7 @@ type Spent = { readonly entries: readonly Entry[]; readonly untilMs: number; wak
  */
 export function createCarrier(parts: CarryingParts & Pick<Numberer, 'drop'> & Pick<Carrying, 'keepMs'>) {
   const { streams, clock, log, handoffMs, drop, keepMs } = parts;
-  if (!streams.dueCounters || !streams.unload)
-    throw new ToolkitError('INVALID_SETTINGS', 'mode "compact" needs a stream store that implements dueCounters and unload');
+  if (!streams.dueCounters || !streams.unload) throw invalid('mode "compact" needs a stream store that implements dueCounters and unload');
   const spent = new Map<string, Spent>();
   let flushes = 0;
   let isFound: Promise<boolean> | undefined;

@@ -5,7 +5,7 @@ import { atOnce, inTimeOf, pause, timed } from '../core/time.ts';
 import { type Entry, isAfter } from './decide.ts';
 import { outboxOptions } from './options.ts';
 import { createMarker, patientPublisher } from './publishing.ts';
-import { createStreamRelay, createUnorderedPublisher, type RelayParts, type RelayTurn } from './relay-turns.ts';
+import { createStreamRelay, createUnorderedPublisher, emptyTurn, type RelayParts, type RelayTurn } from './relay-turns.ts';
 import type { PendingEntry } from './store.ts';
 
 /** The entries that one process wrote and left to a relay. */
@@ -33,19 +33,10 @@ const claimWaitMs = 5_000;
 
 /**
  * Publishes one process's pending entries, ignoring their back-off. If another relay is publishing them, waits for that relay.
- * @returns a function that resolves once none is pending or the signal aborts, and calls `onProgress` as entries complete
+ * @returns `all` resolves once none is pending or the signal aborts, and calls `onProgress` as entries complete; `one` flushes one stream
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic permanently rejected a message
  */
-export function createOutboxFlush(given: RelayParts, own: OwnEntries): (signal: AbortSignal, onProgress: () => void) => Promise<void> {
-  return createFlushes(given, own).all;
-}
-
-/** The same for the entries of one stream. */
-export function createStreamFlush(given: RelayParts, own: OwnEntries): (stream: string, signal: AbortSignal) => Promise<void> {
-  return createFlushes(given, own).one;
-}
-
-function createFlushes(given: RelayParts, own: OwnEntries) {
+export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
   const system = inTimeOf(given.streams, given.system);
   const { clock } = system;
   const { storeTimeoutMs, stubTtlSeconds, relayLeaseMs } = readOptions(outboxOptions, given.options);
@@ -113,7 +104,7 @@ function createFlushes(given: RelayParts, own: OwnEntries) {
       const claimed = due.length > 0 && (await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs));
       if (!claimed || claimed.length === 0) await backOff(waits++);
       else {
-        const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
+        const turn = emptyTurn();
         await publishClaimed(claimed, due, turn);
         failures.add(turn);
         for (const { id } of claimed) ids.delete(id);

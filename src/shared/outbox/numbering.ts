@@ -38,7 +38,7 @@ export type NumberedGroup = {
 export type Carrying = { readonly published: readonly Entry[]; readonly keepMs: number };
 
 /**
- * Make one call at a time per stream. Both methods throw STORE_UNAVAILABLE, STREAM_CONTENDED and RECORD_UNREADABLE.
+ * Make one call at a time per stream.
  * @throws STORE_UNAVAILABLE, STREAM_CONTENDED, RECORD_UNREADABLE
  */
 export type Numberer = {

@@ -28,6 +28,8 @@ type TurnParts = RelayParts & { readonly denials?: Denials; readonly headStart?:
 /** The result of one turn of a stream. `isLeft`: time ran out with entries remaining. `error`: the last failure. */
 export type RelayTurn = { published: number; failed: number; dead: number; isLeft: boolean; error?: unknown };
 
+export const emptyTurn = (): RelayTurn => ({ published: 0, failed: 0, dead: 0, isLeft: false });
+
 /** The time slice per stream, because a single stream may always have more entries than a relay can publish. */
 const turnMs = 1_000;
 const entriesAtOnce = 100;
@@ -132,12 +134,12 @@ export function createStreamRelay(
     // Taking the lease would hold up the relay that may publish the stream.
     if (parts.denials?.hasAny() || parts.headStart?.mayApplyTo(stream)) {
       const [lowest] = await streams.pending(stream, 1);
-      if (isDenied(lowest)) return { published: 0, failed: 0, dead: 0, isLeft: false };
+      if (isDenied(lowest)) return emptyTurn();
       if (lowest && parts.headStart?.appliesTo(lowest.entry)) return undefined;
     }
     const held = await claim(stream);
     if (!held) return undefined;
-    const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
+    const turn = emptyTurn();
     let restMs = 0;
     try {
       restMs = await drain(stream, turn, held.isHeld, signal);
@@ -205,7 +207,7 @@ export function createUnorderedRelay(parts: TurnParts, mark: Marker): (signal?: 
   const isAllowed = ({ entry }: PendingEntry) => !parts.denials?.has(entry.topic) && !parts.headStart?.appliesTo(entry);
 
   return async (signal) => {
-    const turn = { published: 0, failed: 0, dead: 0, isLeft: false };
+    const turn = emptyTurn();
     const untilMs = clock.monotonicMs() + turnMs;
     /** Entries that were locked. They must not hide those behind them. */
     const locked = new Set<string>();

@@ -1,4 +1,4 @@
-import { ToolkitError, textOf } from '../core/errors.ts';
+import { invalid, ToolkitError, textOf } from '../core/errors.ts';
 import { checkParts } from '../core/guards.ts';
 import { readOptions } from '../core/options.ts';
 import type { RecordStore } from '../core/ports.ts';
@@ -98,8 +98,7 @@ export function createRuntimeSequencer<Transaction>(
   const isDirect = parts.mode === 'direct';
   const isStrict = topicOrder === 'strict';
   const isCompact = parts.mode === 'compact';
-  if ((isDirect || isCompact) && isStrict)
-    throw new ToolkitError('INVALID_SETTINGS', 'topicOrder "strict" needs mode "outbox": a relay publishes entries');
+  if ((isDirect || isCompact) && isStrict) throw invalid('topicOrder "strict" needs mode "outbox": a relay publishes entries');
   const { clock } = system;
   const { number, drop } = createNumbering({
     streams: parts.streams,
@@ -208,7 +207,7 @@ export function createRuntimeSequencer<Transaction>(
   const flush = async (stream?: string): Promise<void> => {
     await (carrier ? carrier.flushing(settled()) : settled());
     if (stream === undefined) return;
-    if (!parts.leases) throw new ToolkitError('INVALID_SETTINGS', 'flush(stream) needs the leases option of createSequencer');
+    if (!parts.leases) throw invalid('flush(stream) needs the leases option of createSequencer');
     if (carrier) await streams.unload?.(stream, Number.POSITIVE_INFINITY);
     const relayed = { streams, system: inTimeOf(streams, system), publisher: patientPublisher(publisher, system), leases: parts.leases };
     const relay = createStreamRelay({ ...parts, ...relayed }, mark, true);
@@ -231,7 +230,7 @@ export function createRuntimeSequencer<Transaction>(
     enqueue,
     publish: async (draft) => enqueue(sequenced(draft, parts)),
     async publishWithin(transaction, given) {
-      if (isDirect) throw new ToolkitError('INVALID_SETTINGS', 'publishWithin needs mode "outbox": the relay publishes entries');
+      if (isDirect) throw invalid('publishWithin needs mode "outbox": the relay publishes entries');
       const group = listed<WithBody<SequencedDraft>>(given).map((draft) => sequenced(keyed(draft), parts));
       const entries = await writeWithin(transaction, parts, group);
       const all = group.map((unnumbered) => sequencedOf(entries.get(entryIdOf(unnumbered))));

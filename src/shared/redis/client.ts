@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { exponentialBackOff } from '../core/back-off.ts';
-import { ToolkitError, textOf } from '../core/errors.ts';
+import { invalid, ToolkitError, textOf } from '../core/errors.ts';
 import { nameOf } from '../core/guards.ts';
 import type { Clock } from '../core/ports.ts';
 import { pause, system, within } from '../core/time.ts';
@@ -81,7 +81,7 @@ export function ioredisClient(client: IoredisClient): RedisClient {
       : typeof evalsha !== 'function' || typeof status !== 'string'
         ? nameOf(client)
         : status === 'end' && 'a client that is closed';
-  if (given) throw new ToolkitError('INVALID_SETTINGS', `ioredisClient takes a Redis or a Cluster of ioredis, and was given ${given}`);
+  if (given) throw invalid(`ioredisClient takes a Redis or a Cluster of ioredis, and was given ${given}`);
   return {
     get isOpen() {
       return client.status !== 'end';
@@ -191,7 +191,7 @@ export function checkClient(client: unknown, taker: string): void {
     if (isOpen) return;
     given = 'one that is not connected; await its connect()';
   } else if (typeof evalsha === 'function') given = 'a client of ioredis; pass ioredisClient(client) of pubsub-toolkit/ioredis';
-  throw new ToolkitError('INVALID_SETTINGS', `${taker} takes a connected client of the redis package, and was given ${given}`);
+  throw invalid(`${taker} takes a connected client of the redis package, and was given ${given}`);
 }
 
 /** A connection's number of pending commands, and the time since which it has owed a reply. */

@@ -1,5 +1,6 @@
-import { ToolkitError } from '../core/errors.ts';
+import { invalid } from '../core/errors.ts';
 import { warnOfIgnored } from '../core/ignored-members.ts';
+import { tryParseJson } from '../core/json.ts';
 import type { RecordStore, Revised, Stored } from '../core/ports.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import type { DoneCache } from '../dedup/two-tier.ts';
@@ -102,7 +103,7 @@ export async function checkRedis(client: RedisClient, prefix: string): Promise<s
   await redisRecordStore(client, prefix).put('probe', { rev: 1, runId: 'probe' }, 'absent', keepMs);
   const [ttlMs, policy] = (await scriptsOn(client, 'checkRedis').run(probeScript, `${prefix}probe`, [])).split(' ');
   if (!(Number(ttlMs) > 0 && Number(ttlMs) <= keepMs))
-    throw new ToolkitError('INVALID_SETTINGS', `Redis keeps ${prefix}probe with a time to live of ${ttlMs} ms; it was asked for ${keepMs}`);
+    throw invalid(`Redis keeps ${prefix}probe with a time to live of ${ttlMs} ms; it was asked for ${keepMs}`);
   return policy === '' ? undefined : policy;
 }
 
@@ -151,12 +152,8 @@ function writtenAtMsOf(kept: string, leftMs: number, nowMs: number): number {
 }
 
 function fieldsOf(key: string, json: string): Readonly<Record<string, unknown>> {
-  let value: unknown;
-  try {
-    value = JSON.parse(json);
-  } catch {
-    throw unreadable(key, 'an unrecognised string');
-  }
+  const value = tryParseJson(json);
+  if (value === undefined) throw unreadable(key, 'an unrecognised string');
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Readonly<Record<string, unknown>>;
   throw unreadable(key, Array.isArray(value) ? 'an array' : 'JSON of another shape');
 }
