@@ -35,6 +35,8 @@ export type Machine = {
   readonly badCalls: readonly { readonly what: string; readonly atMs: number; readonly arrivesAtMs: number }[];
   /** How many timers of its program are set: each holds what it is to work on in memory. */
   timers(): number;
+  /** When it last called a service. */
+  calledAtMs(): number;
   kill(): void;
   /** Ends a process that has answered all its requests. That is no stop, so it excuses no repeat. */
   exit(): void;
@@ -95,6 +97,7 @@ export function createMachine({ name, library, time, dice, skewMs, trouble, isDo
   const timers = new Map<() => void, number>();
   const killed = Promise.withResolvers<undefined>();
   let ids = 0;
+  let calledAtMs = 0;
   let suspension: { readonly isStop: boolean; readonly due: Set<() => void> } | undefined;
 
   /** Runs on this machine at an instant, or when it thaws; never, where it is dead by then. */
@@ -153,6 +156,7 @@ export function createMachine({ name, library, time, dice, skewMs, trouble, isDo
 
   const call = <T>(what: string, apply: () => T | Promise<T>, failure: () => Error = unavailable): Promise<T> =>
     new Promise((resolve, reject) => {
+      calledAtMs = time.nowMs();
       const end = endOf();
       const record = { what, atMs: time.nowMs(), arrivesAtMs: time.nowMs() };
       if (end !== 'answered') {
@@ -190,6 +194,7 @@ export function createMachine({ name, library, time, dice, skewMs, trouble, isDo
     thaws,
     badCalls,
     timers: () => [...timers.values()].filter((setAtMs) => time.nowMs() - setAtMs >= callMs).length,
+    calledAtMs: () => calledAtMs,
     kill() {
       exit();
       stops.push(time.nowMs());

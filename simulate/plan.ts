@@ -256,6 +256,8 @@ function eventsOf(seed: number): Events {
   if (percent < 43) return withSlowRenewals(plan);
   if (percent < 46) return withSkipsDuringRuns(plan);
   if (percent < 47) return withPausedQueue(plan);
+  if (percent < 48) return withHungStream(plan);
+  if (percent < 50) return withSharedTransactions(plan);
   return percent < 90 ? plan : withReleased(plan);
 }
 
@@ -275,13 +277,14 @@ const withSlowRenewals = (plan: Events): Events => ({
   handler: { ...plan.handler, fails: 0, slow: 0.9, slowMs: 10_000 },
 });
 
+const inOneStream = ({ messages }: Events) =>
+  messages.map((sent) => (sent.stream === undefined || sent.dueMs !== undefined ? sent : { ...sent, stream: 's0', atMs: 0 }));
+
 /** One stream's messages come at once, and an operator keeps trying to skip the one that is running. */
 const withSkipsDuringRuns = (plan: Events): Events => ({
   ...plan,
   setup: { ...plan.setup, transaction: false, leaseMs: 60_000 },
-  messages: plan.messages.map((sent) =>
-    sent.stream === undefined || sent.dueMs !== undefined ? sent : { ...sent, stream: 's0', atMs: 0 },
-  ),
+  messages: inOneStream(plan),
   commands: [2, 6, 10, 14].map((second) => ({ kind: 'skip', stream: 's0', atMs: second * 1_000, numbers: 1, force: false })),
   handler: { ...plan.handler, fails: 0, slow: 0.5, slowMs: 15_000 },
 });
@@ -295,6 +298,25 @@ const withPausedQueue = (plan: Events): Events => ({
     { key: 'number-behind', atMs: minute, way: 'direct', stream: 's2' },
     ...plan.messages,
   ],
+});
+
+/** A stream's handler hangs when the faults end, so the stream stands still for all of `maxRunMs`. */
+const withHungStream = (plan: Events): Events => ({
+  ...plan,
+  messages: [
+    ...plan.messages,
+    { key: 'number-hung', atMs: plan.troubledMs, way: 'direct', stream: 's2', poison: 'hangs' },
+    { key: 'number-behind', atMs: plan.troubledMs + 1_000, way: 'direct', stream: 's2' },
+  ],
+});
+
+/** One stream's messages share transactions and read each other's writes. Many calls fail or are applied late. */
+const withSharedTransactions = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, transaction: true, reads: true, commitEvery: 5, leaseMs: 10_000, storeTimeoutMs: 1_000 },
+  messages: inOneStream(plan),
+  calls: { ...plan.calls, lost: 0.08, late: 0.08, slow: 0.1 },
+  handler: { ...plan.handler, slow: 0.5, slowMs: 10_000 },
 });
 
 /** 0.1.0 is known to break promises where writes land late and processes freeze, so a run with it has neither. */

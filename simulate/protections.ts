@@ -15,9 +15,12 @@ const shopProtections: readonly Protection[] = [
   { name: 'a claim that is applied late is released', bug: remove },
   { name: 'a key is held until its lease expires', bug: force(true) },
   { name: 'a finished key does not run again', bug: force(false) },
-  { name: 'a finished key does not run again in a transaction', bug: rewrite('$decide($_, $claim)', '$decide(undefined, $claim)') },
   { name: 'a result that could not be stored is written later', bug: remove },
-  { name: 'a process that was frozen renews its lease before it runs the handler', bug: remove },
+  {
+    name: 'a process that was frozen renews its lease before it runs the handler',
+    bug: remove,
+    also: { name: 'a lease is checked again after the wait for a slot', bug: remove },
+  },
   { name: 'a duplicate is not acked if the run that it joined failed', bug: remove },
   { name: 'a new record never overwrites an existing one', bug: rewrite('$batch.create', '$batch.set') },
   {

@@ -1,9 +1,10 @@
-import { each, type SimulatedPromise } from '../checks.ts';
+import { each, pairsOf, type SimulatedPromise, together } from '../checks.ts';
 import { isCurrent } from '../library.ts';
 import { byDelivery, nameOf } from '../once.ts';
+import { startMs } from '../plan.ts';
 import { isCalm } from '../troubles.ts';
 import { mostCrashes } from './handler.ts';
-import { deliveriesIn, finishedAtMs, isOf, letterOf, type Outcome } from './outcome.ts';
+import { type Delivery, deliveriesIn, finishedAtMs, isOf, letterOf, type Outcome, type Run } from './outcome.ts';
 
 /** A crash outside an isolated run may count no attempt. */
 const uncountedCrashes = 1;
@@ -13,6 +14,44 @@ const isAllCurrent = ({ machines }: Outcome): boolean => machines.every(isCurren
 
 /** Nothing stops a process or fails a call, except the message that crashes. */
 const hasOnlyCrashes = (outcome: Outcome): boolean => isAllCurrent(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
+
+/** A handler starts within this time of the call that records its start. */
+const startsMs = 40;
+
+const wasCutOff = ({ end = 'crashed' }: Run): boolean => end === 'crashed';
+
+/** The runs that follow a crash of their message. Streams are left out, because only the first message of a group becomes a suspect. */
+const suspectsIn = ({ runs, crashes, closing }: Outcome): Run[] =>
+  byDelivery(runs.filter(({ stream }) => stream === undefined))
+    .flatMap(pairsOf)
+    .flatMap(([before, run]) => {
+      const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === before.machine;
+      return wasCutOff(before) && crashes.some(isThere) && !closing.some(isThere) ? [run] : [];
+    });
+
+function faultOfSuspect(run: Run, suspects: readonly Run[]): string | false {
+  if (run.call.length > 1) return `the suspect ${nameOf(run)} ran in a batch`;
+  const other = suspects.find(
+    ({ machine, beganAtMs, endedAtMs = Number.POSITIVE_INFINITY }) =>
+      machine === run.machine && beganAtMs < run.beganAtMs && endedAtMs > run.beganAtMs,
+  );
+  return other !== undefined && `the suspects ${nameOf(other)} and ${nameOf(run)} ran together`;
+}
+
+/** Why a message must not have used up its attempts. */
+function faultOfGivingUp(outcome: Outcome, delivery: Delivery): string | false {
+  const { runs, crashes } = outcome;
+  const letter = letterOf(outcome, delivery);
+  if (letter?.reason !== 'attempts') return false;
+  const last = runs.findLast((run) => isOf(delivery)(run) && run.beganAtMs <= letter.atMs);
+  if (last?.end === 'failed' || last?.end === 'interrupted') return false;
+  if (delivery.subscriber.retry?.attempts === 1) {
+    const wasStarting = crashes.some(({ machine, endedAtMs = 0 }) => startMs + endedAtMs - machine.calledAtMs() < startsMs);
+    return !last && !wasStarting && `${nameOf(delivery)} was given up, and its handler never started`;
+  }
+  if (!last || !crashes.includes(last)) return `${nameOf(delivery)} was given up for the crash of another message`;
+  return runs.find(wasCutOff) === last && `${nameOf(delivery)} was given up without an isolated run`;
+}
 
 /** What must hold of handlers that hang or crash. A timeout is a failure, so the checks of attempts and back-offs cover it too. */
 export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
@@ -39,17 +78,14 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'Only a message that crashed alone is given up',
-    check: (outcome) =>
-      each(hasOnlyCrashes(outcome) && outcome.crashes.length > 0 ? deliveriesIn(outcome) : [], (delivery) => {
-        const letter = letterOf(outcome, delivery);
-        if (letter?.reason !== 'attempts') return false;
-        const last = outcome.runs.findLast((run) => isOf(delivery)(run) && run.beganAtMs <= letter.atMs);
-        if (!last) return `${nameOf(delivery)} was given up, and its handler never started`;
-        const isToBlame = last.end === 'failed' || last.end === 'interrupted' || outcome.crashes.includes(last);
-        return (
-          !isToBlame && delivery.subscriber.retry?.attempts !== 1 && `${nameOf(delivery)} was given up for the crash of another message`
-        );
-      }),
+    check(outcome) {
+      if (!hasOnlyCrashes(outcome) || outcome.crashes.length === 0) return together();
+      const suspects = suspectsIn(outcome);
+      return together(
+        each(suspects, (run) => faultOfSuspect(run, suspects)),
+        each(deliveriesIn(outcome), (delivery) => faultOfGivingUp(outcome, delivery)),
+      );
+    },
   },
   {
     row: 'With `attempts: 1`, a handler that crashed does not run again',

@@ -1,9 +1,30 @@
-import { choicesOf } from '../troubles.ts';
+import { choicesOf, isCalm } from '../troubles.ts';
 import type { Item, Plan, Step, Subscriber } from './plan.ts';
 
 function withBadWrites(item: Item): Item {
   const replaced = (step: Step): Step => (step.kind === 'fail' ? { ...step, kind: 'badWrite' } : step);
   return { ...item, steps: Object.fromEntries(Object.entries(item.steps).map(([name, steps]) => [name, steps.map(replaced)])) };
+}
+
+/** One process gets three messages at once. One crashes it, perhaps on its last attempt, while the others share its batch or wait for the next. */
+function withCrashInBacklog<Given extends Plan>(plan: Given): Given {
+  const { pick } = choicesOf(plan.seed, 'backlog');
+  const [attempts, failures, options] = pick<[number, number, Partial<Subscriber>]>(
+    [1, 0, { batch: { size: 2, waitMs: 3_000 } }],
+    [2, 1, {}],
+    [2, 0, { batch: { size: 5, waitMs: 3_000 } }],
+  );
+  const retry = { attempts, minMs: 1_000, maxMs: 15_000 };
+  const subscribers = plan.setup.subscribers
+    .slice(0, 1)
+    .map(({ batch, concurrency, perSecond, ...rest }) => ({ ...rest, ...options, retry }));
+  const steps: Step[] = failures > 0 ? [{ kind: 'fail' }, { kind: 'crash' }] : [{ kind: 'crash' }];
+  const items = plan.items
+    .slice(0, 1)
+    .flatMap(({ stream, orderingKey, ...rest }) =>
+      [1, 2, 3].map((number) => ({ ...rest, id: `a${number}`, steps: { crm: number === 1 ? steps : [] } })),
+    );
+  return { ...plan, setup: { ...plan.setup, subscribers }, items, skewsMs: [0], hasCrashes: true };
 }
 
 /** Adds timeouts and handlers that hang, or handlers that crash their process, to a third of the plans, and rejected commits to a tenth. */
@@ -37,5 +58,9 @@ export function withHazards<Given extends Plan>(plan: Given): Given {
     if (!hangs || (index !== hanging && isBelow(0.8))) return item;
     return withStep(item, { kind: 'hang', afterwards: pick('throws', 'returns', 'hangs') });
   });
-  return { ...plan, setup: { ...plan.setup, subscribers }, items, hasCrashes: crashes };
+  if (hazard === 'crashes' && isCalm(plan) && choicesOf(plan.seed, 'has backlog').isBelow(0.5)) return withCrashInBacklog(plan);
+  // Messages that arrive together are running or waiting when one of them crashes.
+  const atMs = crashes && isBelow(0.5) ? Math.min(...items.map((item) => item.atMs)) : undefined;
+  const timed = items.map((item) => ({ ...item, atMs: atMs ?? item.atMs }));
+  return { ...plan, setup: { ...plan.setup, subscribers }, items: timed, hasCrashes: crashes };
 }

@@ -36,7 +36,7 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a split batch does not continue a stream after a failure', bug: rewrite('$_?.isStopped', 'false') },
   { name: 'a batch commits with its dedup records', bug: setValue('$0.slice(-1)') },
   { name: 'a batch that fails is split', bug: force(false) },
-  { name: 'a pause also stops messages that were already received', bug: setValue('false') },
+  { name: 'a pause also stops messages that were already received', bug: rewrite("$_ === 'paused'", 'false') },
   { name: 'each handler call waits for the rate limit', bug: remove },
   { name: 'a timeout aborts the signal', bug: remove },
   { name: 'a result after the timeout is ignored', bug: remove },

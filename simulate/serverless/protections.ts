@@ -16,7 +16,6 @@ export const serverlessProtections: readonly Protection[] = [
   { name: 'a partial pass schedules a wake-up for a full one', bug: remove },
   { name: 'a wake-up fails if it cannot create the next one', bug: rewrite('$_ ? $_ : $waking', '$waking.catch(() => {})') },
   { name: 'a pass runs retried dead letters', bug: force(false) },
-  { name: 'a pass sweeps parked messages', bug: force(false) },
   { name: 'a wake-up runs the relay', bug: force(false) },
   { name: 'a tick runs the relay', bug: rewrite('$_.pass()', 'Promise.resolve([])') },
   { name: 'a tick runs the stored work of receivers', bug: force(false) },

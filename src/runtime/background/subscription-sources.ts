@@ -23,7 +23,6 @@ export function startSubscriptionSources<Transaction>(context: Context<Transacti
   // Protection: a pass runs retried dead letters.
   if (letters) add(createLeasedRunner(deadLetterRetries({ ...letters, system }), transport).source);
   // Protection: a subscription sweeps its parked messages.
-  // Protection: a pass sweeps parked messages.
   if (sweep) add(parkedSource(context, described.consumer, sweep, transport));
 
   return { list: () => waits.open().then(() => sources), stop };

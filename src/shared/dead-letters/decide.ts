@@ -152,8 +152,8 @@ const firstBackOffMs = 1_000;
 export function afterRetry(record: DeadLetterRecord, verdict: Verdict, failure: Failure | undefined, nowMs: number): DeadLetterRecord {
   if (verdict.kind === 'ack') return closed(record);
   const failed = { ...record, attempts: record.attempts + 1, failure: failure ?? record.failure };
-  if (verdict.kind === 'deadLetter') return deadAgain(failed, verdict, nowMs);
   // Protection: a dead letter whose retry fails is stored again.
+  if (verdict.kind === 'deadLetter') return deadAgain(failed, verdict, nowMs);
   if (verdict.reason === 'failed') return deadAgain(failed, { reason: 'attempts', detail: 'its retry failed' }, nowMs);
   // A wait that the handler requests does not count as a failed start.
   if (verdict.wait) return { ...released(record), starts: 0, dueAtMs: Math.ceil(endOfWait(verdict.wait, nowMs)) };

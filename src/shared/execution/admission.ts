@@ -56,6 +56,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   let cancelRollback = () => {};
 
   // Protection: no handler starts after close.
+  // Protection: a pause also stops messages that were already received.
   const isStopped = () => state === 'paused' || state === 'closed';
 
   /** Waits in a queue. @returns false after a pause, a close, an abort or the timeout */
@@ -147,6 +148,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       return hold.recordStart(isSuspect ? 'isolated' : undefined);
     };
     if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false)) return notStarted;
+    // Protection: a lease is checked again after the wait for a slot.
     for (const { lease } of holds) if (lease.isOver() && !(await lease.regain())) return notStarted;
     return undefined;
   };

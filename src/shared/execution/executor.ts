@@ -84,7 +84,6 @@ export function createExecutor(
       const refusal = preparing && (await preparing);
       if (refusal) return [refusal];
       const isInTime = !admission.rate || (await admission.waitForRate(signalOf(jobs)));
-      // Protection: a pause also stops messages that were already received.
       const isStopped = admission.isStopped() && (!slot.isFinalBatch || signalOf(jobs).aborted);
       return isInTime && !isStopped ? call(jobs, slot, transaction) : jobs.map(() => notStarted);
     };

@@ -105,7 +105,6 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
       return key === undefined ? [] : recordIdOf(consumerScope(consumer), hash(key), context.round);
     };
     const marker = await step.marker(documentId, () => Array.from({ length: prefetch }, (_, n) => idAt(place.seq + 1 + n)).flat());
-    // Protection: a finished key does not run again in a transaction.
     const decision = decideClaim(marker, claim);
     if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
     if (decision.kind === 'claimed' || decision.kind === 'abandoned') return notStarted;
