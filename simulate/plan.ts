@@ -258,6 +258,7 @@ function eventsOf(seed: number): Events {
   if (percent < 47) return withPausedQueue(plan);
   if (percent < 48) return withHungStream(plan);
   if (percent < 50) return withSharedTransactions(plan);
+  if (percent < 53) return withUnansweredWrites(plan);
   return percent < 90 ? plan : withReleased(plan);
 }
 
@@ -317,6 +318,15 @@ const withSharedTransactions = (plan: Events): Events => ({
   messages: inOneStream(plan),
   calls: { ...plan.calls, lost: 0.08, late: 0.08, slow: 0.1 },
   handler: { ...plan.handler, slow: 0.5, slowMs: 10_000 },
+});
+
+/** Many writes get no answer, and nothing else goes wrong that would excuse a lost attempt. */
+const withUnansweredWrites = (plan: Events): Events => ({
+  ...plan,
+  setup: { ...plan.setup, transaction: false, maxAttempts: 2, leaseMs: 60_000, storeTimeoutMs: 1_000 },
+  disasters: [],
+  calls: { refused: 0.08, lost: 0.08, late: 0.12, slow: 0.12, frozen: 0 },
+  handler: { ...plan.handler, fails: 0.5, killed: 0, frozen: 0, failover: 0 },
 });
 
 /** 0.1.0 is known to break promises where writes land late and processes freeze, so a run with it has neither. */

@@ -34,7 +34,7 @@ export function handlerOf(world: World, { machine, toolkit, firestore }: Process
     if (!isFlawed && !strikes('handler fails', plan.handler.fails)) return;
     try {
       // The name of a stream belongs to one topic.
-      const refused = run.stream === undefined ? { attributes: { tooLong: 'x'.repeat(2_000) } } : { stream: run.stream };
+      const refused = run.seq % 2 === 0 ? { attributes: { tooLong: 'x'.repeat(2_000) } } : { stream: run.stream };
       if (isFlawed && flaw.how === 'publishes')
         await toolkit.publish(topic === 'parcels' ? 'orders' : 'parcels', { text: 'refused', ...refused });
       throw new Error(`the handler of ${run.id} failed`);

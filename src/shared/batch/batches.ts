@@ -91,6 +91,7 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
     onClaim: collector.expect,
     async run(job) {
       const gate = job.turn?.batch;
+      // Protection: a suspect does not join a batch.
       const isSuspect = job.holds.some(({ phase }) => phase === 'suspect');
       // Protection: a batch has the messages of a stream in order.
       await gate?.earlier;
@@ -102,7 +103,6 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
         const entry: Entry = {
           job,
           line: gate?.line,
-          // Protection: a suspect does not join a batch.
           isAlone: isSuspect || (job.context.attempt ?? 1) > 1,
           isEnded: false,
           end(outcome) {
