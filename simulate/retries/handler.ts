@@ -146,7 +146,7 @@ export function handlerOf(world: Handling, { machine, firestore }: Host, place: 
     if (isOverdue(call)) await pause(clock, 1);
     if (signal.aborted) return { end: 'interrupted' };
     const end = followSteps(call, given);
-    if (end) return end;
+    if (end !== undefined) return end;
     writeEffects(call, given);
     await mayStop('after its effect');
     return { end: 'returned' };

@@ -1,3 +1,4 @@
+import { calmBroker } from '../stage.ts';
 import { choicesOf, isCalm } from '../troubles.ts';
 import type { Item, Plan, Step, Subscriber } from './plan.ts';
 
@@ -22,9 +23,9 @@ function withCrashInBacklog<Given extends Plan>(plan: Given): Given {
   const items = plan.items
     .slice(0, 1)
     .flatMap(({ stream, orderingKey, ...rest }) =>
-      [1, 2, 3].map((number) => ({ ...rest, id: `a${number}`, steps: { crm: number === 1 ? steps : [] } })),
+      [1, 2, 3].map((number) => ({ ...rest, id: `a${number}`, steps: { crm: number === 2 ? steps : [] } })),
     );
-  return { ...plan, setup: { ...plan.setup, subscribers }, items, skewsMs: [0], hasCrashes: true };
+  return { ...plan, setup: { ...plan.setup, subscribers }, items, skewsMs: [0], broker: calmBroker, hasCrashes: true };
 }
 
 /** Adds timeouts and handlers that hang, or handlers that crash their process, to a third of the plans, and rejected commits to a tenth. */
