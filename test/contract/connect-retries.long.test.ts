@@ -287,6 +287,21 @@ test('the example of the manual backs off, pauses, and gives up on an unknown cu
   expect(attempts).toEqual([1, 2, 2]);
 });
 
+test('the hooks example gives its handler the key, and reports an invalid body', async () => {
+  const { currentKey, subscribeToCrm } = await import(new URL('../../examples/hooks.mjs', import.meta.url).href);
+  const ptk = await connectedAnew();
+  const hooks = { send: vi.fn(() => currentKey.getStore()), report: vi.fn(), notify: vi.fn() };
+  await subscribeToCrm(ptk, hooks);
+  await ptk.publish('crm', [
+    { key: 'good', json: {} },
+    { key: 'bad', text: '{' },
+  ]);
+  await ptk.settled();
+  expect(hooks.send.mock.results).toMatchObject([{ value: 'good' }]);
+  expect(hooks.report.mock.calls).toMatchObject([[{ code: 'MALFORMED_MESSAGE' }, { attempt: 1, next: 'deadLetter' }]]);
+  expect(hooks.notify.mock.calls).toEqual([['bad: malformed']]);
+});
+
 test('a retry that is thrown waits as one that is returned', async () => {
   const ptk = await connectedAnew();
   await ptk.subscribe('crm', () => Promise.reject(retry({ delayMs: minute })), { retry: { attempts: 1 } });
