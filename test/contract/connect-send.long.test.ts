@@ -156,7 +156,7 @@ describe('send', () => {
       const entries = async () =>
         (await firestore.collection('ptk-outbox').get()).docs.map((entry) => [entry.get('key'), entry.get('stream')]);
       await expect.poll(entries).toContainEqual(['k>0', '']);
-      expect(warn.mock.calls).toContainEqual([{ consumer: 'orders' }, expect.stringContaining('pass queues to connect')]);
+      expect(warn.mock.calls).toContainEqual([{ subscription: 'orders' }, expect.stringContaining('pass queues to connect')]);
       await ptk.close();
     });
 });

@@ -56,8 +56,8 @@ export function createTransactionalRun<Transaction>(
     const work: HandlerWork<Transaction> = async (markers, transaction) => {
       for (const [index, job] of renews ? [] : jobs.entries()) {
         const [marker, lock] = [markers[index], locks.get(job)];
-        if (!lock || (marker ? marker.record.runId === lock.record.runId && marker.record.state === 'running' : lock.version === 'absent'))
-          continue;
+        const isOwnClaim = marker?.record.state === 'running' && marker.record.runId === lock?.record.runId;
+        if (!lock || isOwnClaim || (marker?.version ?? 'absent') === lock.version) continue;
         job.found = marker;
         return undefined;
       }
@@ -99,8 +99,9 @@ export function createTransactionalRun<Transaction>(
     await working;
 
     const isCommitted = answer === 'committed';
+    const readsOnRetry = answer === 'contended' && !renews && moves.length === 0;
     // During an outage the read also holds the delivery back, which would otherwise be redelivered at once.
-    const readsBack = isSent || typeof answer === 'object';
+    const readsBack = (isSent && !readsOnRetry) || typeof answer === 'object';
     if (!readsBack) for (const one of [...locks.values(), ...moves]) one.release();
     const settling = readsBack
       ? [

@@ -94,7 +94,7 @@ type Begun = Delivery & {
   isOptimistic: boolean;
   /** The end of the handler's run, once it has begun. */
   running?: Promise<WorkEnd<Outcome>> | undefined;
-  job?: KeyJob;
+  job?: KeyJob | undefined;
   onClaimed?: (() => void) | undefined;
 };
 
@@ -284,7 +284,7 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
       delivery.onClaimed?.();
     }
     const { job } = delivery;
-    if (job?.isOutdated && delivery.isOptimistic) return claimAndRun({ ...delivery, running: undefined, isOptimistic: false }, job.found);
+    if (job?.isOutdated && delivery.isOptimistic) return claimAndRun({ ...delivery, running: undefined, job: undefined, isOptimistic: job.found !== undefined }, job.found);
     if (result.kind === 'threw') throw result.error;
     if (result.kind === 'ended') {
       const { value } = result.ended;

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { system } from '../../../src/entry/index.ts';
-import { testContext, testMessage } from '../../../src/entry/testing.ts';
+import { testContext, testMessage } from '../../../src/testing/index.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { longestWaitMs } from '../../../src/shared/core/wait.ts';
 import { createExecutor, type ExecutorOptions } from '../../../src/shared/execution/executor.ts';
