@@ -59,7 +59,7 @@ describe.each(['subscribe', 'receive'] as const)('the log of %s', (call) => {
     await expect.poll(logged('would not have run')).toMatchObject([about]);
   });
 
-  test("does not report a store outage in a stream's transaction as a handler failure", async () => {
+  test('reports an error that the handler throws as its failure, even with the code of a store outage', async () => {
     const { ptk, logged } = await logging();
     let runs = 0;
     const handle = () => {
@@ -68,7 +68,7 @@ describe.each(['subscribe', 'receive'] as const)('the log of %s', (call) => {
     await ptk[call as 'subscribe']('billing', handle, { topic: 'orders', transaction: true });
     await ptk.publish('orders', { key: 'order-17', stream: 's', text: '' });
     await expect.poll(() => runs).toBe(2);
-    expect(logged('handler failed')()).toEqual([]);
-    expect(logged('delivery not handled')()).toMatchObject([{ subscription: 'billing', stream: 's', reason: 'connection lost' }]);
+    expect(logged('delivery not handled')()).toEqual([]);
+    expect(logged('handler failed')()).toMatchObject([{ subscription: 'billing', stream: 's', reason: 'connection lost' }]);
   });
 });

@@ -45,7 +45,9 @@ export function slotStateOf(
   nowMs: number,
 ): Pick<SubscriptionHealth, 'ok' | 'state' | 'reason'> {
   const calls = running.size + abandoned.size >= slots ? [...running] : [];
-  const hung = abandoned.size + calls.filter(({ sinceMs, isAborted }) => nowMs - sinceMs >= hungMs || isAborted()).length;
+  const overdue = calls.filter(({ sinceMs, isAborted }) => nowMs - sinceMs >= hungMs || isAborted());
+  // The attempts of one message count once.
+  const hung = new Set([...abandoned, ...overdue].map(({ messageId }) => messageId)).size;
   if (hung >= slots)
     return { ok: false, state: 'hung', reason: `handler calls that should have stopped: ${hung}; pass the signal to what they await` };
   if (calls.filter(({ sinceMs }) => nowMs - sinceMs >= slowMs).length < slots) return { ok: true, state: 'running' };

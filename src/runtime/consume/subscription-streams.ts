@@ -1,3 +1,5 @@
+import { retryBackOffMs } from '../../shared/fifo/decide.ts';
+import { exponentialBackOff } from '../../shared/core/back-off.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -32,13 +34,18 @@ export async function streamRulesOf<Transaction>(
   context: Context<Transaction>,
   name: string,
   known: KnownSubscription | undefined,
-  { name: consumer, fifo, mode }: ConsumerConfig,
+  { name: consumer, fifo, mode, retry }: ConsumerConfig,
   isPushed = false,
 ): Promise<FifoConfig | undefined> {
   if (!fifo) return undefined;
   const { config, resources } = context;
+  const policy = retry?.attempts ? undefined : known?.facts.retryPolicy;
   return {
     ...fifo,
+    ...(policy && {
+      backOffMs: (attempts) =>
+        Math.max(retryBackOffMs(attempts), exponentialBackOff(attempts - 1, policy.minimumSeconds * 1_000, policy.maximumSeconds * 1_000)),
+    }),
     ...(retriesAtOnce(context, known) && { backOffMs: undefined }),
     receives: await subscriptionPartsOf(context, name, known, { name: consumer, mode }, fifo, isPushed),
     /** A subscription that replaces a deleted one, on the same topic and under the same consumer name, takes over what that one parked. */
@@ -100,6 +107,7 @@ async function subscriptionPartsOf<Transaction>(
     // Protection: a new subscription joins existing streams.
     joins: fifo.startAt === undefined,
     hasFilter: filter !== '',
+    hasKnownBackOff: known !== undefined,
     mayHaveSiblings: !fullName.endsWith(`/${consumer}`),
     retentionMs,
     membership,

@@ -48,8 +48,10 @@ export function createBatches({ consumer, system, log }: LayerParts, limits: Bat
       log.warn({ consumer, messages: jobs.length, reason: textOf(error) }, 'batch not committed; its messages are nacked');
       return jobs.map(() => outcomeOf(verdictOfError(error)));
     });
+    // After a timeout, external effects are reconciled instead of repeated.
+    const mayRepeat = !outcomes[0]?.isAbandoned || !first.job.hasExternalEffects;
     // Protection: a batch that fails is split.
-    if (outcomes[0]?.needsSplit) {
+    if (outcomes[0]?.needsSplit && mayRepeat) {
       executor.report(outcomes[0], 'retry', jobs);
       return 'split';
     }

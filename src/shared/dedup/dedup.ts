@@ -212,6 +212,7 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
       context: extendContext(context, { attempt, idempotencyKey, fence: lease?.fence ?? context.fence }, signal),
       holds: turn ? [turn.hold, ...own] : own,
       documentId,
+      hasExternalEffects: lease !== undefined && claim.effects === 'external' && !strategy.commitsRecord,
       lease,
       turn,
       resultOf: ({ returned }) => (replay && returned ? keptResult(outcomeParts, returned.value, claim) : null),
@@ -235,15 +236,15 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     }
 
     const number = job.context.attempt ?? 1;
-    const policy = turn ? undefined : policyOf(message, context);
+    // The external effects of a handler that has not stopped are unknown, so the next claim decides, as after a crash.
+    const isUnknown = outcome.isAbandoned && job.hasExternalEffects;
+    const policy = turn ? undefined : { ...policyOf(message, context), ...(isUnknown && { attempts: 0 }) };
     const next = policy && decideNext(outcome, number, policy, policy.backOff ? system.random() : 0);
     if (next) executor.report(outcome, next.kind);
     const { verdict } = next ?? outcome;
     const value = { ...outcome, verdict: verdict.kind === 'deadLetter' && lease ? deadLetterWith(verdict, { key: claim.key }) : verdict };
     const { failure } = outcome.thrown ?? {};
     const wait = isInStream(context) ? undefined : waitOf(verdict);
-    // The external effects of a handler that has not stopped are unknown, as after a crash.
-    const isUnknown = outcome.isAbandoned && claim.effects === 'external';
     if (!lease || isUnknown || (delivery.isOptimistic && !failure && !wait)) return { value, state: 'dropped' };
     const givenUp = next?.kind === 'deadLetter' && policy?.onExhausted === 'leaveToBroker' && !wait;
     const retrying = await nextAttemptOf(parts, delivery, { verdict, attempt: number, hasFailed: failure !== undefined });

@@ -7,6 +7,7 @@ import type { CursorMove } from './transactions.ts';
 /** A job whose key is leased, unless it runs without deduplication. */
 export type KeyJob = Job & {
   readonly documentId: string;
+  readonly hasExternalEffects: boolean;
   readonly lease: HeldKey | undefined;
   readonly turn: StreamTurn | undefined;
   /** Set by a transaction that finds another record than the lease expects, with that record if it has read it. */

@@ -136,6 +136,7 @@ export function createExecutor(
       return returned;
     });
 
+    if (!result.isAbandoned && calls.abandoned.size > 0) calls.abandoned.clear();
     const own = result.status === 'fulfilled' ? perMessage : undefined;
     const outcomes = jobs.map((job, index) => classified(own?.[index] ?? result, job, !own && jobs.length > 1));
     if (sends && outcomes.every(({ kind }) => kind === 'done')) await sends.write();
@@ -177,7 +178,6 @@ export function createExecutor(
       // A handler that blocks the event loop ends before the timer can fire.
       if (calls.running.has(running) && limit?.graceMs === 0 && clock.monotonicMs() - running.sinceMs > limit.ms) timeOut(limit);
       if (!calls.running.has(running)) return void calls.abandoned.delete(running);
-      if (calls.abandoned.size > 0) calls.abandoned.clear();
       end(result);
     };
     // Protection: a handler that hangs loses its key.

@@ -25,19 +25,20 @@ export type FailedCall<M = Message> = Omit<HandlerCall<M>, 'signal'> & { readonl
 export async function callThrough([first, ...rest]: readonly Middleware[], call: HandlerCall, handle: () => unknown): Promise<unknown> {
   if (!first) return handle();
   let inner: Promise<unknown> | undefined;
+  let cause: unknown;
   let hasReturned = false;
   const next = () => {
     const isAllowed = !inner && !hasReturned;
     const result = isAllowed
       ? callThrough(rest, call, handle)
-      : Promise.reject(new Error('a middleware must call next once, before it returns'));
-    result.catch(() => {});
+      : Promise.reject(new Error('a middleware must call next once, before it returns', { cause }));
+    result.catch((error: unknown) => (cause ??= error));
     inner ??= result;
     return result;
   };
   try {
     const returned = await first(call, next);
-    if (verdictOf(returned) === returned) return returned;
+    if ([returned].flat().some((value) => verdictOf(value) === value)) return returned;
   } finally {
     hasReturned = true;
     await inner?.catch(() => {});

@@ -44,11 +44,13 @@ export function createFailures(layer: FifoLayer) {
     return { attempts, backOff, detail, blocksOnDeadLetter, onExhausted: onPoison === 'deadLetter' ? onPoison : 'block' };
   };
 
-  /** With `wake`, a failed message is parked even if Pub/Sub redelivers it, so that an operator can run it at once. */
+  /** A failed message is parked even if Pub/Sub redelivers it, so that an operator can run it at once. Sweeps must then keep its back-off. */
+  const parksFailures = layer.wake !== undefined && layer.receives?.hasKnownBackOff === true;
+
   const stops = (verdict: Verdict, change: (cursor: Cursor) => Cursor, wait = waitOf(verdict)): Stops =>
     wait
       ? { kind: 'stops', verdict: ack('parked'), change: (cursor) => waitingFor(change(cursor), wait), parks: true, wait }
-      : { kind: 'stops', verdict, change, parks: verdict.kind === 'ack' || (verdict.reason === 'failed' && layer.wake !== undefined) };
+      : { kind: 'stops', verdict, change, parks: verdict.kind === 'ack' || (verdict.reason === 'failed' && parksFailures) };
 
   /** The sequence number is done once its message is published elsewhere. @returns `undefined` if that failed */
   const handOver = async ({ message, place }: Item, blocked: Blocked | null, what: string, publish: () => Promise<unknown>) => {

@@ -126,6 +126,8 @@ export type SubscriptionParts = {
   /** Whether it joins running streams, rather than wait for the messages from before it existed. */
   readonly joins: boolean;
   readonly hasFilter: boolean;
+  /** False if the subscription cannot be read. */
+  readonly hasKnownBackOff?: boolean;
   /** Whether the consumer name differs from the subscription name, in which case several subscriptions may share the consumer. */
   readonly mayHaveSiblings: boolean;
   readonly retentionMs: number;

@@ -19,6 +19,12 @@ const ownTimeoutMs = 15_000;
 const sessionTimeoutMs = 75_000;
 const rollbackTimeoutMs = 5_000;
 const closeTimeoutMs = 2_000;
+/** A rollback that takes longer is probably queued behind a statement of a handler that has timed out. */
+const cancelAfterMs = 100;
+
+/** The server's process id is needed, not a pooler's. The start time keeps a late cancellation away from the next transaction. */
+const identifyBackend = 'SELECT pg_backend_pid()::text AS pid, extract(epoch FROM now())::text AS started';
+const cancelStatement = 'SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = $1 AND extract(epoch FROM xact_start)::text = $2';
 
 /**
  * Session settings for the toolkit's own connections. A queue is usually analyzed while it is empty, and the planner may then read and sort a whole
@@ -82,8 +88,19 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     }
   };
 
-  /** @param stopsAtLoss whether it stops waiting for `work` once the connection is lost */
-  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>, stopsAtLoss = false) {
+  /** Closing the connection is not enough: the server would continue the statement, and keep its locks. */
+  async function cancellingIfSlow(backend: Row | undefined, rollback: Promise<unknown>): Promise<unknown> {
+    if (!backend) return rollback;
+    const cancel = () =>
+      within(clock, rollbackTimeoutMs, 'STORE_UNAVAILABLE', 'Postgres', own.query(cancelStatement, [backend.pid, backend.started]));
+    await within(clock, cancelAfterMs, 'STORE_UNAVAILABLE', 'Postgres', rollback)
+      .catch(cancel)
+      .catch((error: unknown) => log.warn({ reason: textOf(error) }, 'could not cancel the running statement of a handler'));
+    return rollback;
+  }
+
+  /** @param isHandler whether to stop waiting for `work` once the connection is lost, and to cancel a statement that `work` leaves running */
+  async function transact<T>(from: Pool, beginning: string, work: (session: Session<PoolClient>) => Promise<T>, isHandler = false) {
     /** Why the connection cannot be used any more. */
     let loss: unknown;
     const onError = (error: unknown) => {
@@ -111,11 +128,13 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
     };
     const script = async (text: string) => void (await send(text));
     let phase: 'begin' | 'work' | 'commit' = 'begin';
+    let backend: Row | undefined;
     try {
-      await script(beginning);
+      const results = await send(isHandler ? `${beginning}; ${identifyBackend}` : beginning);
+      if (isHandler) backend = [results].flat().at(-1)?.rows[0];
       phase = 'work';
       const result = await new Promise<T>((resolve, reject) => {
-        if (stopsAtLoss) stop = reject;
+        if (isHandler) stop = reject;
         work({ client, script, query: async (statement) => (await send(statement)).rows }).then(resolve, reject);
       });
       phase = 'commit';
@@ -123,7 +142,7 @@ export function poolDriver(pool: Pool, settings: PostgresSettings, { system: { c
       await script('SELECT 1; COMMIT');
       return result;
     } catch (error) {
-      await send('ROLLBACK', rollbackTimeoutMs).catch(onError);
+      await cancellingIfSlow(backend, send('ROLLBACK', rollbackTimeoutMs).catch(onError));
       if (sqlStateOf(loss) === sqlState.idleInTransaction) throw idleError(loss);
       if (phase === 'commit' && loss)
         throw new ToolkitError('STORE_UNAVAILABLE', `Postgres: the commit may or may not have been applied: ${textOf(error)}`, error);

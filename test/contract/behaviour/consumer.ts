@@ -1,4 +1,4 @@
-import { expect, onTestFinished } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import type {
   BatchOptions,
   BatchTransactionContext,
@@ -36,6 +36,18 @@ type DeadLetter = { readonly name: string; readonly reason: unknown; readonly at
 export type Consumer = Awaited<ReturnType<typeof createConsumer>>;
 
 const nameOf = ({ attributes }: Pick<Delivered, 'attributes'>): string => String(attributes.name);
+
+/** Time passes only between turns of the event loop, so a busy machine cannot make a call that returns at once exceed its timeout. */
+function freezeTimeWithinTurns(): void {
+  const read = Object.getPrototypeOf(performance).now.bind(performance);
+  let nowMs: number | undefined;
+  const spy = vi.spyOn(performance, 'now').mockImplementation(() => {
+    if (nowMs === undefined) setImmediate(() => (nowMs = undefined));
+    nowMs ??= Number(read());
+    return nowMs;
+  });
+  onTestFinished(() => spy.mockRestore());
+}
 
 /**
  * A new topic and subscription, with one interface for all cells.
@@ -91,6 +103,7 @@ export async function createConsumer(project: Project, cell: Cell) {
   };
 
   async function start(handle: Handle, { closeTimeoutMs = 30_000, ...given }: Options, worker: Project['ptk']): Promise<Subscribed> {
+    if (given.timeoutMs) freezeTimeWithinTurns();
     // The overloads of `subscribe` and `receive` need to know the mode at compile time.
     const handler = recording(handle, (given.timeoutMs ?? given.dedup?.maxRunMs) !== undefined) as () => unknown;
     const options = { ...mode, ...given } as SubscribeOptions;

@@ -34,3 +34,14 @@ test.each<[string, Middleware, string, number]>([
   expect((await execute(handler, { middleware: [middleware] }))?.kind).toBe(kind);
   expect(handler).toHaveBeenCalledTimes(calls);
 });
+
+test('a middleware of a batch can return one verdict for each message', async () => {
+  const middleware: Middleware = (_, next) => next().then(() => [nack('failed')]);
+  expect((await execute(() => {}, { isBatched: true, middleware: [middleware] }))?.kind).toBe('failed');
+});
+
+test('a handler that blocks the event loop beyond its timeout fails', async () => {
+  const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+  const outcome = await execute(block, { limit: { ms: 1, graceMs: 0, option: 'timeoutMs' } });
+  expect(outcome?.thrown?.failure.name).toBe('TimeoutError');
+});

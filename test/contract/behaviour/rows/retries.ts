@@ -160,6 +160,19 @@ export const retryRows: readonly Row[] = [
     },
   },
   {
+    title: "without retry, a failed message keeps the subscription's back-off when later messages arrive",
+    tier: 'long',
+    async run({ start, publish, advance, attemptsOf, ptk }) {
+      await start(onB(fail), { fifo: { holdMs: 0 } });
+      await publish('b');
+      await advance(5 * second);
+      await publish('c');
+      await advance(4 * second);
+      await ptk.settled();
+      expect(attemptsOf('b')).toEqual([1]);
+    },
+  },
+  {
     title: 'streams.resume runs a failed message at once, however short its back-off',
     where: ({ order }) => order === 'stream',
     async run({ start, publish, advance, expectResult, calls, ptk, subscription, stream }) {

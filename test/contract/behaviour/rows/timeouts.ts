@@ -1,7 +1,7 @@
 import { once } from 'node:events';
-import { expect } from 'vitest';
+import { expect, vi } from 'vitest';
 import type { Call } from '../consumer.ts';
-import { abc, deadAfter, fail, fullBatchesOf, isOrdered, onB, type Row, second, threeAttempts, unrelated } from '../row.ts';
+import { abc, deadAfter, fail, fullBatchesOf, isOrdered, onB, type Row, second, threeAttempts, unrelated, usesPool, anyJson, minute, namesIn, batchesOf } from '../row.ts';
 
 /** Real time. A call that does not hang returns before any timer can fire, so a busy machine changes nothing. */
 const timeoutMs = 10;
@@ -81,6 +81,39 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
+    title: 'a timeout cancels the running statement, which releases its locks for the retry',
+    where: usesPool,
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, calls, subscription }) {
+      const lock = `SELECT pg_advisory_xact_lock(hashtext('${subscription}'))`;
+      const handle = ({ context }: Call) => {
+        const client = context.transaction as { query(text: string): Promise<unknown> };
+        if (calls.length === 1) return client.query(`${lock}; SELECT pg_sleep(600)`);
+        // The commit queues behind this statement.
+        return void client.query(lock);
+      };
+      await start(handle, { ...deadAfter(2), timeoutMs });
+      await publish('a');
+      await advance(30 * second);
+      await expectResult(['a']);
+    },
+  },
+  {
+    title: 'after a timeout, external effects are reconciled instead of repeated',
+    where: ({ transaction }) => !transaction,
+    tier: 'long',
+    async run({ start, publish, advance, expectResult, calls, cell, hang }) {
+      const reconcile = vi.fn(async () => 'done' as const);
+      const attempts = cell.order === 'stream' ? 2 : 1;
+      await start(hang, { ...deadAfter(attempts), ...batchesOf(2, cell), timeoutMs, effects: 'external', reconcile });
+      await publish(...unrelated('a', 'b'));
+      await expect.poll(() => namesIn(calls).length).toBeGreaterThanOrEqual(2);
+      await advance(30 * minute);
+      await expectResult([]);
+      expect([namesIn(calls).sort(), reconcile.mock.calls.length]).toEqual([['a', 'b'], 2]);
+    },
+  },
+  {
     title: 'dedup.maxRunMs aborts the signal of a handler',
     tier: 'nightly',
     async run({ start, publish, expectResult, calls, ptk }) {
@@ -96,12 +129,15 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
-    title: 'a subscription is hung while as many calls as it has slots ignore their timeout, until a call returns',
+    title: 'a subscription is hung while the calls for as many messages as it has slots ignore their timeout, until a call returns',
     tier: 'long',
-    async run({ start, publish, ptk, hang }) {
-      await start(({ names }) => (names.includes('c') ? undefined : hang()), { ...deadAfter(1), timeoutMs, concurrency: 2 });
+    async run({ start, publish, advance, ptk, hang }) {
+      const schema = { '~standard': { ...anyJson['~standard'], validate: async (value: unknown) => ({ value }) } };
+      const options = { ...deadAfter(2), timeoutMs, concurrency: 2, schema };
+      await start(({ names }) => (names.includes('c') ? undefined : hang()), options);
       for (const [name, state] of Object.entries({ a: 'running', b: 'hung', c: 'running' })) {
         await publish(name);
+        await advance(30 * second);
         await ptk.settled();
         const ok = state === 'running';
         expect(await ptk.health()).toMatchObject({ ok, subscriptions: [{ ok, state }] });
