@@ -17,7 +17,7 @@ export type { ProcessedEvents } from '../documents/versioned.ts';
 export { type Apply, createVersioned, type Marked, type VersionedDocuments, type VersionedParts } from '../documents/versioned.ts';
 export type { Tick } from '../runtime/background/tick.ts';
 export type { Health, SubscriptionHealth } from '../runtime/consume/health.ts';
-export type { Hooks, Middleware } from '../runtime/consume/hooks.ts';
+export type { FailedCall, Hooks, Middleware } from '../runtime/consume/hooks.ts';
 export type { StandardSchema } from '../runtime/consume/standard-schema.ts';
 export type { HttpHandler } from '../runtime/context/http.ts';
 export type { Delivered, Outgoing, Published } from '../runtime/context/message.ts';

@@ -20,10 +20,11 @@ export function startSubscriptionSources<Transaction>(context: Context<Transacti
     return transport.listenerOf(runner);
   });
   const system = inTimeOf(context.store.current()?.retries ?? {}, context.system);
+  const deadLetters = letters && createLeasedRunner(deadLetterRetries({ ...letters, system }), transport).source;
   // Protection: a pass runs retried dead letters.
-  if (letters) add(createLeasedRunner(deadLetterRetries({ ...letters, system }), transport).source);
+  if (deadLetters) add(deadLetters);
   // Protection: a subscription sweeps its parked messages.
   if (sweep) add(parkedSource(context, described.consumer, sweep, transport));
 
-  return { list: () => waits.open().then(() => sources), stop };
+  return { list: () => waits.open().then(() => sources), deadLetters, stop };
 }

@@ -4,19 +4,22 @@ import { failureOf } from '../../shared/core/errors.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { within } from '../../shared/core/time.ts';
 import type { Jobs } from '../../shared/execution/executor.ts';
-import type { Middleware as AnyMiddleware, FailedCall } from '../../shared/execution/hooks.ts';
+import type { FailedCall as AnyFailedCall, Middleware as AnyMiddleware } from '../../shared/execution/hooks.ts';
 import type { Context } from '../context/context.ts';
 import { copyOf, type Delivered, delivered } from '../context/message.ts';
 
 /** Runs around a handler call. `call` has `subscription`, `messages`, `attempt` and `signal`; `next` calls the handler. */
 export type Middleware = AnyMiddleware<Delivered>;
 
+/** The call that `onError` is about: `subscription`, `messages`, `attempt` and `next`. */
+export type FailedCall = AnyFailedCall<Delivered>;
+
 /** Code around handlers, for `connect`, `subscribe` and `receive`. The hooks of `connect` run before those of a subscription. */
 export type Hooks = {
   /** Functions that run around each handler call, the first outermost. Their errors are handler errors (`docs/handlers.md`). */
   readonly middleware?: readonly Middleware[] | undefined;
   /** Called with the original error of each failed attempt. `next` is `retry`, `deadLetter` or `block`. Its own errors are only logged. */
-  readonly onError?: ((error: unknown, call: FailedCall<Delivered>) => unknown) | undefined;
+  readonly onError?: ((error: unknown, call: FailedCall) => unknown) | undefined;
   /** Called after a dead letter is stored, also for a conflict or an invalid body. Its own errors are only logged. */
   readonly onDeadLetter?:
     | ((letter: { readonly subscription: string; readonly message: Delivered; readonly reason: string }) => unknown)

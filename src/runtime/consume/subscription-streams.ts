@@ -1,10 +1,10 @@
-import { retryBackOffMs } from '../../shared/fifo/decide.ts';
 import { exponentialBackOff } from '../../shared/core/back-off.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import { timed } from '../../shared/core/time.ts';
+import { retryBackOffMs } from '../../shared/fifo/decide.ts';
 import { parseFilter } from '../../shared/fifo/filter.ts';
 import { createMembership, type MembershipParts } from '../../shared/fifo/membership.ts';
 import { fifoOptions, type SubscriptionParts } from '../../shared/fifo/options.ts';

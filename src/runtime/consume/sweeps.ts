@@ -1,5 +1,4 @@
 import { textOf } from '../../shared/core/errors.ts';
-import { requestTimeLimit } from '../../shared/core/time.ts';
 import type { FifoHandler } from '../../shared/fifo/fifo.ts';
 import type { Sweep } from '../../shared/fifo/sweep.ts';
 import type { DueSource } from '../../shared/scheduling/due-source.ts';
@@ -92,14 +91,12 @@ export function skippingIdleSweeps<Transaction>(
  * The command does not wait for a slot: its caller may be the handler that holds the last slot.
  */
 export const sweepingInPull =
-  ({ log, system }: Pick<Context, 'log' | 'system'>, { places, hasFreePlace }: SharedPull, sweep: FifoHandler['sweep']) =>
+  ({ log }: Pick<Context, 'log'>, { places, hasFreePlace }: SharedPull, sweep: FifoHandler['sweep']) =>
   async (stream: string): Promise<Sweep> => {
     const startsAtOnce = hasFreePlace();
     let found = noSweep;
     const swept = places.inPlace(async () => {
-      // The stream's timer continues a long backlog.
-      const hasTime = requestTimeLimit(system.clock);
-      found = await sweep(stream, { ...places, mayBegin: () => places.mayBegin() && hasTime() });
+      found = await sweep(stream, places);
     });
     if (startsAtOnce) await swept;
     else swept.catch((error: unknown) => log.error({ stream, reason: textOf(error) }, 'stream not swept'));

@@ -1,3 +1,4 @@
+import type { DueSource } from '../../shared/scheduling/due-source.ts';
 import { settleSources } from '../../shared/scheduling/request-driver.ts';
 import { pullOptions, startSharedPull } from '../../shared/transports/pull.ts';
 import { startSubscriptionSources } from '../background/subscription-sources.ts';
@@ -42,12 +43,14 @@ export async function subscribe<Transaction>(
     // During a pause or close there is no slot, and `run` only hands the message over.
     listenerOf: ({ begin, run, expect }) => ({ expect, offer: (id) => (places.mayBegin() ? begin : run)(id, places) }),
   });
-  const runDue = () => controls.unlessPaused(sources.list().then(settleSources));
+  const runDue = (except?: DueSource) =>
+    controls.unlessPaused(sources.list().then((all) => settleSources(all.filter((source) => source !== except))));
   return {
     ...described,
     ...(sweep && { sweep: sweepingInPull(context, pull, sweep) }),
     controls: controls.of(pull, consuming.slotLimits, consuming.shadowCounts),
-    tick: () => runDue().then(() => []),
+    // Timers run retried dead letters, of which there may be too many for one request to wait for.
+    tick: () => runDue(sources.deadLetters).then(() => []),
     work: { calls: controls.admission.calls, isIdle: pull.isIdle, isPaused: pull.isPaused, flush: consuming.flush, runDue },
     async close(atMostMs = Number.POSITIVE_INFINITY) {
       const timeoutMs = Math.min(atMostMs, options.closeTimeoutMs ?? pullOptions.closeTimeoutMs.default);

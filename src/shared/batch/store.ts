@@ -1,8 +1,7 @@
-import type { HandlerTransactions, HandlerWork, HandlerWrites } from '../dedup/transactions.ts';
+import type { HandlerTransactions, HandlerWrites } from '../dedup/transactions.ts';
 import type { CursorWrite } from '../fifo/store.ts';
 
 type KeyedCursorWrite = Omit<CursorWrite, 'park'> & { readonly key: string };
 
 export type BatchWrites = HandlerWrites<KeyedCursorWrite>;
-export type BatchWork<Transaction> = HandlerWork<Transaction, KeyedCursorWrite>;
 export type BatchTransactions<Transaction> = HandlerTransactions<Transaction, KeyedCursorWrite>;

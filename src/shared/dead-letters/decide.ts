@@ -116,7 +116,7 @@ export const queueNameOf = ({ stream, message }: DeadLetterRecord): string => st
 export type Position = readonly number[];
 
 /** Messages that were published together share a publish time, and became dead letters in the order of their delivery. */
-export const positionOf = ({ epoch, seq, message, firstDeadAtMs }: DeadLetterRecord): Position => [
+export const retryPositionOf = ({ epoch, seq, message, firstDeadAtMs }: DeadLetterRecord): Position => [
   epoch,
   seq,
   message?.publishTimeMs ?? 0,

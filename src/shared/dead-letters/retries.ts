@@ -129,14 +129,21 @@ async function verdictOfRetry(parts: RetryParts, record: DeadLetterRecord, signa
   const message = asOriginal(record, loaded.message);
   if (record.stream !== '' && message.attributes[attribute.tombstone] !== undefined) return ack('tombstone');
   const unnumbered = { ...message, attributes: withoutSequence(message).attributes };
-  // Protection: a retried dead letter gets a new attempt.
-  const attempt = async (key = record.key) =>
-    (await freeKey(parts, { ...record, key })) ??
+  const handle = () =>
     parts.handle(unnumbered, lazyContext(signal, { original: message, ...(record.round > 0 && { round: record.round }) }));
+  // A reset would hide a crash from the attempt limit and from the isolation of suspects.
+  if (record.starts > 1 && (await hasUnfinishedRun(parts, record))) return handle();
+  // Protection: a retried dead letter gets a new attempt.
+  const attempt = async (key = record.key) => (await freeKey(parts, { ...record, key })) ?? handle();
   const verdict = await attempt();
   // A stream stores a dead letter before it commits the last attempt, so that commit may land after the reset. An imported dead letter
   // lacks the key that its consumer derives.
   return verdict.kind === 'deadLetter' && isExhausted(verdict) ? attempt(verdict.key) : verdict;
+}
+
+async function hasUnfinishedRun(parts: RetryParts, letter: DeadLetterRecord): Promise<boolean> {
+  const { record } = (await settledGet({ ...parts, store: parts.records }, dedupIdOf(letter))) ?? {};
+  return record?.state === 'running' && !record.givenUp;
 }
 
 /** Whether dedup found the attempts used up, and so did not call the handler. Only then does such a dead letter carry evidence. */

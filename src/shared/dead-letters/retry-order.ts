@@ -1,5 +1,5 @@
 import { isReadable, settledGet } from '../core/records.ts';
-import { byPosition, type Position, positionOf, queueNameOf } from './decide.ts';
+import { byPosition, type Position, queueNameOf, retryPositionOf } from './decide.ts';
 import type { DeadLetterParts } from './parts.ts';
 import { pageSize, selected } from './selecting.ts';
 import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts';
@@ -13,7 +13,7 @@ export async function* inRetryOrder(parts: DeadLetterParts, letters: AsyncIterab
   for await (const letter of letters) {
     const { id, record } = letter;
     if (queueNameOf(record) === '') yield letter;
-    else queued.push({ id, rev: record.rev, position: positionOf(record), kept: queued.length < mostBuffered && letter });
+    else queued.push({ id, rev: record.rev, position: retryPositionOf(record), kept: queued.length < mostBuffered && letter });
   }
   for (const { id, rev, kept } of queued.sort(byPosition)) {
     const current = kept || (await settledGet(parts, id));
@@ -44,7 +44,7 @@ export function createRetryOrder(parts: DeadLetterParts, owner: RetryOwner) {
       const { retries, runId } = record;
       const isComplete = found.size < pageSize || entries.get(id)?.retries === retries;
       // A running retry stays ahead of an earlier message that was requested later.
-      found.set(id, { id, retries, isComplete, queue: queueNameOf(record), position: [Number(runId === ''), ...positionOf(record)] });
+      found.set(id, { id, retries, isComplete, queue: queueNameOf(record), position: [Number(runId === ''), ...retryPositionOf(record)] });
     }
     entries = found;
     queues = Map.groupBy([...found.values()].sort(byPosition), ({ queue }) => queue);

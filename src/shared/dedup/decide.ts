@@ -3,7 +3,7 @@ import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { firstRev, refuseUnreadable } from '../core/records.ts';
 import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
-import { crashCounts, mayHaveStarted, phaseOf, withPhase } from '../execution/decide.ts';
+import { crashCounts, mayHaveStarted, phaseOf, phaseOfRun, withPhase } from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
 
 /** The dedup record of one message for one consumer (**wire**). Timestamps end in `Ms` here and are stored in the store's native form. */
@@ -129,14 +129,15 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
     const leaseEndsAtMs = writtenAtMs + record.leaseMs;
     // Protection: a key is held until its lease expires.
     if (nowMs >= leaseEndsAtMs) {
-      const phase = phaseOf(record);
+      const phase = phaseOfRun(record);
       if (claim.effects === 'external' && mayHaveStarted(phase)) return { kind: 'abandoned', record };
       const counts = !claim.execution || isGivenUp || crashCounts(phase, record.attempts, claim.maxAttempts);
       const attempts = counts ? record.attempts : Math.max(record.attempts - 1, 0);
       // Enforce the limit here, because a crashed process cannot record its own failure.
       // Protection: a crash counts as an attempt.
       if (isUsedUp(attempts)) return { kind: 'exhausted', record };
-      return { kind: 'run', write: running(claim, record, attempts + 1, phase !== 'waiting') };
+      // A run that was only waiting is a suspect too, because its validation may have crashed the process.
+      return { kind: 'run', write: running(claim, record, attempts + 1, true) };
     }
     return record.runId === claim.runId ? { kind: 'claimed', record, version } : { kind: 'busy', retryAfterMs: leaseEndsAtMs - nowMs };
   }

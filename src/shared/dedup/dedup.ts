@@ -22,6 +22,7 @@ import { type Options, readOptions } from '../core/options.ts';
 import type { Meter, RecordStore, Stored } from '../core/ports.ts';
 import { meteredStore, patientGet } from '../core/records.ts';
 import type { RetryPolicy } from '../core/retry-policy.ts';
+import { within } from '../core/time.ts';
 import { holdOn } from '../execution/admission.ts';
 import { decideNext, notStarted, outcomeOf, type Policy } from '../execution/decide.ts';
 import { createExecutor, type Executor, inCallersScope } from '../execution/executor.ts';
@@ -32,7 +33,7 @@ import { dedupOptions } from './options.ts';
 import type { Delivery } from './outcomes.ts';
 import { keptResult, numberPassedOn, type OutcomeParts, type Replay, verdictOfRefusal } from './outcomes.ts';
 import { type RunEnd, retryingAfter } from './retrying.ts';
-import type { Effects, HeldKey, KeyedWork, RetryFacts, RunOutcome, StandIn, WorkEnd } from './run.ts';
+import type { Effects, HeldKey, KeyedWork, Reconcile, RetryFacts, RunOutcome, StandIn, WorkEnd } from './run.ts';
 import { consumerScope, createClaims, createRunner } from './run.ts';
 import { createSenderKeys } from './senders.ts';
 import { isCaught, reportShadowed, shadowKeyOf } from './shadow.ts';
@@ -255,7 +256,11 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
     delivery.running ??= attempt(delivery, lease, idempotencyKey);
     return delivery.running;
   };
-  const runUnderKey = createRunner({ ...parts, store, telemetry: watched, storeTimeoutMs }, attemptOnce);
+  const reconcile: Reconcile = async (record) => {
+    const answer = Promise.resolve(parts.reconcile ? parts.reconcile(record) : ('escalate' as const));
+    return within(system.clock, executor.limit?.ms ?? options.maxRunMs, 'SERVICE_UNAVAILABLE', 'reconcile', answer);
+  };
+  const runUnderKey = createRunner({ ...parts, reconcile, store, telemetry: watched, storeTimeoutMs }, attemptOnce);
 
   const runWithoutDedup = async (delivery: Begun, reason: 'outage' | 'key missing', error: unknown): Promise<Outcome> => {
     const { message } = delivery;
@@ -285,7 +290,8 @@ export function createKeyLayer(parts: DedupParts, executor: Executor, more: KeyL
       delivery.onClaimed?.();
     }
     const { job } = delivery;
-    if (job?.isOutdated && delivery.isOptimistic) return claimAndRun({ ...delivery, running: undefined, job: undefined, isOptimistic: job.found !== undefined }, job.found);
+    if (job?.isOutdated && delivery.isOptimistic)
+      return claimAndRun({ ...delivery, running: undefined, job: undefined, isOptimistic: job.found !== undefined }, job.found);
     if (result.kind === 'threw') throw result.error;
     if (result.kind === 'ended') {
       const { value } = result.ended;

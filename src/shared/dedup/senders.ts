@@ -39,8 +39,6 @@ type OpenRecords = {
   mark(documentId: string, record: DedupRecord, keepMs: number): unknown;
 };
 
-export type SenderKeys = ReturnType<typeof createSenderKeys>;
-
 /** Finds the key of a sent message. The owner is stored before any handler runs, so that every attempt gets the same idempotency key. */
 export function createSenderKeys(parts: StoreParts<DedupRecord>, claimOf: (work: KeyedWork) => DedupClaim) {
   const ownerClaimOf = (sender: string, key: string) => claimOf({ key: ownerKeyOf(key), fingerprint: hash(sender) });

@@ -109,9 +109,13 @@ export function decideNext({ kind, verdict, job }: Outcome, attempt: number, pol
   return { kind: 'deadLetter', verdict: deadLetterWith({ kind: 'deadLetter', reason: 'attempts', detail }, { attempts, failure }) };
 }
 
-/** The phase of a record's run. A message stays a suspect until its handler starts again, whichever run holds it. */
-export const phaseOf = ({ phase, runId }: Phased & Partial<Revised>): Phase | undefined =>
-  phase && (phase.runId === runId || phase.name === 'suspect') ? phase.name : undefined;
+/** The phase that a record's own run has written. */
+export const phaseOfRun = ({ phase, runId }: Phased & Partial<Revised>): Phase | undefined =>
+  phase && phase.runId === runId ? phase.name : undefined;
+
+/** Like `phaseOfRun`, but a message stays a suspect until its handler starts again, whichever run holds it. */
+export const phaseOf = (record: Phased & Partial<Revised>): Phase | undefined =>
+  record.phase?.name === 'suspect' ? 'suspect' : phaseOfRun(record);
 
 /** The field that sets or clears a phase. A Firestore write keeps omitted fields. */
 export const withPhase = (before: Phased | undefined, runId: string, name: Phase | undefined): Phased =>

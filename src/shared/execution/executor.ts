@@ -232,6 +232,7 @@ export function createExecutor(
     run,
     report,
     isBatched,
+    limit,
     isStopped: admission.isStopped,
     phaseOfClaim: (runsOnce: boolean) => admission.phaseOfClaim(runsOnce, isBatched, pool),
     /** Validates a message before it joins a batch. */

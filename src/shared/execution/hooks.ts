@@ -43,6 +43,6 @@ export async function callThrough([first, ...rest]: readonly Middleware[], call:
     hasReturned = true;
     await inner?.catch(() => {});
   }
-  if (!inner) throw new Error('a middleware returned without calling next; call it, or return a verdict such as ack()');
+  if (!inner) throw new Error("a middleware returned without calling next; call it, or return a verdict such as ack('skipped')");
   return inner;
 }

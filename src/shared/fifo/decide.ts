@@ -4,7 +4,7 @@ import type { Stored } from '../core/ports.ts';
 import { restOfWait } from '../core/wait.ts';
 import { anyContent, type Content, type DedupRecord, isReplaced, isSameContent } from '../dedup/decide.ts';
 import { isSameNumber } from '../dedup/outcomes.ts';
-import { crashCounts, phaseOf, withPhase } from '../execution/decide.ts';
+import { crashCounts, phaseOf, phaseOfRun, withPhase } from '../execution/decide.ts';
 import { type Cursor, cursorOf, freshCursor, heldByEpoch, inEpoch, isDiverted, type Recent, tried, withoutWait } from './cursor.ts';
 import type { Place } from './store.ts';
 
@@ -174,10 +174,9 @@ export function decideSequence(current: Stored<Cursor> | undefined, arrival: Arr
   // Protection: a stream is held until its lease expires.
   if (retryAfterMs > 0) return { kind: cursor.by === taking.by ? 'own' : 'busy', retryAfterMs };
   const { nowMs, backOffMs, maxAttempts, ...holder } = taking;
-  const phase = phaseOf(cursor);
-  const hasCrashed = cursor.runId !== '' && cursor.started === arrival.sequence && phase !== 'waiting';
-  const outlived = Number(hasCrashed && crashCounts(phase, cursor.attempts + 1, maxAttempts ?? 0));
-  const isSuspect = maxAttempts !== undefined && (hasCrashed || phase === 'suspect');
+  const hasCrashed = cursor.runId !== '' && cursor.started === arrival.sequence;
+  const outlived = Number(hasCrashed && crashCounts(phaseOfRun(cursor), cursor.attempts + 1, maxAttempts ?? 0));
+  const isSuspect = maxAttempts !== undefined && (hasCrashed || phaseOf(cursor) === 'suspect');
   const restMs = restOfWaitMs(current);
   // Protection: a parked message waits for its retry.
   if (restMs !== undefined && restMs > 0) return { kind: 'waiting', retryAfterMs: restMs };

@@ -50,7 +50,7 @@ export function createFailures(layer: FifoLayer) {
   const stops = (verdict: Verdict, change: (cursor: Cursor) => Cursor, wait = waitOf(verdict)): Stops =>
     wait
       ? { kind: 'stops', verdict: ack('parked'), change: (cursor) => waitingFor(change(cursor), wait), parks: true, wait }
-      : { kind: 'stops', verdict, change, parks: verdict.kind === 'ack' || (verdict.reason === 'failed' && parksFailures) };
+      : { kind: 'stops', verdict, change, parks: verdict.kind === 'ack' || (parksFailures && change !== released) };
 
   /** The sequence number is done once its message is published elsewhere. @returns `undefined` if that failed */
   const handOver = async ({ message, place }: Item, blocked: Blocked | null, what: string, publish: () => Promise<unknown>) => {
@@ -100,8 +100,9 @@ export function createFailures(layer: FifoLayer) {
     if (kind !== 'block' && verdict.kind === 'nack') return stops(verdict, change);
     const bury = () => deadLetters.publish(item.message, verdict as DeadLetter);
     const end = await (kind === 'block' ? block(item, failure) : handOver(item, head.blocked, 'dead letter', bury));
+    if (end || outcome.kind === 'rejected') return end ?? stops(nack('failed'), released);
     // The last attempt counts, so the next turn only repeats the publish.
-    return end ?? stops(nack('failed'), change, backOff && waitFor(Math.max(backOffAfter(backOff, attempt, random), 1_000)));
+    return stops(nack('failed'), change, backOff && waitFor(Math.max(backOffAfter(backOff, attempt, random), 1_000)));
   };
 
   return {

@@ -173,7 +173,7 @@ export type Lane = { readonly publisher: Publisher; readonly topic: string };
 /** The dependencies shared by a fifo layer's modules, with option defaults applied and a timeout on every store call. */
 export type FifoLayer = Options<typeof fifoOptions> &
   Pick<FifoParts, 'consumer' | 'store' | 'system' | 'log' | 'deadLetters' | 'blocksOnDeadLetter' | 'isExpiring' | 'onNewEpoch' | 'gaps'> &
-  Pick<FifoParts, 'backOffMs' | 'owns' | 'retry' | 'wake'> &
+  Pick<FifoParts, 'backOffMs' | 'owns' | 'receives' | 'retry' | 'wake'> &
   Required<Pick<FifoParts, 'early' | 'onPoison' | 'startAt'>> & {
     readonly clock: Clock;
     readonly telemetry: Telemetry;

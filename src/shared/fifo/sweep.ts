@@ -145,9 +145,9 @@ export function createSweep(layer: FifoLayer, take: TakeTurn, drain: Drain): (st
       signal: new AbortController().signal,
       inPlace: async (work) => void (await work()),
     };
-    // Unless its transport decides, a sweep of one stream or without concurrency slots has the time limit of a request.
+    // A sweep of one stream, or without concurrency slots, has the time limit of a request. The stream's timer continues a long backlog.
     const hasTime = places && only === undefined ? () => true : requestTimeLimit(clock);
-    const mayContinue = () => (places?.mayBegin?.() ?? hasTime()) && !signal.aborted;
+    const mayContinue = () => (places?.mayBegin?.() ?? true) && hasTime() && !signal.aborted;
     if (only !== undefined) {
       await sweepStream(only, found, { context: { signal }, mayContinue });
       return found;

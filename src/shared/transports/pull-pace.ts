@@ -22,7 +22,7 @@ export const pacedWindowOf = (perSecond: number, maxExtensionMs: number): number
  * Decides when a pull with a rate may begin more work.
  * @param wake called when the answer may have changed
  */
-export function createAdmission(pace: Pace, clock: Clock, wake: () => void) {
+export function createPullGate(pace: Pace, clock: Clock, wake: () => void) {
   /** The maximum number of slots in use outside a handler. */
   const ahead = pace.perSecond < 1 ? 1 : Math.ceil(pace.perSecond) + 1;
   let cancel: (() => void) | undefined;

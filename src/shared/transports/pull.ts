@@ -15,7 +15,7 @@ import { checkClient, pulledDelivery } from './pull-client.ts';
 import type { PullFault } from './pull-connection.ts';
 import { createIntake, type Intake, type IntakeParts } from './pull-intake.ts';
 import { createKeyQueues } from './pull-ordering.ts';
-import { createAdmission, type Pace } from './pull-pace.ts';
+import { createPullGate, type Pace } from './pull-pace.ts';
 
 export const pullOptions = {
   concurrency: {
@@ -181,7 +181,7 @@ export function startSharedPull(parts: PullParts, { ordering = false, pace, ackD
   /** Closed streams that still extend deliveries and send their acks. */
   const draining = new Set<ClosingClient>();
   const asides = createAsides(outstanding, () => fillPlaces());
-  const admission = pace && createAdmission(pace, clock, () => fillPlaces());
+  const admission = pace && createPullGate(pace, clock, () => fillPlaces());
   /** Delayed nacks. They use no concurrency slot. */
   const held = new Set<() => void>();
   /** The number of slots that sweeps hold, and the sweep work that waits for a slot. */

@@ -1,7 +1,7 @@
 import type { Clock, SweepPlaces } from '../core/ports.ts';
 import { requestRunMs, waitAtMost } from '../core/time.ts';
 import type { Scope } from '../scheduling/due-source.ts';
-import { createAdmission, type Pace } from './pull-pace.ts';
+import { createPullGate, type Pace } from './pull-pace.ts';
 
 export type PushPlaces = ReturnType<typeof createPushPlaces>;
 
@@ -30,7 +30,7 @@ export function createPushPlaces(concurrency: number, clock: Clock, pace?: Pace)
     admission?.watch(waiting.size > 0);
   };
   // A request waits for the rate here, before it has a lease or a transaction.
-  const admission = pace && createAdmission(pace, clock, admitWaiting);
+  const admission = pace && createPullGate(pace, clock, admitWaiting);
 
   /** @returns whether the caller got a slot */
   const enter = (waitMs: number): Promise<boolean> =>

@@ -88,3 +88,9 @@ describe('decideClaim', () => {
     });
   });
 });
+
+test('a run that crashed while it was waiting becomes a suspect, and keeps its only attempt', () => {
+  const crashed = stored({ attempts: 1, phase: { runId: 'other', name: 'waiting' } }, 500);
+  const decision = decideClaim(crashed, { ...claim, maxAttempts: 1, execution: { phase: 'waiting' } });
+  expect(decision).toMatchObject({ kind: 'run', write: { attempts: 1, phase: { name: 'suspect' } } });
+});

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { ack, deadLetter, nack, waitOf } from '../../../src/shared/core/delivery.ts';
 import { defaultBackOff } from '../../../src/shared/core/retry-policy.ts';
-import { crashCounts, decideNext, outcomeOf, phaseOf } from '../../../src/shared/execution/decide.ts';
+import { crashCounts, decideNext, outcomeOf, phaseOfRun } from '../../../src/shared/execution/decide.ts';
 
 const failed = nack('failed');
 
 test.each([
-  ['a success', ack(), 3, {}, 'ack', 'ack'],
+  ['a success', ack('processed'), 3, {}, 'ack', 'ack'],
   ['a failure with attempts left', failed, 2, {}, 'retry', 'nack'],
   ['a failure without a limit', failed, 99, { attempts: 0 }, 'retry', 'nack'],
   ['the last failure', failed, 3, {}, 'deadLetter', 'deadLetter'],
@@ -48,6 +48,6 @@ test.each([
 });
 
 test('ignores the phase of an earlier run, which an older version has kept', () => {
-  const phase = { runId: 'a', name: 'waiting' } as const;
-  expect([phaseOf({ phase, runId: 'a' }), phaseOf({ phase, runId: 'b' })]).toEqual(['waiting', undefined]);
+  const phase = { runId: 'a', name: 'suspect' } as const;
+  expect([phaseOfRun({ phase, runId: 'a' }), phaseOfRun({ phase, runId: 'b' })]).toEqual(['suspect', undefined]);
 });

@@ -1,11 +1,11 @@
 import { expect, test, vi } from 'vitest';
 import { system } from '../../../src/entry/index.ts';
-import { testContext, testMessage } from '../../../src/testing/index.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { longestWaitMs } from '../../../src/shared/core/wait.ts';
 import { createExecutor, type ExecutorOptions } from '../../../src/shared/execution/executor.ts';
 import type { Middleware } from '../../../src/shared/execution/hooks.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
+import { testContext, testMessage } from '../../../src/testing/index.ts';
 
 async function execute(handler: () => unknown, options: ExecutorOptions = {}, log = silentLog) {
   const executor = createExecutor({ consumer: 'c', system, log }, handler, { trustsErrorCodes: false, ...options });
@@ -17,7 +17,7 @@ test.each([
   [longestWaitMs + 1, 1],
 ])('a requested delay of %i ms is limited to 366 days, with %i warnings', async (askedMs, warnings) => {
   const warn = vi.fn();
-  const outcome = await execute(() => nack('unavailable', askedMs), {}, { ...silentLog, warn });
+  const outcome = await execute(() => nack('inProgress', askedMs), {}, { ...silentLog, warn });
   expect(outcome?.verdict).toMatchObject({ wait: { forMs: longestWaitMs } });
   expect(warn).toHaveBeenCalledTimes(warnings);
 });
@@ -27,8 +27,8 @@ test.each<[string, Middleware, string, number]>([
   ['swallows the error', (_, next) => next().catch(() => {}), 'failed', 1],
   ['calls next again', (_, next) => next().catch(next), 'failed', 1],
   ['does not call next', () => {}, 'failed', 0],
-  ['replaces the error with a verdict', (_, next) => next().catch(() => ack()), 'done', 1],
-  ['returns a verdict without calling next', () => ack(), 'done', 0],
+  ['replaces the error with a verdict', (_, next) => next().catch(() => ack('processed')), 'done', 1],
+  ['returns a verdict without calling next', () => ack('processed'), 'done', 0],
 ])('a failing handler under a middleware that %s', async (_, middleware, kind, calls) => {
   const handler = vi.fn(() => Promise.reject(new Error('boom')));
   expect((await execute(handler, { middleware: [middleware] }))?.kind).toBe(kind);

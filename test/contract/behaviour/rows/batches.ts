@@ -53,8 +53,9 @@ export const batchRows: readonly Row[] = [
   {
     title: 'the backlog of an ordering key does not wait waitMs for each message',
     where: ({ batch, order, transport }) => batch && order === 'orderingKey' && transport === 'pull',
-    async run({ start, publish, expectResult, calls }) {
+    async run({ start, publish, expectResult, calls, emulator }) {
       await publish(...abc, 'd', 'e', 'f');
+      await emulator.time.advance(10 * minute);
       await start(undefined, fullBatchesOf(3));
       // Not `settled`, which starts partial batches. The last message may wait for more.
       await expect.poll(() => namesIn(calls)).toContain('e');

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import type { Cell } from '../cells.ts';
-import { abc, batchesOf, countingOverlap, deadAfter, minute, oneHandlerPool, type Row, unrelated, usesPool } from '../row.ts';
+import { abc, batchesOf, countingOverlap, deadAfter, fail, minute, oneHandlerPool, type Row, unrelated, usesPool } from '../row.ts';
 
 const givenUp = (names: readonly string[]) => Object.fromEntries(names.map((name) => [name, 'attempts']));
 
@@ -64,6 +64,23 @@ export const crashRows: readonly Row[] = [
       await advance(2 * minute);
       await expectResult([], givenUp(abc));
       expect(calls).toEqual([]);
+    },
+  },
+  {
+    title: 'with one attempt, the retry of a dead letter does not run again after a crash',
+    where: ({ transport }) => transport === 'pull',
+    tier: 'nightly',
+    async run({ start, publish, advance, expectResult, calls, crash, ptk, subscription }) {
+      const first = await start(fail, deadAfter(1));
+      await publish('a');
+      await ptk.settled();
+      await first.close();
+      await ptk.deadLetters.retry({ consumer: subscription });
+      await crash(1, deadAfter(1));
+      await start(undefined, deadAfter(1));
+      await advance(2 * minute);
+      await expectResult([], givenUp(['a']));
+      expect(calls).toHaveLength(1);
     },
   },
   ...waits.map(

@@ -169,4 +169,34 @@ export const deadLetterRows: readonly Row[] = [
       expect(namesIn(calls)).toEqual(['b', 'c']);
     },
   },
+  {
+    title: "a rejected message keeps the subscription's back-off while its dead letter cannot be published",
+    tier: 'long',
+    async run({ start, publish, advance, calls, ptk, subscription, newWorker, untilCalls }) {
+      const deadLetterTopic = `${subscription}-dead`;
+      const [topic] = await ptk.pubsub.createTopic(deadLetterTopic);
+      await topic.createSubscription(deadLetterTopic);
+      await start(() => deadLetter('refused', ''), { retry: { attempts: 1 } }, await newWorker({ deadLetterTopic, create: false }));
+      await topic.delete();
+      await publish('b');
+      await untilCalls(1);
+      await advance(9 * second);
+      expect(calls).toHaveLength(1);
+    },
+  },
+  {
+    title: 'a tick does not wait for a running retry of a dead letter',
+    where: ({ transport }) => transport === 'pull',
+    tier: 'long',
+    async run({ start, publish, expectResult, calls, ptk, subscription, hang, release }) {
+      await start(() => (calls.length === 1 ? fail() : hang()), deadAfter(1));
+      await publish('a');
+      await ptk.settled();
+      await ptk.deadLetters.retry({ consumer: subscription });
+      await expect.poll(() => calls).toHaveLength(2);
+      await ptk.tick();
+      release();
+      await expectResult(['a']);
+    },
+  },
 ];

@@ -1,7 +1,23 @@
 import { once } from 'node:events';
 import { expect, vi } from 'vitest';
 import type { Call } from '../consumer.ts';
-import { abc, deadAfter, fail, fullBatchesOf, isOrdered, onB, type Row, second, threeAttempts, unrelated, usesPool, anyJson, minute, namesIn, batchesOf } from '../row.ts';
+import {
+  abc,
+  anyJson,
+  batchesOf,
+  deadAfter,
+  fail,
+  fullBatchesOf,
+  isOrdered,
+  minute,
+  namesIn,
+  onB,
+  type Row,
+  second,
+  threeAttempts,
+  unrelated,
+  usesPool,
+} from '../row.ts';
 
 /** Real time. A call that does not hang returns before any timer can fire, so a busy machine changes nothing. */
 const timeoutMs = 10;
@@ -99,18 +115,18 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
-    title: 'after a timeout, external effects are reconciled instead of repeated',
+    title: 'after a timeout, external effects are reconciled instead of repeated, and reconcile times out too',
     where: ({ transaction }) => !transaction,
     tier: 'long',
     async run({ start, publish, advance, expectResult, calls, cell, hang }) {
-      const reconcile = vi.fn(async () => 'done' as const);
+      const reconcile = vi.fn(async () => 'done' as const).mockReturnValueOnce(new Promise(() => {}));
       const attempts = cell.order === 'stream' ? 2 : 1;
       await start(hang, { ...deadAfter(attempts), ...batchesOf(2, cell), timeoutMs, effects: 'external', reconcile });
       await publish(...unrelated('a', 'b'));
       await expect.poll(() => namesIn(calls).length).toBeGreaterThanOrEqual(2);
       await advance(30 * minute);
       await expectResult([]);
-      expect([namesIn(calls).sort(), reconcile.mock.calls.length]).toEqual([['a', 'b'], 2]);
+      expect([namesIn(calls).sort(), reconcile.mock.calls.length]).toEqual([['a', 'b'], 3]);
     },
   },
   {
