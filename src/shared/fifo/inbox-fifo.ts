@@ -192,11 +192,12 @@ export function transactionalFifoWith<Transaction>(parts: TransactionalFifoParts
     if (isRolledBack || (state === 'changed' && unsuccessful)) return undefined;
     // If the version has changed, a late lease renewal failed the commit, and no handler is at fault.
     if (typeof answer !== 'object' || state === 'changed') return 'contended';
-    const [first, second] = performed.filter(({ job }) => job);
+    const [first, second] = performed.filter(({ job, outcome }) => job && outcome?.kind === 'done');
     if (!first?.job) throw answer.error;
     const [failure = notStarted] = executor.commitFailed([first.job], answer.error);
     // The database does not say whose write it rejected.
     if (!second) keepUnsuccessful(first, failure);
+    if (last && unsuccessful?.kind === 'failed') keepUnsuccessful(last, unsuccessful);
     return undefined;
   };
 

@@ -16,10 +16,10 @@ function workers(handle: (name: string) => unknown) {
     warnings,
     ptk,
     calls,
-    async add() {
+    async add(options = {}) {
       const worker = start();
       const record = ({ key }: { key: string }) => calls.push(key) && handle(key);
-      const subscription = await settled(worker.ptk.subscribe('orders', record, { pull: { sweepEveryMs: 3_600_000 } }));
+      const subscription = await settled(worker.ptk.subscribe('orders', record, { ...options, pull: { sweepEveryMs: 3_600_000 } }));
       return Object.assign(worker, { subscription });
     },
     async publish(count: number, order: object) {
@@ -47,6 +47,16 @@ describe('a backlog behind the retry of a stream', () => {
     const { advance, calls } = await started();
     await advance(50_000);
     expect(calls).toEqual(['m1', ...names(6)]);
+  });
+
+  test('lets other messages have the only slot', async () => {
+    const all = workers((): unknown => (all.calls.length === 1 ? retry({ delayMs: 20_000 }) : all.pause(10_000)));
+    await all.add({ concurrency: 1 });
+    await all.publish(12, { stream: 's' });
+    await all.advance(25_000);
+    await all.settled(all.ptk.publish('orders', { key: 'other', text: 'other' }));
+    await all.advance(45_000);
+    expect(all.calls).toContain('other');
   });
 
   test.each(['close', 'pause'] as const)('stops at %s, and another worker continues at once', async (stop) => {

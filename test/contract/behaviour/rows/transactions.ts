@@ -38,6 +38,17 @@ export const transactionRows: readonly Row[] = [
     },
   },
   {
+    title: 'a failed attempt is not repeated because the write of the message before it was rejected',
+    where: inTransaction,
+    tier: 'long',
+    async run({ start, publish, expectResult, attemptsOf, rejectCommit }) {
+      await publish('a', 'b');
+      await start((call) => (call.names.includes('a') ? rejectCommit(call) : fail()), deadAfter(1));
+      await expectResult([], { a: 'attempts', b: 'attempts' });
+      expect(['a', 'b'].map(attemptsOf)).toEqual([[1], [1]]);
+    },
+  },
+  {
     title: 'a rejected commit counts as an attempt, backs off and keeps its error',
     where: inTransaction,
     async run({ start, publish, advance, expectResult, attemptsOf, deadLetters, rejectCommit }) {
